@@ -22,6 +22,11 @@ let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio
 let nioHTTP: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
 let system: Target.Dependency = .product(name: "SystemPackage", package: "swift-system")
 let crypto: Target.Dependency = .product(name: "Crypto", package: "swift-crypto")
+let cryptoExtras: Target.Dependency = .product(name: "CryptoExtras", package: "swift-crypto")
+let nioSSL: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl")
+let nioTLS: Target.Dependency = .product(name: "NIOTLS", package: "swift-nio")
+let x509: Target.Dependency = .product(name: "X509", package: "swift-certificates")
+let asn1: Target.Dependency = .product(name: "SwiftASN1", package: "swift-asn1")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let metrics: Target.Dependency = .product(name: "CoreMetrics", package: "swift-metrics")
 let argumentParser: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
@@ -29,6 +34,7 @@ let serviceLifecycle: Target.Dependency = .product(name: "ServiceLifecycle", pac
 let unixSignals: Target.Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
 /// What replicas need to reach each other over TCP: two thirds of what an embedding program builds.
 let overNetwork: Target.Dependency = .target(name: "PeerTransport", condition: .when(traits: ["Network"]))
+let overTLS: Target.Dependency = .target(name: "TLS", condition: .when(traits: ["Network"]))
 let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
 
 let core: [Target] = [
@@ -97,6 +103,17 @@ let engine: [Target] = [
 ]
 
 let network: [Target] = [
+    .target(name: "CCertificates", dependencies: [nioSSL], path: "Sources/Network/CCertificates"),
+    .target(
+        name: "TLS",
+        dependencies: [
+            "CCertificates", "CoreTypes", "PosixIO", nioCore, nioPosix, nioSSL, nioTLS, asn1, crypto, logging, system,
+        ],
+        path: "Sources/Network/TLS", swiftSettings: house),
+    .target(name: "CKerberos", path: "Sources/Network/CKerberos"),
+    .target(
+        name: "Login", dependencies: ["CKerberos", crypto, cryptoExtras], path: "Sources/Network/Login",
+        swiftSettings: house),
     .target(
         name: "Clustering",
         dependencies: ["CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", logging],
@@ -104,7 +121,8 @@ let network: [Target] = [
     .target(
         name: "PeerTransport",
         dependencies: [
-            "CoreTypes", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", "Clustering", crypto, nioCore, nioPosix,
+            "CoreTypes", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", "Clustering", "TLS", crypto, nioCore,
+            nioPosix,
             logging,
         ],
         path: "Sources/Network/PeerTransport", swiftSettings: house),
@@ -119,8 +137,8 @@ let network: [Target] = [
         name: "ZooKeeperServer",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO", "ReplicaEngine",
-            "PeerTransport", "Clustering", "ControlSocket", "HTTPPort",
-            nioCore, nioPosix, logging, system,
+            "PeerTransport", "Clustering", "ControlSocket", "HTTPPort", "TLS", "Login", crypto, nioCore, nioPosix,
+            logging, system,
         ],
         path: "Sources/Network/ZooKeeperServer", swiftSettings: house),
 ]
@@ -130,13 +148,14 @@ let facade: [Target] = [
         name: "Aviary",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "PosixIO", "DurableLog", "ZnodeStore",
-            "SnapshotFile", "ReplicaEngine", "DirectoryTools", "Clustering", overNetwork, system, deque, logging,
+            "SnapshotFile", "ReplicaEngine", "DirectoryTools", "Clustering", overNetwork, overTLS, system, deque,
+            logging,
             metrics,
         ],
         path: "Sources/Aviary", swiftSettings: house),
     .target(
         name: "AviaryClient",
-        dependencies: ["Aviary", "CoreTypes", "ZooKeeperWire", nioCore, nioPosix, logging, deque],
+        dependencies: ["Aviary", "CoreTypes", "ZooKeeperWire", "TLS", nioCore, nioPosix, logging, deque],
         path: "Sources/AviaryClient", swiftSettings: house),
     .target(
         name: "AviaryService", dependencies: ["Aviary", serviceLifecycle], path: "Sources/AviaryService",
@@ -155,7 +174,7 @@ let tools: [Target] = [
         name: "aviaryctl",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "DurableLog", "ReplicaEngine", "DirectoryTools",
-            "ControlSocket", "Aviary", "AviaryClient",
+            "ControlSocket", "Aviary", "AviaryClient", "Login", "PosixIO", x509, asn1, crypto,
             argumentParser, system,
         ],
         path: "Tools/aviaryctl",
@@ -228,6 +247,8 @@ let verification: [Target] = [
         "PeerTransport", "CoreTypes", "Clustering", "Consensus", "PeerWire", "PosixIO", nioCore, nioPosix, logging),
     tests("ControlSocket", "PosixIO", system, nioCore, nioPosix),
     tests("HTTPPort", nioCore, nioPosix),
+    tests("TLS", nioSSL, logging, data: "Golden"),
+    tests("Login"),
     tests("Clustering", "CoreTypes", "Consensus", "PeerWire", "ReplicaEngine", logging),
     tests("Simulation", "CoreTypes", "ZooKeeperWire", "Consensus"),
     tests(
@@ -265,7 +286,10 @@ let package = Package(
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
+        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
         .package(url: "https://github.com/apple/swift-crypto", from: "4.5.0"),
+        .package(url: "https://github.com/apple/swift-certificates", from: "1.21.0"),
+        .package(url: "https://github.com/apple/swift-asn1", from: "1.7.0"),
         .package(url: "https://github.com/apple/swift-system", from: "1.8.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),

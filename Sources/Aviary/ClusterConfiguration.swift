@@ -57,10 +57,20 @@ public struct ClusterConfiguration: Sendable {
 
     /// How replicas reach each other.
     public enum Transport: Sendable {
-        /// Over TCP. Frames are authenticated at the start of a connection and not encrypted.
+        /// Over TCP. Without `tls`, a connection is authenticated at its start and not encrypted.
         case network
         /// Within this process, for tests: no sockets, and no ports.
         case inProcess(InProcessNetwork)
+    }
+
+    /// The steps by which a cluster that serves goes from its secret to TLS; every replica takes one before any takes the next.
+    public enum TLSUse: Sendable {
+        /// Others may connect with TLS or the secret; this one connects with the secret.
+        case answered
+        /// Others may connect with either; this one connects with TLS.
+        case preferred
+        /// Nothing but TLS.
+        case required
     }
 
     /// The number of this store among the members.
@@ -68,8 +78,12 @@ public struct ClusterConfiguration: Sendable {
     /// All replicas, this one among them. Of those with a vote more than half must be up for writes, so their number is
     /// best odd.
     public var members: [Member]
-    /// The same for all. Needed unless every member is on this machine (127.0.0.1 or ::1).
+    /// The same for all. Needed without `tls`, unless every member is on this machine (127.0.0.1 or ::1).
     public var secret: Secret?
+    /// With these the replicas are known by their certificates, and what they send is encrypted: see <doc:Security>.
+    public var tls: TLSFiles?
+    /// How far `tls` is used.
+    public var tlsUse = TLSUse.required
     /// How replicas reach each other.
     public var transport = Transport.network
     /// How long opening waits, in milliseconds, until the cluster is there and this replica serves. The very first start

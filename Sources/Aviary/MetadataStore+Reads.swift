@@ -9,10 +9,11 @@ extension MetadataStore {
     /// The data and the Stat of a znode.
     ///
     /// - Throws: `AviaryError`: `noNode`; `damaged` if the store's row is.
-    public func get(_ path: String) throws(AviaryError) -> Znode {
+    public func get(_ path: String) throws(AviaryError) -> Znode { try get(path, as: Identities.owner) }
+
+    func get(_ path: String, as identities: [UInt8]) throws(AviaryError) -> Znode {
         let (data, stat) = try reading(path) { tree, bytes throws(TreeFailure) in
-            let owner = Identities.owner
-            return try tree.node(bytes, identities: owner.span.bytes)
+            try tree.node(bytes, identities: identities.span.bytes)
         }
         return Znode(data: data, stat: NodeStat(stat))
     }
@@ -20,11 +21,12 @@ extension MetadataStore {
     /// The Stat of a znode; nil if there is none.
     ///
     /// - Throws: `AviaryError`: `damaged` if the store's row is.
-    public func exists(_ path: String) throws(AviaryError) -> NodeStat? {
+    public func exists(_ path: String) throws(AviaryError) -> NodeStat? { try exists(path, as: Identities.owner) }
+
+    func exists(_ path: String, as identities: [UInt8]) throws(AviaryError) -> NodeStat? {
         do throws(AviaryError) {
             let stat = try reading(path) { tree, bytes throws(TreeFailure) in
-                let owner = Identities.owner
-                return try tree.stat(bytes, identities: owner.span.bytes)
+                try tree.stat(bytes, identities: identities.span.bytes)
             }
             return NodeStat(stat)
         } catch {
@@ -48,13 +50,21 @@ extension MetadataStore {
     public func children(
         of path: String, after: String? = nil, limit: Int = 1_000, includingData: Bool = false
     ) throws(AviaryError) -> ChildrenPage {
+        try children(of: path, after: after, limit, includingData, as: Identities.owner)
+    }
+
+    /// Only the rules of the parent are asked: of the page a guest may have the names alone.
+    func children(of path: String, after: String?, _ limit: Int, _ includingData: Bool, as identities: [UInt8])
+        throws(AviaryError) -> ChildrenPage
+    {
         guard limit > 0 else { throw AviaryError(.badArguments, "a page of \(limit) children; ask for at least 1") }
         for _ in 0..<Self.tryCountMax {
-            let page = try page(of: path, after: after, limit, includingData, partCountMax: Self.partCountMax)
+            let page = try page(
+                of: path, after: after, limit, includingData, identities, partCountMax: Self.partCountMax)
             if let page { return page }
         }
         // Others create and delete children without a pause: they wait this once.
-        let page = try page(of: path, after: after, limit, includingData, partCountMax: .max)
+        let page = try page(of: path, after: after, limit, includingData, identities, partCountMax: .max)
         return page ?? ChildrenPage(children: [], isLast: true, parentStat: NodeStat(Stat()))
     }
 
@@ -66,7 +76,7 @@ extension MetadataStore {
     ///
     /// - Returns: nil if children were created or deleted between two of them.
     private func page(
-        of path: String, after: String?, _ limit: Int, _ includesData: Bool, partCountMax: Int
+        of path: String, after: String?, _ limit: Int, _ includesData: Bool, _ identities: [UInt8], partCountMax: Int
     ) throws(AviaryError) -> ChildrenPage? {
         var page: ChildrenPage?
         var start = after.map { Array($0.utf8) } ?? []
@@ -74,8 +84,7 @@ extension MetadataStore {
             let count = min(limit - (page?.children.count ?? 0), partCountMax)
             var found = FoundChildren(limit: count, includesData: includesData)
             let parent = try reading(path) { tree, bytes throws(TreeFailure) in
-                let owner = Identities.owner
-                let stat = try tree.forEachChild(of: bytes, identities: owner.span.bytes, after: start) {
+                let stat = try tree.forEachChild(of: bytes, identities: identities.span.bytes, after: start) {
                     found.add($0)
                 }
                 try found.readLargeData(&tree, parent: bytes)
@@ -100,10 +109,13 @@ extension MetadataStore {
     ///
     /// - Throws: `AviaryError`: `noNode`, `damaged`.
     public func access(of path: String) throws(AviaryError) -> [AccessRule] {
+        try access(of: path, as: Identities.owner)
+    }
+
+    func access(of path: String, as identities: [UInt8]) throws(AviaryError) -> [AccessRule] {
         let list = try reading(path) { tree, bytes throws(TreeFailure) in
             let body = ByteBuilder()
-            let owner = Identities.owner
-            try tree.getACL(bytes, identities: owner.span.bytes, into: body)
+            try tree.getACL(bytes, identities: identities.span.bytes, into: body)
             var reader = JuteReader(body.bytes)
             return (try? AccessList(from: &reader))?.entries ?? []
         }

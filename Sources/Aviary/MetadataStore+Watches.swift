@@ -21,6 +21,10 @@ extension MetadataStore {
     ///
     /// - Throws: `AviaryError`: `badArguments` for what can be no path, `closed`.
     public func watch(_ path: String, _ scope: WatchScope) async throws(AviaryError) -> ZnodeEvents {
+        try await watch(path, scope, for: nil)
+    }
+
+    func watch(_ path: String, _ scope: WatchScope, for guest: LocalSession?) async throws(AviaryError) -> ZnodeEvents {
         let kind: WatchKind
         switch scope {
         case .nextChange: kind = .data
@@ -34,7 +38,10 @@ extension MetadataStore {
         let driver = driver
         let events = ZnodeEvents(owner: self)
         let attachment = try await onEngine { engine, gateway in
-            gateway.watch(bytes, kind, WatchStream(events, firesOnce: firesOnce), on: engine)
+            var stream = WatchStream(events, firesOnce: firesOnce)
+            stream.guest = guest
+            if guest?.isOver == true { stream.end(nil) }
+            return gateway.watch(bytes, kind, stream, on: engine)
         }
         events.onEnd {
             _ = driver.perform { engine, gateway in gateway.unwatch(attachment, on: engine) }

@@ -26,8 +26,14 @@ extension MetadataStore {
     /// - Throws: `AviaryError`: `noNode`, `badVersion`, `badArguments`, `tooLarge`, `diskFull`, `stopped`, `closed`.
     @discardableResult
     public func set(_ path: String, _ data: [UInt8]?, version: Int32? = nil) async throws(AviaryError) -> NodeStat {
+        try await set(path, data, version: version, in: own)
+    }
+
+    func set(_ path: String, _ data: [UInt8]?, version: Int32?, in session: LocalSession) async throws(AviaryError)
+        -> NodeStat
+    {
         try checkSize(data, path)
-        let body = try await write(.setData, path, in: own) { bytes in
+        let body = try await write(.setData, path, in: session) { bytes in
             bytes.append(setDataRequest: path, data: data, version: version ?? -1)
         }
         return try stat(body)
@@ -37,10 +43,14 @@ extension MetadataStore {
     ///
     /// - Throws: `AviaryError`: `noNode`, `notEmpty`, `badVersion`, `badArguments`, `diskFull`, `stopped`, `closed`.
     public func delete(_ path: String, version: Int32? = nil) async throws(AviaryError) {
-        _ = try await write(.delete, path, in: own) { $0.append(deleteRequest: path, version: version ?? -1) }
+        try await delete(path, version: version, in: own)
     }
 
-    /// Sets the access rules of a znode, if it has the given access version; nil for any. They bind clients of a server, not
+    func delete(_ path: String, version: Int32?, in session: LocalSession) async throws(AviaryError) {
+        _ = try await write(.delete, path, in: session) { $0.append(deleteRequest: path, version: version ?? -1) }
+    }
+
+    /// Sets the access rules of a znode, if it has the given access version; nil for any. They bind clients of a server and guests, not
     /// this program.
     ///
     /// - Throws: `AviaryError`: `noNode`, `badVersion`, `invalidAccess`, `diskFull`, `stopped`, `closed`.
@@ -48,7 +58,13 @@ extension MetadataStore {
     public func setAccess(
         _ path: String, _ access: [AccessRule], version: Int32? = nil
     ) async throws(AviaryError) -> NodeStat {
-        let body = try await write(.setACL, path, in: own) { bytes in
+        try await setAccess(path, access, version: version, in: own)
+    }
+
+    func setAccess(_ path: String, _ access: [AccessRule], version: Int32?, in session: LocalSession)
+        async throws(AviaryError) -> NodeStat
+    {
+        let body = try await write(.setACL, path, in: session) { bytes in
             bytes.append(setACLRequest: path, accessList: AccessList(access), version: version ?? -1)
         }
         return try stat(body)

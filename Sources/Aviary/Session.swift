@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import ZnodeTree
 internal import ZooKeeperWire
 
 /// A session with ephemerals of its own, which go when it is closed, or when its process has been dead for as long as
@@ -72,6 +73,10 @@ extension MetadataStore {
     /// - Parameter timeoutMilliseconds: how long its ephemerals outlive this process if it is killed.
     /// - Throws: `AviaryError`: `timedOut`, `cancelled`, `diskFull`, `stopped`, `closed`.
     public func openSession(timeoutMilliseconds: Int = 10_000) async throws(AviaryError) -> Session {
+        try await openSession(timeoutMilliseconds: timeoutMilliseconds, as: Identities.owner)
+    }
+
+    func openSession(timeoutMilliseconds: Int, as identities: [UInt8]) async throws(AviaryError) -> Session {
         let milliseconds = UInt32(clamping: max(timeoutMilliseconds, 1))
         let result = await LimitedCall.run { [driver] late in
             // Nobody will close it.
@@ -81,6 +86,7 @@ extension MetadataStore {
             await withUnsafeContinuation { done in
                 let isTaken = driver.perform { engine, gateway in
                     gateway.open(timeoutMilliseconds: milliseconds, isHidden: false, on: engine) {
+                        if case .success(let session) = $0 { session.identities = identities }
                         done.resume(returning: $0)
                     }
                 }

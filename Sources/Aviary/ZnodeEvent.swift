@@ -93,6 +93,8 @@ public struct ZnodeEvents: AsyncSequence, Sendable {
 package struct WatchStream: Sendable {
     let continuation: AsyncThrowingStream<ZnodeEvent, any Error>.Continuation
     let firesOnce: Bool
+    /// Whose access rules decide what is told; nil for the program itself.
+    var guest: LocalSession?
 
     package init(_ events: ZnodeEvents, firesOnce: Bool) {
         continuation = events.continuation

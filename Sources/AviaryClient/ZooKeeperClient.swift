@@ -3,6 +3,7 @@ internal import CoreTypes
 public import Logging
 internal import NIOPosix
 internal import Synchronization
+internal import TLS
 internal import ZooKeeperWire
 
 /// A client of `aviaryd`, or of Apache ZooKeeper 3.6 and later, with the calls of `MetadataStore`.
@@ -28,6 +29,8 @@ public final class ZooKeeperClient: Sendable {
         public var requestByteCountMax = 1_048_575
         /// What the client proves to be, for access rules of that scheme: for `digest`, `user:password`.
         public var credentials: [(scheme: String, secret: String)] = []
+        /// With these it speaks TLS, to servers whose certificates are for the hosts that it names.
+        public var tls: TLSFiles?
         /// Is told of lost connections and sessions; nil for nobody.
         public var logger: Logger?
 
@@ -62,14 +65,29 @@ public final class ZooKeeperClient: Sendable {
     ) async throws(AviaryError) -> ZooKeeperClient {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let logger = options.logger ?? Logger(label: "aviary", factory: { _ in SwiftLogNoOpLogHandler() })
+        let keys: WatchedFiles<TLSKeys>?
+        do {
+            keys = try options.tls.map {
+                try TLSKeys.load(
+                    TLSSettings(
+                        keyStore: $0.keyStore, trustStore: $0.trustStore, password: $0.password, revoked: $0.revoked))
+            }
+        } catch {
+            throw AviaryError(.badArguments, "\(error)")
+        }
         let session = ClientSession(
             servers, timeoutMilliseconds: options.sessionTimeoutMilliseconds, isRenewed: isRenewed,
-            credentials: options.credentials, loop: loop, logger: logger)
+            credentials: options.credentials, keys: keys, loop: loop, logger: logger)
         session.start()
         let client = ZooKeeperClient(session, servers, options)
         // The first answer is behind the opening of the session.
         let outcome = await session.call(.exists, isRead: true, ClientCall.body("/", watch: false))
-        if case .reply(let error, _, _) = outcome, error != .authFailed { return client }
+        if case .reply(let error, _, _) = outcome, error != .authFailed, error != .sessionClosedRequireSASLAuth {
+            return client
+        }
+        if case .givenUp = outcome, keys != nil, let reason = session.lastFailure.withLock({ $0 }) {
+            throw CallLimit.error("connecting with TLS (\(reason))")
+        }
         _ = try outcome.body("connecting with \(servers.map { "\($0)" }.joined(separator: ","))")
         return client
     }

@@ -41,6 +41,32 @@ struct ClusterNetworkTests {
         }
     }
 
+    @Test("stores with certificates need no secret, and one that cannot be read is named")
+    func overTLS() async throws {
+        let file =
+            "/" + #filePath.split(separator: "/").dropLast(2).joined(separator: "/") + "/TLSTests/Golden/keys.p12"
+        try await withScratchDirectory { directory in
+            let stores = try await FreePorts.run(2) { ports in
+                var cluster = configurations(ports, nil)
+                cluster[0].tls = TLSFiles(keyStore: file, trustStore: file)
+                let wrong = cluster[0]
+                let error = await #expect(throws: AviaryError.self) {
+                    try await MetadataStore.open("\(directory)/0", cluster: wrong)
+                }
+                #expect(error?.code == .badArguments && error?.message.contains("keys.p12: the password") == true)
+                for index in cluster.indices {
+                    cluster[index].tls = TLSFiles(keyStore: file, trustStore: file, password: "changeit")
+                }
+                // Without TLS the two would refuse each other for this.
+                cluster[0].secret = .init([UInt8](repeating: 1, count: 16))
+                return try await StoreCluster.openAll(cluster.map { ("\(directory)/\($0.replica)-\(ports[0])", $0) })
+            }
+            try await stores[0].create("/a", [UInt8](repeating: 7, count: 900_000))
+            #expect(try await stores[1].get("/a", .linearizable).data?.count == 900_000)
+            await StoreCluster.closeAll(stores)
+        }
+    }
+
     @Test("a replica with another secret does not get in, and a port that is taken is named")
     func refused() async throws {
         try await withScratchDirectory { directory in

@@ -5,6 +5,7 @@ import pathlib
 
 import pytest
 
+from support.certificates import Keys
 from support.server import Aviary, ZooKeeper
 
 
@@ -92,3 +93,8 @@ def server(tmp_path, server_kind):
     """A server of the test's own, not started yet."""
     with server_kind(tmp_path) as own:
         yield own
+
+
+@pytest.fixture
+def keys(tmp_path):
+    return Keys(tmp_path / "tls")

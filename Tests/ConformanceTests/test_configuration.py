@@ -216,7 +216,7 @@ def test_properties_of_the_java_machine(server, monkeypatch):
 
 def test_what_protects_and_is_not_served_is_refused(server):
     configure(server, *usual(server), "sessionRequireClientSASLAuth=true")
-    assert "have not logged in" in server.refuse(status=CONFIGURATION_IS_WRONG)
+    assert "name a JAAS file" in server.refuse(status=CONFIGURATION_IS_WRONG)
 
 
 

@@ -186,6 +186,7 @@ def check_known(metrics: str):
     asked = [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]
     asked += re.findall(r"expr: (.*)", (folder / "alerts.yml").read_text())
     names = {name for expression in asked for name in re.findall(r"([a-z_]+)\{", expression)} - {"up"}
+    names.remove("certificate_seconds_left")  # Only with TLS.
     assert len(names) > 20
     assert [name for name in sorted(names) if not re.search(rf"^{name}[ {{]", metrics, re.MULTILINE)] == []
 

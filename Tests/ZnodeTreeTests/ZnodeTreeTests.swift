@@ -106,6 +106,26 @@ struct ZnodeTreeTests {
         #expect(try driver.children("/zookeeper") == ["config", "quota"])
     }
 
+    @Test(
+        "lists name logins from the fourth version on, and ask for it wherever they stand",
+        arguments: ["x509", "sasl", "user"])
+    func loginSchemes(scheme: String) throws {
+        let (driver, list) = (try TreeDriver(), AccessList([AccessEntry(permissions: .all, scheme: scheme, id: "a")]))
+        try driver.open()
+        for (version, error) in [(CommandVersion.third, ErrorCode.invalidACL), (CommandVersion.fourth, .ok)] {
+            driver.version = version
+            let result = try driver.run(.create) { $0.append(createRequest: "/a", data: [], accessList: list) }
+            #expect(result?.error == error)
+        }
+        let body = ByteBuilder()
+        MultiHeader(operation: .tryRemove, error: .ok).encode(into: body)
+        body.append(deleteRequest: "/a", version: -1)
+        MultiHeader(operation: .create, error: .ok).encode(into: body)
+        body.append(createRequest: "/a", data: [], accessList: list)
+        let needed = CommandVersion.needed(by: OpCode.multi.rawValue, body.bytes)
+        #expect(needed == CommandVersion.fourth)
+    }
+
     @Test("a long access list is copied once, however many events carry it")
     func longAccessLists() throws {
         let driver = try TreeDriver()

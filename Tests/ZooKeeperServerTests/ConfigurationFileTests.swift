@@ -96,11 +96,11 @@ struct ConfigurationFileTests {
         let warning = try #require(try read("tickTimes=2000").warnings.first?.description)
         #expect(
             warning.hasPrefix("zoo.cfg:1: tickTimes is not known and ignored")
-                && warning.contains("superDigest, tickTime"))
+                && warning.contains(", tickTime"))
     }
 
     @Test(
-        "keys of TLS, SASL, clusters, HTTP and quotas are known, and said to mean nothing",
+        "keys that have no effect are known, and said to have none",
         arguments: [
             "ssl.keyStore.location=x", "admin.idleTimeout=1",
             "metricsProvider.exportJvmInfo=true",
@@ -136,10 +136,35 @@ struct ConfigurationFileTests {
         let file = try read(
             "clientPort=2181\nsecureClientPort=2281\nsslQuorum=false\nsessionRequireClientSASLAuth=false\n")
         #expect(file.warnings.map(\.line) == [2])
-        try file.checkSecurePort(hasPort: false)
+        #expect(try file.hasPlainPort(isNamed: false))
         let secure = try read("secureClientPort=2281")
-        try secure.checkSecurePort(hasPort: true)
-        #expect(throws: ConfigurationError.self) { try secure.checkSecurePort(hasPort: false) }
+        #expect(try secure.hasPlainPort(isNamed: true))
+        #expect(throws: ConfigurationError.self) { try secure.hasPlainPort(isNamed: false) }
+        #expect(try read("secureClientPort=2281\naviary.tlsDirectory=/tls").hasPlainPort(isNamed: false) == false)
+    }
+
+    @Test(
+        "a protection that would not be had is refused",
+        arguments: [
+            "ssl.clientAuth=yes", "ssl.crl=true", "ssl.ocsp=true", "ssl.enabledProtocols=TLSv1.1",
+            "ssl.ciphersuites=RC4",
+            "aviary.closedRoot=yes", "aviary.x509Identity=name", "aviary.maxStrangers=0",
+            "enforce.auth.enabled=true\nenforce.auth.schemes=user",
+            "enforce.auth.enabled=true\nenforce.auth.schemes=x509\nssl.clientAuth=none",
+        ])
+    func halfProtected(lines: String) {
+        let found = problems(lines + "\nsecureClientPort=1\nssl.keyStore.location=a\nssl.trustStore.location=b")
+        #expect(found.count == 1 && found.allSatisfy { $0.hasPrefix("zoo.cfg:1: " + lines.prefix { $0 != "=" }) })
+    }
+
+    @Test("a configuration that is printed shows no password")
+    func passwords() throws {
+        let file = try read(
+            "secureClientPort=1\naviary.tlsDirectory=a\nssl.keyStore.password=swordfish\nSASLAuthenticationProvider.superPassword=swordfish"
+        )
+        var text = "\(file)"
+        dump(file, to: &text)
+        #expect(text.contains("a/key.pem") && !text.contains("swordfish"))
     }
 
     @Test("servers stand in the dynamic file, if there is one, and nothing else does")

@@ -27,6 +27,7 @@ struct AviaryControl: AsyncParsableCommand {
             CommandGroup(
                 name: "ZooKeeper", subcommands: [ImportZooKeeperCommand.self, ExportZooKeeperCommand.self]),
             CommandGroup(name: "Server", subcommands: [StatusCommand.self, ClusterCommand.self, LeaderCommand.self]),
+            CommandGroup(name: "Security", subcommands: [CertificatesCommand.self, UserCommand.self]),
             CommandGroup(
                 name: "Client",
                 subcommands: [

@@ -12,15 +12,37 @@ struct ServerOptions: ParsableArguments {
     @Option(help: "How many seconds to wait for an answer.")
     var timeout: Double = 10
 
+    @Option(
+        help: ArgumentHelp(
+            "Speak TLS, with a client's folder of aviaryctl certificates; or with a file of whom to trust, and no key.",
+            valueName: "path"))
+    var tls: String?
+
+    @Option(help: ArgumentHelp("Log in with the user:password that this file holds.", valueName: "file"))
+    var login: String?
+
+    private func clientOptions() throws -> ZooKeeperClient.Options {
+        var options = ZooKeeperClient.Options()
+        options.tls = tls.map { access($0 + "/.", F_OK) == 0 ? TLSFiles(directory: $0) : TLSFiles(trustStore: $0) }
+        if let login {
+            guard let text = try SecretFile(login).read() else {
+                throw ValidationError("--login: there is no file \(login)")
+            }
+            options.credentials = [("digest", String(text.prefix { !$0.isNewline }))]
+        }
+        return options
+    }
+
     func validate() throws {
         guard timeout > 0, timeout < 1_000_000 else { throw ValidationError("--timeout: more than 0") }
     }
 
     /// Runs something with a session of its own; errors end the tool.
     func run(_ body: (ZooKeeperClient) async throws -> Void) async throws {
+        let options = try clientOptions()
         do {
             let client = try await MetadataStore.withTimeout(.seconds(timeout)) {
-                try await ZooKeeperClient.connect(servers)
+                try await ZooKeeperClient.connect(servers, options: options)
             }
             do {
                 try await body(client)

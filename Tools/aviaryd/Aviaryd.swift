@@ -3,6 +3,7 @@ import Logging
 import PosixIO
 import ServiceLifecycle
 import UnixSignals
+import ZooKeeperServer
 
 /// The server: one durable replica that ZooKeeper's clients use.
 @main
@@ -19,7 +20,8 @@ struct Aviaryd: AsyncParsableCommand {
             Then connect with any ZooKeeper client to 127.0.0.1:2181, or ask for statistics: echo srvr | nc 127.0.0.1 2181
 
             A write is acknowledged when it is on disk. By default only this machine is served; name an address with \
-            --client-address (0.0.0.0 or :: for all) to serve others. Options on the command line win over the file.
+            --client-address (0.0.0.0 or :: for all) to serve others. Options on the command line win over the file. \
+            For TLS see aviaryctl certificates --help.
 
             SIGTERM and Ctrl-C stop it cleanly: outstanding requests are answered, a checkpoint is made, and the next \
             start replays nothing. It may be killed at any time without losing an acknowledged write.
@@ -55,7 +57,11 @@ struct Aviaryd: AsyncParsableCommand {
         // Many systems begin with 1024 and allow far more to who asks.
         DescriptorLimit.raise()
         do {
-            let settings = try Settings(place: place, clients: clients, cluster: cluster, isUnsafe: isUnsafe)
+            var settings = try Settings(place: place, clients: clients, cluster: cluster, isUnsafe: isUnsafe)
+            if let path = settings.server.security.auditPath {
+                let audit = LogOutput(format: messages.logFormat, level: .info, file: try AuditFile(path))
+                settings.protection.auditLogger = Logger(label: "audit") { _ in audit }
+            }
             for warning in settings.warnings { logger.warning("\(warning)") }
             if settings.isLocalByDefault {
                 logger.info(

@@ -1,7 +1,7 @@
 import Glibc
 import Logging
 
-/// Writes log messages to standard error, one a line.
+/// Writes log messages to standard error or a file, one a line.
 struct LogOutput: LogHandler {
     enum Format: String, Sendable, CaseIterable {
         case text
@@ -9,10 +9,12 @@ struct LogOutput: LogHandler {
     }
 
     let format: Format
+    let file: AuditFile?
     var logLevel: Logger.Level
     var metadata: Logger.Metadata = [:]
 
-    init(format: Format, level: Logger.Level) {
+    init(format: Format, level: Logger.Level, file: AuditFile? = nil) {
+        self.file = file
         self.format = format
         logLevel = level
     }
@@ -37,7 +39,7 @@ struct LogOutput: LogHandler {
                 + pairs.map { ($0.key, $0.value) }
             line = "{" + fields.map { "\(LogOutput.json($0.0)):\(LogOutput.json($0.1))" }.joined(separator: ",") + "}"
         }
-        StandardError.write(line: line)
+        if file?.append(line: line) != true { StandardError.write(line: line) }
     }
 
     /// UTC with milliseconds, as in RFC 3339.

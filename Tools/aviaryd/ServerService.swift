@@ -46,7 +46,8 @@ struct ServerService: Service {
     private func start(on eventLoop: any EventLoop) async throws -> RunningServer {
         do {
             let server = try await RunningServer.start(
-                configuration: settings.server, cluster: try cluster(), on: eventLoop, logger: logger,
+                configuration: settings.server, protection: settings.protection, cluster: try cluster(), on: eventLoop,
+                logger: logger,
                 openEngine: { [settings] replication, wake in
                     var options = settings.engine
                     options.cluster = replication
@@ -57,6 +58,8 @@ struct ServerService: Service {
             return server
         } catch let error as EngineError {
             throw StartFailure(error)
+        } catch let error as SecurePortError {
+            throw StartFailure(.unavailable, "\(error); choose another secureClientPort or secureClientPortAddress")
         } catch let error as IOError {
             throw StartFailure(.unavailable, unavailable("\(error)"))
         } catch let error as NIOConnectionError {
@@ -97,11 +100,13 @@ struct ServerService: Service {
                 "UNSAFE: writes are acknowledged before they are on disk (--unsafe-no-sync); a crash loses them")
         }
         for notice in summary.notices { logger.warning("\(notice)") }
+        let places =
+            server.addresses.map { "\($0.ipAddress ?? ""):\($0.port ?? 0)" }.joined(separator: " and ")
+            + (settings.server.security.securePort == nil ? "" : " (TLS)")
         let sync = summary.syncMicroseconds.map { "sync takes \($0) us" } ?? "sync was not measured"
         logger.info(
             """
-            serving \(summary.dataDirectory) on \(server.address.ipAddress ?? settings.server.clientAddress):\
-            \(server.address.port ?? 0): log mode \(summary.logMode), \(sync); \(summary.znodeCount) znodes; \
+            serving \(summary.dataDirectory) on \(places): log mode \(summary.logMode), \(sync); \(summary.znodeCount) znodes; \
             replay of \(summary.replayedSlotCount) slots took \(milliseconds(summary.replayMicroseconds)) ms, \
             opening \(milliseconds(summary.openMicroseconds)) ms
             """)

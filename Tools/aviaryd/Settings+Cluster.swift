@@ -15,6 +15,7 @@ extension Settings {
         sources.servers = try servers(options, file)
         sources.replicaOption = options.replica
         sources.policy = file?.policy ?? ClusterPolicy()
+        sources.hasTLS = server.security.dialsPeersWithTLS
         if sources.servers.count == 1 { sources.isClusterOfOne = isClusterOfOne(sources.servers[0], options, file) }
         if sources.isCluster {
             sources.myidPath = "\(dataDirectory)/myid"
@@ -38,14 +39,15 @@ extension Settings {
         }
         let own = sources.ownEntry(in: cluster)
         if let own { try takeClientPlace(own, clients, file) }
-        try StartFailure.ofConfiguration { () throws(ConfigurationError) in
-            try file?.checkSecurePort(hasPort: clients.clientPort != nil || own?.clientPort != nil)
+        server.hasPlainPort = try StartFailure.ofConfiguration { () throws(ConfigurationError) in
+            try file?.hasPlainPort(isNamed: clients.clientPort != nil || own?.clientPort != nil) ?? true
         }
         if clients.clientAddress == nil, file?.clientAddressLine ?? 0 == 0, own?.clientAddress == nil {
-            isLocalByDefault = cluster == nil
+            isLocalByDefault = cluster == nil && server.security.secureAddress == nil
             if let cluster { server.clientAddress = cluster.clientAddress }
         }
-        if let clash = cluster?.clash(withClientsAt: server.clientAddress, port: server.clientPort) {
+        if server.hasPlainPort, let clash = cluster?.clash(withClientsAt: server.clientAddress, port: server.clientPort)
+        {
             throw StartFailure(.configuration, clash)
         }
     }
@@ -62,7 +64,9 @@ extension Settings {
             return false
         }
         let hasNumber = options.replica != nil || access("\(dataDirectory)/myid", F_OK) == 0
-        return hasNumber && ((options.peerSecretFile ?? file?.peerSecretFile) != nil || entry.member.isOnLoopback)
+        return hasNumber
+            && ((options.peerSecretFile ?? file?.peerSecretFile) != nil || entry.member.isOnLoopback
+                || server.security.dialsPeersWithTLS)
     }
 
     private mutating func servers(

@@ -8,6 +8,7 @@ import ZooKeeperServer
 struct Settings {
     var dataDirectory: String
     var server: ServerConfiguration
+    var protection = Protection()
     var engine: EngineOptions
     var isUnsafe: Bool
     /// Nil for a server that stands alone.
@@ -55,6 +56,11 @@ struct Settings {
         server.dataDirectory = dataDirectory
         server.logDirectory = engine.logDirectory ?? dataDirectory
         server.environment = ProcessEnvironment.entries
+        do {
+            protection = try Protection(server.security)
+        } catch {
+            throw StartFailure(.configuration, "\(error)")
+        }
     }
 
     /// Nil if there is neither a file nor anything beside it.

@@ -40,3 +40,7 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} has few descriptors left: raise LimitNOFILE"
+      - alert: AviaryCertificate
+        expr: certificate_seconds_left{job="aviary"} < 14 * 86400
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within two weeks: replace its file"

@@ -62,12 +62,13 @@ extension ClusterConfiguration {
 
     private var problemOfSecret: String? {
         guard case .network = transport else { return nil }
+        if tls != nil, tls?.keyStore == nil { return "a replica is known by its certificate: name a keyStore" }
         let bounds = Limits.peerSecretByteCountMin...Limits.peerSecretByteCountMax
         if let secret {
             if bounds.contains(secret.bytes.count) { return nil }
             return "the secret has \(secret.bytes.count) bytes: give it \(bounds.lowerBound) to \(bounds.upperBound)"
         }
-        guard let open = members.first(where: { !$0.address.isLoopback }) else { return nil }
+        guard !dialsWithTLS, let open = members.first(where: { !$0.address.isLoopback }) else { return nil }
         return "member \(open.number) is reached over a network (\(open.host)), so the replicas must share a secret: "
             + "give all the same \(bounds.lowerBound) random bytes or more"
     }
@@ -86,10 +87,12 @@ extension ClusterConfiguration {
         return made
     }
 
+    var dialsWithTLS: Bool { tls != nil && tlsUse != .answered }
+
     var terms: ClusterMember.Terms {
         let isInProcess = if case .network = transport { false } else { true }
         var terms = ClusterMember.Terms(servers: ServerList(members.map { $0.entry(isInProcess: isInProcess) }))
-        terms.isOnLoopbackOnly = !isInProcess && secret == nil
+        terms.isOnLoopbackOnly = !isInProcess && secret == nil && !dialsWithTLS
         return terms
     }
 

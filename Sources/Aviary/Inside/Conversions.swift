@@ -82,6 +82,7 @@ extension AviaryError {
         case .noChildrenForEphemerals:
             self.init(.noChildrenForEphemerals, "\(name): an ephemeral znode cannot have children")
         case .authFailed: self.init(.notAuthorized, "the server does not take the credentials")
+        case .sessionClosedRequireSASLAuth: self.init(.notAuthorized, "the server serves only those who log in")
         case .noAuth: self.init(.notAuthorized, "\(name): the access rules do not allow it")
         case .invalidACL:
             self.init(.invalidAccess, "\(name): the access rules are empty, or one names an unknown scheme")

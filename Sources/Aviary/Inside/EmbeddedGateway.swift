@@ -76,7 +76,7 @@ final class EmbeddedGateway: ClientGateway {
     private func submit(
         _ kind: Int32, _ session: LocalSession, _ completion: WriteCompletion?, _ body: RawSpan, _ engine: ReplicaEngine
     ) {
-        let identities = Identities.owner
+        let identities = session.identities
         let result = engine.submit(
             kind: kind, session: session.id, attachment: session.attachment, sequence: session.nextSequence,
             identities: identities.span.bytes, body: body)
@@ -258,13 +258,23 @@ final class EmbeddedGateway: ClientGateway {
             // The disk was full when the session was asked for once more.
             fail(openings.removeValue(forKey: event.attachment), .diskFull)
             // Commands are applied in their order: what was not answered before the end comes behind it, and is void.
-            sessions.removeValue(forKey: event.attachment)?.end(.sessionOver)
+            guard let session = sessions.removeValue(forKey: event.attachment) else { return }
+            session.end(.sessionOver)
+            guard session.identities != Identities.owner else { return }
+            for stream in streams.values where stream.guest === session { stream.end(nil) }
         }
     }
 
     func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {
         let change = ZnodeEvent(event, path: path)
-        for watcher in watchers { streams[watcher]?.send(change) }
+        for watcher in watchers {
+            guard let stream = streams[watcher] else { continue }
+            if let identities = stream.guest?.identities, !AccessCheck.allows(.read, accessList, identities.span.bytes)
+            {
+                continue
+            }
+            stream.send(change)
+        }
     }
 
     func barrierReached(_ attachment: AttachmentID, token: UInt64) { barriers.removeValue(forKey: token)?(true) }

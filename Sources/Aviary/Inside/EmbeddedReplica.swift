@@ -8,6 +8,7 @@ import SystemPackage
 
 #if Network
 internal import PeerTransport
+internal import TLS
 #endif
 
 /// A store that is a member of a cluster, with the queues that its peers' messages come through.
@@ -55,7 +56,7 @@ final class EmbeddedReplica {
         } catch {
             throw AviaryError(error)
         }
-        queues = PeerQueues(configuration.endpoint(logger)) { wake.raise() }
+        queues = PeerQueues(try configuration.endpoint(logger)) { wake.raise() }
     }
 
     /// Finds the others, and forms the cluster with them if it is the first start. Blocks.
@@ -138,7 +139,7 @@ final class EmbeddedReplica {
 }
 
 extension ClusterConfiguration {
-    fileprivate func endpoint(_ logger: Logger) -> any PeerEndpoint {
+    fileprivate func endpoint(_ logger: Logger) throws(AviaryError) -> any PeerEndpoint {
         switch transport {
         case .inProcess(let network): return InProcessEndpoint(network.peers, replica: ownID)
         case .network:
@@ -146,9 +147,20 @@ extension ClusterConfiguration {
             let own = members.first { $0.id == ownID }?.address ?? PeerAddress(host: "127.0.0.1", port: 0)
             var peers: [ReplicaID: PeerAddress] = [:]
             for member in members where member.id != ownID { peers[member.id] = member.address }
-            let addresses = NetworkEndpoint.Addresses(
+            var addresses = NetworkEndpoint.Addresses(
                 listen: own, peers: peers, voters: members.filter { !$0.isObserver }.map(\.id).sorted(),
                 secret: secret?.bytes)
+            do {
+                addresses.tls = try tls.map {
+                    try PeerTLS(
+                        TLSSettings(
+                            keyStore: $0.keyStore, trustStore: $0.trustStore, password: $0.password, revoked: $0.revoked
+                        ),
+                        isDialled: dialsWithTLS, allowsPlain: tlsUse != .required)
+                }
+            } catch {
+                throw AviaryError(.badArguments, "\(error)")
+            }
             return NetworkEndpoint(addresses, logger: logger)
             #else
             invariantBroken("a network that `check` has refused", #fileID, #line)

@@ -2,6 +2,7 @@ internal import CoreTypes
 internal import DequeModule
 internal import PosixIO
 internal import Synchronization
+internal import ZnodeTree
 
 /// A session of this process, as the engine's thread knows it.
 final class LocalSession: @unchecked Sendable {
@@ -25,6 +26,8 @@ final class LocalSession: @unchecked Sendable {
         _modify { yield unsafe &uncheckedWaiting }
     }
 
+    /// What its writes and events are checked against; set before anybody has the session.
+    var identities = Identities.owner
     /// No more writes are submitted in it.
     var isOver = false
     /// The timeout of the session that takes its place after its end; nil if none does. The store's own session in a

@@ -5,6 +5,7 @@ internal import Logging
 internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
+internal import TLS
 internal import ZooKeeperWire
 
 /// A session at one of several servers: it is attached again, at the next one, when a connection ends.
@@ -24,6 +25,9 @@ final class ClientSession: @unchecked Sendable {
     /// Another session takes its place when it has expired.
     private let isRenewed: Bool
     private let credentials: [(scheme: String, secret: String)]
+    private let keys: WatchedFiles<TLSKeys>?
+    /// Why the last connection ended, or was not made.
+    let lastFailure = Mutex<String?>(nil)
     private let callCount = Atomic<UInt64>(0)
     private let endings = Mutex(SessionEnding())
     /// Nanoseconds of `NIODeadline` until when no server can have ended the session.
@@ -68,9 +72,11 @@ final class ClientSession: @unchecked Sendable {
 
     init(
         _ servers: [ServerAddress], timeoutMilliseconds: Int, isRenewed: Bool,
-        credentials: [(scheme: String, secret: String)] = [], loop: any EventLoop, logger: Logger
+        credentials: [(scheme: String, secret: String)] = [], keys: WatchedFiles<TLSKeys>? = nil, loop: any EventLoop,
+        logger: Logger
     ) {
         self.credentials = credentials
+        self.keys = keys
         self.servers = servers
         self.loop = loop
         self.logger = logger
@@ -277,6 +283,7 @@ final class ClientSession: @unchecked Sendable {
             .connectTimeout(.seconds(min(Self.connectSecondsMax, max(timeoutMilliseconds / 3_000, 1))))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    if let keys = self.keys { try channel.pipeline.syncOperations.dialTLS(keys, host: server.host) }
                     try channel.pipeline.syncOperations.addHandler(FrameHandler(self))
                 }
             }
@@ -291,6 +298,8 @@ final class ClientSession: @unchecked Sendable {
     private func tryAgain(_ server: ServerAddress?, _ reason: String) {
         guard phase == .waiting else { return }
         failureCount += 1
+        lastFailure.withLock { $0 = reason }
+        keys?.lookSoon(logger: logger)
         let name = server.map { "\($0)" } ?? "a server"
         if failureCount == 1 || failureCount % 64 == 0 { logger.warning("no connection with \(name): \(reason)") }
         // All servers are tried at once, then again after a pause that grows.

@@ -1,5 +1,6 @@
 internal import CoreTypes
 internal import NIOCore
+internal import TLS
 internal import ZooKeeperWire
 
 /// Cuts what a server sends into frames, for the session that the connection belongs to.
@@ -16,6 +17,10 @@ final class FrameHandler: ChannelInboundHandler {
     func channelActive(context: ChannelHandlerContext) { session.opened(context.channel) }
 
     func channelInactive(context: ChannelHandlerContext) { session.lost(context.channel, "the server closed it") }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if case .refused(let reason, _)? = event as? TLSEvent { session.lost(context.channel, reason) }
+    }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         session.lost(context.channel, "\(error)")

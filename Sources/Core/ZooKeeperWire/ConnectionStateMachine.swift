@@ -150,8 +150,7 @@ package struct ConnectionStateMachine {
             phase = .closing
             return submit(header, at: now)
         case .unknown, .auth:
-            phase = .closing
-            return fail(header, with: .unimplemented, at: now)
+            return refuse(header, with: .unimplemented, at: now)
         }
     }
 
@@ -160,6 +159,21 @@ package struct ConnectionStateMachine {
         guard phase == .served else { return .ignore }
         if !isProven { phase = .closing }
         return fail(header, with: isProven ? .ok : .authFailed, at: now)
+    }
+
+    /// A step of a login, whose answer is known: it is executed in its turn.
+    package mutating func receivedLoginStep(_ header: RequestHeader, at now: Int64) -> RequestAction {
+        guard phase == .served else { return .ignore }
+        if queue.isEmpty { return .execute }
+        append(header, .turn, at: now)
+        return .keep
+    }
+
+    /// A request that this client may not make; the connection ends behind the answer.
+    package mutating func refuse(_ header: RequestHeader, with error: ErrorCode, at now: Int64) -> RequestAction {
+        guard phase == .served else { return .ignore }
+        phase = .closing
+        return fail(header, with: error, at: now)
     }
 
     /// The engine did not take the command that was just to be submitted: its sequence is given to the next one.

@@ -18,6 +18,7 @@ package final class NetworkEndpoint: PeerEndpoint {
         package var peers: [ReplicaID: PeerAddress]
         package var voters: [ReplicaID]
         package var secret: [UInt8]?
+        package var tls: PeerTLS?
 
         package init(listen: PeerAddress, peers: [ReplicaID: PeerAddress], voters: [ReplicaID], secret: [UInt8]?) {
             self.listen = listen
@@ -141,7 +142,7 @@ final class EndpointTransport {
     > {
         let transport = PeerTransport(
             eventLoop: eventLoop, ownReplica: facts.identity.replica, listenAddress: addresses.listen,
-            peers: addresses.peers, secret: addresses.secret, logger: logger, delegate: self)
+            peers: addresses.peers, secret: addresses.secret, tls: addresses.tls, logger: logger, delegate: self)
         self.transport = transport
         return transport.start()
     }

@@ -40,6 +40,8 @@ final class PeerState {
         spare = place == nil || place == configured ? nil : configured.map { ($0, PeerPlaces()) }
     }
 
+    var hosts: [String] { [listed, configured].compactMap { $0?.host } }
+
     func turnToSpare() {
         guard let next = spare, let present = address, !isBeingLookedUp else { return }
         (spare, address, places) = ((present, places), next.address, next.places)

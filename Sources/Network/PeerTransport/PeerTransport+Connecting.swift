@@ -3,6 +3,7 @@ import Consensus
 import CoreTypes
 import NIOCore
 import NIOPosix
+internal import TLS
 
 /// Listening, dialling and dialling again.
 extension PeerTransport {
@@ -32,6 +33,10 @@ extension PeerTransport {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try PeerTransport.setOptions(of: channel, transport.value.options)
+                    if let tls = transport.value.tls {
+                        try channel.pipeline.syncOperations.acceptTLS(
+                            tls.keys, allowsPlain: tls.allowsPlain, fromServers: true)
+                    }
                     try channel.pipeline.syncOperations.addHandler(
                         PeerConnection(transport: transport.value, target: nil))
                 }
@@ -51,7 +56,9 @@ extension PeerTransport {
         // The end of either calls for the next attempt.
         guard !isStopped, !isConnected(to: peer.replica), peer.dialled == nil, !peer.isConnecting else { return }
         peer.turnToSpare()
-        guard let place = peer.address, secret != nil || place.isLoopback else { return redial(peer) }
+        guard let place = peer.address, secret != nil || tls?.isDialled == true || place.isLoopback else {
+            return redial(peer)
+        }
         if let address = place.literal { return connect(peer, to: address) }
         lookUp(peer, place)
         if let address = peer.places.next { connect(peer, to: address) } else { peer.awaitsPlace = true }
@@ -92,6 +99,9 @@ extension PeerTransport {
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try PeerTransport.setOptions(of: channel, transport.value.options)
+                    if let tls = transport.value.tls, tls.isDialled {
+                        try channel.pipeline.syncOperations.dialTLS(tls.keys, host: nil)
+                    }
                     try channel.pipeline.syncOperations.addHandler(
                         PeerConnection(transport: transport.value, target: replica))
                 }
@@ -132,11 +142,11 @@ extension PeerTransport {
 
     /// A channel is connected.
     ///
-    /// - Returns: what its handshake needs; nil if it was ended instead.
-    func open(_ connection: PeerConnection) -> Handshake.Terms? {
-        guard let delegate, !isStopped else {
+    /// - Returns: false if it was ended instead.
+    func open(_ connection: PeerConnection) -> Bool {
+        guard delegate != nil, !isStopped else {
             connection.end(.stopped)
-            return nil
+            return false
         }
         connection.isOpen = true
         open.append(connection)
@@ -144,9 +154,24 @@ extension PeerTransport {
             peer(target)?.dialled = connection
         } else {
             unproven.append(connection)
-            if unproven.count > options.unprovenConnectionCountMax { unproven[0].end(.refused(.crowded)) }
+            if unproven.count > options.unprovenConnectionCountMax { mostCrowding?.end(.refused(.crowded)) }
         }
-        if secret == nil, connection.context?.channel.remoteAddress?.isLoopback != true {
+        return true
+    }
+
+    /// The oldest connection without proof of the address that has most of them: one machine pushes out nobody but itself.
+    private var mostCrowding: PeerConnection? {
+        Dictionary(grouping: unproven.indices) { unproven[$0].context?.remoteAddress?.ipAddress }.values
+            .max { ($0.count, -$0[0]) < ($1.count, -$1[0]) }.map { unproven[$0[0]] }
+    }
+
+    /// What the handshake of a connection needs; nil if it was ended instead.
+    func terms(for connection: PeerConnection) -> Handshake.Terms? {
+        guard let delegate else {
+            connection.end(.stopped)
+            return nil
+        }
+        if secret == nil, connection.certificate == nil, connection.context?.channel.remoteAddress?.isLoopback != true {
             connection.end(.refused(.notLoopback))
             return nil
         }
@@ -155,7 +180,7 @@ extension PeerTransport {
         let facts = delegate.ownFacts()
         invariant(facts.identity.replica == ownReplica, "the facts are those of another replica")
         return Handshake.Terms(
-            facts: facts, secret: secret, nonce: nonce)
+            facts: facts, secret: connection.certificate == nil ? secret : nil, nonce: nonce)
     }
 
     /// Dials again.

@@ -3,6 +3,7 @@ import Consensus
 package import CoreTypes
 package import Logging
 package import NIOCore
+internal import TLS
 
 /// Carries frame bodies between replicas over TCP.
 ///
@@ -20,6 +21,7 @@ package final class PeerTransport {
     let ownReplica: ReplicaID
     let listenAddress: PeerAddress
     let secret: [UInt8]?
+    let tls: PeerTLS?
     let options: PeerTransportOptions
     let logger: Logger
     private(set) weak var delegate: (any PeerTransportDelegate)?
@@ -41,6 +43,7 @@ package final class PeerTransport {
     var listener: (any Channel)?
     /// Nil if no peer that this side dials has a name.
     var names: NameLookup?
+    private var reloading: RepeatedTask?
     private var notes = EndNotes()
     package internal(set) var counters = PeerTransportCounters()
 
@@ -53,7 +56,7 @@ package final class PeerTransport {
     ///   - delegate: not kept alive; without it connections end.
     package init(
         eventLoop: any EventLoop, ownReplica: ReplicaID, listenAddress: PeerAddress, peers: [ReplicaID: PeerAddress],
-        secret: [UInt8]?, logger: Logger, delegate: any PeerTransportDelegate,
+        secret: [UInt8]?, tls: PeerTLS? = nil, logger: Logger, delegate: any PeerTransportDelegate,
         options: PeerTransportOptions = PeerTransportOptions()
     ) {
         eventLoop.preconditionInEventLoop()
@@ -61,6 +64,7 @@ package final class PeerTransport {
         self.ownReplica = ownReplica
         self.listenAddress = listenAddress
         self.secret = secret
+        self.tls = tls
         self.logger = logger
         self.delegate = delegate
         self.options = options
@@ -99,14 +103,23 @@ package final class PeerTransport {
                 listener.close(promise: nil)
             } else {
                 for peer in self.peers { self.lookFor(peer) }
+                self.reloading = self.tls?.keys.watch(
+                    on: self.eventLoop, logger: self.logger, onChange: self.endRevoked)
             }
         }.nonisolated()
+    }
+
+    private func endRevoked(by keys: TLSKeys) {
+        for connection in open where connection.certificate.map(keys.hasRevoked) == true {
+            connection.end(.dropped("its certificate is revoked"))
+        }
     }
 
     private func check() throws(PeerTransportError) {
         guard !isStarted, !isStopped else { throw .isRunning }
         guard ownReplica != .none, peer(ownReplica) == nil, peer(.none) == nil else { throw .ownNumber }
         guard let secret else {
+            if tls?.isDialled == true { return }
             for address in [listenAddress] + peers.compactMap(\.address) where !address.isLoopback {
                 throw .secretNeeded(address: "\(address)")
             }
@@ -125,6 +138,8 @@ package final class PeerTransport {
         isStopped = true
         delegate = nil
         names?.stop()
+        reloading?.cancel()
+        reloading = nil
         var ends: [EventLoopFuture<Void>] = []
         if let listener {
             ends.append(listener.closeFuture)
@@ -282,7 +297,8 @@ package final class PeerTransport {
         connection.establishedAt = PeerTransport.now
         counters.connected += 1
         logger.info(
-            "peer connected", metadata: ["replica": "\(peer.replica.rawValue)", "address": "\(connection.endpoint)"])
+            connection.certificate == nil ? "peer connected" : "peer connected over TLS",
+            metadata: ["replica": "\(peer.replica.rawValue)", "address": "\(connection.endpoint)"])
         return nil
     }
 

@@ -8,10 +8,10 @@ package import ReplicaEngine
 
 /// A server that listens, as everybody but its event loop sees it.
 package final class RunningServer: Sendable {
-    /// Where it listens.
-    package let address: SocketAddress
+    /// Where it listens: the plain port first.
+    package var addresses: [SocketAddress] { listeners.compactMap(\.localAddress) }
     private let eventLoop: any EventLoop
-    private let listener: any Channel
+    private let listeners: [any Channel]
     private let server: NIOLoopBound<ZooKeeperServer>
     private let ticker: RepeatedTask
     private let opening: NIOLoopBound<ServerOpening>
@@ -28,12 +28,11 @@ package final class RunningServer: Sendable {
     private static let drainSeconds: Int64 = 10
 
     private init(
-        address: SocketAddress, listener: any Channel, server: NIOLoopBound<ZooKeeperServer>, ticker: RepeatedTask,
+        listeners: [any Channel], server: NIOLoopBound<ZooKeeperServer>, ticker: RepeatedTask,
         opening: NIOLoopBound<ServerOpening>, control: ControlListener?, pages: [HTTPListener]
     ) {
-        self.address = address
-        self.eventLoop = listener.eventLoop
-        self.listener = listener
+        self.eventLoop = server.eventLoop
+        self.listeners = listeners
         self.server = server
         self.ticker = ticker
         self.opening = opening
@@ -51,7 +50,8 @@ package final class RunningServer: Sendable {
     ///     engine's threads call to wake the loop.
     /// - Throws: what `openEngine` throws, or why the address cannot be listened on.
     package static func start(
-        configuration: ServerConfiguration, cluster: (settings: ClusterSettings, state: DirectoryState)? = nil,
+        configuration: ServerConfiguration, protection: Protection,
+        cluster: (settings: ClusterSettings, state: DirectoryState)? = nil,
         on eventLoop: any EventLoop, logger: Logger,
         openEngine:
             @escaping @Sendable (ReplicationOptions?, _ wake: @escaping @Sendable () -> Void) throws ->
@@ -59,17 +59,18 @@ package final class RunningServer: Sendable {
     ) async throws -> RunningServer {
         let opening = try await eventLoop.submit {
             let opening = try ServerOpening(
-                configuration: configuration, cluster: cluster, eventLoop: eventLoop, logger: logger,
+                configuration: configuration, protection: protection, cluster: cluster, eventLoop: eventLoop,
+                logger: logger,
                 openEngine: openEngine)
             return NIOLoopBound(opening, eventLoop: eventLoop)
         }.get()
         // First of all: a probe may ask while the other servers are waited for.
         let pages = await ServerOpening.listen(opening, configuration, logger, on: eventLoop)
-        var listener: (any Channel)?
+        var listeners: [any Channel] = []
         do {
             let opened = try await eventLoop.submit { opening.value.open() }.get()
             if try await eventLoop.submit({ opening.value.isForming }).get() {
-                listener = try await listen(opening, configuration: configuration, on: eventLoop)
+                listeners = try await listen(opening, configuration: configuration, on: eventLoop)
             }
             let server = try await withTaskCancellationHandler {
                 try await opened.get()
@@ -77,10 +78,10 @@ package final class RunningServer: Sendable {
                 eventLoop.execute { opening.value.peers?.giveUp() }
             }
             return try await serve(
-                server, opening, listener, pages, configuration, isClustered: cluster != nil, on: eventLoop)
+                server, opening, listeners, pages, configuration, isClustered: cluster != nil, on: eventLoop)
         } catch {
             for page in pages { await page.stop() }
-            try? await listener?.close().get()
+            for listener in listeners { try? await listener.close().get() }
             try? await eventLoop.flatSubmit {
                 opening.value.peers?.stop() ?? eventLoop.makeSucceededVoidFuture()
             }.get()
@@ -89,19 +90,18 @@ package final class RunningServer: Sendable {
     }
 
     private static func serve(
-        _ server: NIOLoopBound<ZooKeeperServer>, _ opening: NIOLoopBound<ServerOpening>, _ early: (any Channel)?,
+        _ server: NIOLoopBound<ZooKeeperServer>, _ opening: NIOLoopBound<ServerOpening>, _ early: [any Channel],
         _ pages: [HTTPListener], _ configuration: ServerConfiguration, isClustered: Bool, on eventLoop: any EventLoop
     ) async throws -> RunningServer {
         let period = TimeAmount.milliseconds(isClustered ? clusterTickMilliseconds : tickMilliseconds)
         let ticker = eventLoop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in server.value.tick() }
         do {
-            var listener = early
-            if listener == nil { listener = try await listen(opening, configuration: configuration, on: eventLoop) }
-            guard let listener, let address = listener.localAddress else { throw ChannelError.unknownLocalAddress }
+            let listeners =
+                early.isEmpty ? try await listen(opening, configuration: configuration, on: eventLoop) : early
             try await eventLoop.submit { server.value.audit?.note(server: "serverStart") }.get()
             let control = try await listenForTools(server, on: eventLoop)
             return RunningServer(
-                address: address, listener: listener, server: server, ticker: ticker, opening: opening,
+                listeners: listeners, server: server, ticker: ticker, opening: opening,
                 control: control,
                 pages: pages)
         } catch {
@@ -116,6 +116,25 @@ package final class RunningServer: Sendable {
 
     private static func listen(
         _ opening: NIOLoopBound<ServerOpening>, configuration: ServerConfiguration, on eventLoop: any EventLoop
+    ) async throws -> [any Channel] {
+        var listeners: [any Channel] = []
+        for place in configuration.clientPlaces {
+            do {
+                listeners.append(try await listen(opening, at: place, configuration, on: eventLoop))
+            } catch {
+                for listener in listeners { try? await listener.close().get() }
+                throw place.isSecure
+                    ? SecurePortError(description: "\(place.address):\(place.port) cannot be listened on: \(error)")
+                    : error
+            }
+        }
+        return listeners
+    }
+
+    private static func listen(
+        _ opening: NIOLoopBound<ServerOpening>, at place: ServerConfiguration.ClientPlace,
+        _ configuration: ServerConfiguration,
+        on eventLoop: any EventLoop
     ) async throws -> any Channel {
         try await ServerBootstrap(group: eventLoop)
             .serverChannelOption(.backlog, value: Int32(clamping: max(configuration.listenBacklog, 1)))
@@ -132,9 +151,9 @@ package final class RunningServer: Sendable {
             .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelOption(.writeBufferWaterMark, value: .init(low: 256 * 1_024, high: 1_024 * 1_024))
             .childChannelInitializer { channel in
-                eventLoop.makeCompletedFuture { try opening.value.accept(channel) }
+                eventLoop.makeCompletedFuture { try opening.value.accept(channel, atSecurePort: place.isSecure) }
             }
-            .bind(host: configuration.clientAddress, port: configuration.clientPort).get()
+            .bind(host: place.address, port: place.port).get()
     }
 
     /// Stops accepting, answers what is outstanding, ends the connections and closes the engine: a checkpoint, and the
@@ -142,7 +161,7 @@ package final class RunningServer: Sendable {
     ///
     /// - Throws: why the engine could not end cleanly; nothing acknowledged is lost by that.
     package func stop() async throws {
-        try? await listener.close().get()
+        for listener in listeners { try? await listener.close().get() }
         await control?.stop()
         for page in pages { await page.stop() }
         let timeout = eventLoop.scheduleTask(in: .seconds(RunningServer.drainSeconds)) { [server] in
@@ -183,4 +202,9 @@ package final class RunningServer: Sendable {
     package func endWait() {
         eventLoop.execute { [server] in server.value.endWait(nil) }
     }
+}
+
+/// Why the port for TLS is not to be had.
+package struct SecurePortError: Error, CustomStringConvertible {
+    package let description: String
 }

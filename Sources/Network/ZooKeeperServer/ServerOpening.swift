@@ -2,6 +2,7 @@ import Clustering
 import Logging
 import NIOCore
 import ReplicaEngine
+internal import TLS
 
 /// A server that may not have its replica yet: the first start of a cluster waits for the other voters.
 ///
@@ -12,14 +13,18 @@ final class ServerOpening {
     let configuration: ServerConfiguration
     private let eventLoop: any EventLoop
     let logger: Logger
+    private let protection: Protection
     private let waker: Waker
     private let openEngine: (ReplicationOptions?) throws -> ReplicaEngine
     private(set) var server: ZooKeeperServer?
     /// For somebody who asked over HTTP.
     var isTakingSnapshot = false
+    /// Connections that came before there was a server, and are still there.
+    private var earlyCount = 0
 
     init(
-        configuration: ServerConfiguration, cluster: (settings: ClusterSettings, state: DirectoryState)?,
+        configuration: ServerConfiguration, protection: Protection,
+        cluster: (settings: ClusterSettings, state: DirectoryState)?,
         eventLoop: any EventLoop, logger: Logger,
         openEngine: @escaping (ReplicationOptions?, _ wake: @escaping @Sendable () -> Void) throws -> ReplicaEngine
     ) throws {
@@ -29,10 +34,12 @@ final class ServerOpening {
         self.eventLoop = eventLoop
         self.logger = logger
         self.waker = waker
+        self.protection = protection
         self.openEngine = open
         peers = try cluster.map { settings, state in
             try ClusterPeers(
-                settings: settings, isReconfigurable: configuration.isReconfigurable, state: state,
+                settings: settings, tls: protection.peers, isReconfigurable: configuration.isReconfigurable,
+                state: state,
                 eventLoop: eventLoop, logger: logger, openEngine: open)
         }
     }
@@ -53,7 +60,7 @@ final class ServerOpening {
 
     private func serve(_ engine: ReplicaEngine) -> NIOLoopBound<ZooKeeperServer> {
         let server = ZooKeeperServer(
-            engine: engine, configuration: configuration, eventLoop: eventLoop, logger: logger)
+            engine: engine, configuration: configuration, protection: protection, eventLoop: eventLoop, logger: logger)
         waker.connect(to: server)
         peers?.connect { [unowned server] in server.peersSpoke() }
         self.server = server
@@ -61,8 +68,20 @@ final class ServerOpening {
     }
 
     /// Prepares the channel of a client that was accepted.
-    func accept(_ channel: any Channel) throws {
-        guard let server else { return try channel.pipeline.syncOperations.addHandler(EarlyConnection(configuration)) }
+    func accept(_ channel: any Channel, atSecurePort: Bool) throws {
+        if let keys = protection.clientKeys, atSecurePort || configuration.security.unifiesClientPort {
+            // Nobody looks at the files before there is a server.
+            if server == nil { keys.lookSoon(logger: logger) }
+            try channel.pipeline.syncOperations.acceptTLS(keys, allowsPlain: !atSecurePort)
+        }
+        guard let server else {
+            guard earlyCount < configuration.security.strangersPerAddressMax else {
+                throw ChannelError.operationUnsupported
+            }
+            earlyCount += 1
+            channel.closeFuture.assumeIsolated().whenComplete { _ in self.earlyCount -= 1 }
+            return try channel.pipeline.syncOperations.addHandler(EarlyConnection(configuration))
+        }
         guard server.admits(channel) else { throw ChannelError.operationUnsupported }
         try channel.pipeline.syncOperations.addHandler(
             ClientConnection(server: server, address: channel.remoteAddress, now: server.now))

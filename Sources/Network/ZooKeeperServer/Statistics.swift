@@ -22,6 +22,9 @@ struct ServerStatistics {
     /// Connections that this server cut off: broken frames, silence, unread replies.
     var droppedConnections: UInt64 = 0
     var failedAuthentications: UInt64 = 0
+    /// Of TLS.
+    var handshakes: UInt64 = 0
+    var failedHandshakes: UInt64 = 0
     /// Watch events that were sent.
     var events: UInt64 = 0
 }

@@ -21,6 +21,7 @@ extension ZooKeeperServer {
     /// Why no session can be had here now; nil if one can.
     var sessionRefusal: String? {
         if engine.isLeftOut { return "this server is no member of the cluster" }
+        if rootClosing != nil { return "the root is not closed yet (aviary.closedRoot)" }
         if engine.isInstalling { return "the replica takes a snapshot of another one" }
         guard let unconfirmed = engine.unconfirmedMilliseconds, unconfirmed > Self.electionMilliseconds else {
             return nil

@@ -19,6 +19,9 @@ package final class ZooKeeperServer {
     let logger: Logger
     let eventLoop: any EventLoop
     let authenticator: Authenticator
+    let doorkeeper: Doorkeeper
+    /// Nil unless the root is to be closed, and is not known to be.
+    private(set) var rootClosing: RootClosing?
     let timeoutBounds: ClosedRange<Int>
     /// The monotonic clock at start, in nanoseconds.
     let startedAt: Int64
@@ -68,7 +71,6 @@ package final class ZooKeeperServer {
     private var foreignNote = RateLimitedNote()
     private var rejectNote = RateLimitedNote()
     var endings = ConnectionEndings()
-    private var authenticationNote = RateLimitedNote()
     private var diskFullNote = RateLimitedNote()
     private var faultNote = RateLimitedNote()
     var reconfigNote = RateLimitedNote()
@@ -76,7 +78,8 @@ package final class ZooKeeperServer {
     var seenList = (version: UInt64(0), at: Int64(0))
 
     package init(
-        engine: ReplicaEngine, configuration: ServerConfiguration, eventLoop: any EventLoop, logger: Logger
+        engine: ReplicaEngine, configuration: ServerConfiguration, protection: Protection, eventLoop: any EventLoop,
+        logger: Logger
     ) {
         eventLoop.preconditionInEventLoop()
         self.engine = engine
@@ -88,9 +91,13 @@ package final class ZooKeeperServer {
         now = Int64(NIODeadline.now().uptimeNanoseconds)
         startedAt = now
         end = eventLoop.makePromise()
+        doorkeeper = Doorkeeper(configuration.security, protection, eventLoop: eventLoop)
+        doorkeeper.start(self)
         engine.register(self)
+        if configuration.security.closesRoot { rootClosing = RootClosing(engine, logger: logger) }
+        closeRoot()
         guard configuration.isAudited else { return }
-        let log = AuditLog(replica: engine.identity.replica, logger: logger)
+        let log = AuditLog(replica: engine.identity.replica, logger: protection.auditLogger ?? logger)
         audit = log
         engine.observer = log
         engine.keepsAllEvents = true
@@ -205,10 +212,14 @@ package final class ZooKeeperServer {
             guard now >= connectionCheckAt else { return }
             connectionCheckAt = now + Self.connectionCheckNanoseconds
             activity.note(statistics, at: now)
+            doorkeeper.passTime(self)
+            closeRoot()
             endLateConnections()
             writeNotices()
         }
     }
+
+    private func closeRoot() { if rootClosing?.isDone(at: now) == true { rootClosing = nil } }
 
     private func writeNotices(isLast: Bool = false) {
         endings.write(to: logger, at: now, isLast: isLast)
@@ -414,17 +425,6 @@ package final class ZooKeeperServer {
             metadata: ["client": "\(connection.endpoint)", "suppressed": "\(suppressed)"])
     }
 
-    func noteFailedAuthentication(_ connection: ClientConnection, scheme: [UInt8]) {
-        statistics.failedAuthentications += 1
-        guard let suppressed = authenticationNote.admit(at: now) else { return }
-        logger.warning(
-            "authentication failed",
-            metadata: [
-                "client": "\(connection.endpoint)", "scheme": "\(String(decoding: scheme.prefix(64), as: UTF8.self))",
-                "suppressed": "\(suppressed)",
-            ])
-    }
-
     func noteDiskFull() {
         guard let suppressed = diskFullNote.admit(at: now) else { return }
         let reason = engine.status.shortage ?? "the disk is full"
@@ -466,6 +466,7 @@ package final class ZooKeeperServer {
     /// Closes the engine. Nothing may be called afterwards.
     func close() throws {
         endWait(nil)
+        doorkeeper.stop()
         wideWrite.end()
         writeNotices(isLast: true)
         try engine.close()

@@ -14,7 +14,7 @@ def invalid_lists(stage: Stage):
         None, [], [(31, "world", "x")], [(31, "world", "")], [(31, "nobody", "x")], [(31, "", "")], [(31, None, None)],
         [(31, "auth", "")], [(31, "auth", "x")], [(31, "digest", "no colon")], [(31, "digest", "")], [(31, "digest", "a:b:c")],
         [(31, "digest", None)], [(0, "world", "anyone")], [(-1, "world", "anyone")], [(1 << 20, "world", "anyone")],
-        [(31, "world", "anyone"), (31, "nobody", "x")], [(31, "super", "x")], [(31, "x509", "CN=x")], [(31, "sasl", "x")],
+        [(31, "world", "anyone"), (31, "nobody", "x")], [(31, "super", "x")], [(31, "x509", "")], [(31, "sasl", "")],
         [(31, "world", "anyone")] * 2, [(31, "digest", ":")], [(31, "World", "anyone")], [(31, "digest", "x:y")],
     ]  # fmt: skip
     for index, acl in enumerate(lists):

@@ -129,18 +129,6 @@ def events_need_read_at_their_time(stage: Stage):
     watcher.drain()
 
 
-def missed_events_need_no_read(stage: Stage):
-    """setWatches tells of what it is asked for: the client knows the znode."""
-    owner, watcher = stage.probe(), stage.probe()
-    owner.auth("digest", b"bob:pw")
-    path = f"{stage.path}/a"
-    zxid = watcher.ping().zxid
-    owner.create(path, acl=[(31, "auth", "")])
-    watcher.record("set_watches", watcher.wire.set_watches, zxid, [path], [path], [path])
-    body = Writer().int64(zxid).strings([path]).strings([]).strings([]).strings([]).strings([])
-    watcher.record("set_watches_2", watcher.wire.call, Op.SET_WATCHES_2, body.bytes, -8)
-
-
 def failed_writes_fire_nothing(stage: Stage):
     """Nothing has changed, so nothing is told."""
     probe = stage.probe()

@@ -13,7 +13,7 @@ _ordinals = itertools.count(1)
 @contextlib.contextmanager
 def kazoo(server: Server, timeout: float = 10.0, **options):
     """A started client; it is stopped and closed at the end, if it was not before."""
-    client = KazooClient(hosts=server.hosts, timeout=timeout, **options)
+    client = KazooClient(timeout=timeout, **{"hosts": server.hosts} | options)
     client.start(timeout=15)
     try:
         yield client

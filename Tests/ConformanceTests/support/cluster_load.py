@@ -72,13 +72,14 @@ class Known:
 class LoadClient:
     """One session and its operations, one at a time."""
 
-    def __init__(self, name: str, hosts: str, seed: str, write, syncs: bool):
+    def __init__(self, name: str, hosts: str, seed: str, write, syncs: bool, options: dict):
         self.name, self.path, self.write = name, own_path(name), write
         self.random = random.Random(seed)
         #: False where reads are to be linearizable by themselves.
         self.syncs = syncs
         self.client = KazooClient(
             hosts=hosts,
+            **options,
             timeout=SESSION_SECONDS,
             connection_retry={"max_tries": -1, "delay": 0.05, "backoff": 1.5, "max_jitter": 0.2, "max_delay": 0.3},
         )
@@ -331,7 +332,7 @@ def main():
                 history.write(line)
 
         clients = [
-            LoadClient(name, settings["hosts"], f"{settings['seed']}-{name}", write, settings["syncs"])
+            LoadClient(name, settings["hosts"], f"{settings['seed']}-{name}", write, settings["syncs"], settings["options"])
             for name in settings["names"]
         ]
         for client in clients:

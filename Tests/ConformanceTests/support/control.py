@@ -6,10 +6,10 @@ import subprocess
 from .server import Aviary
 
 
-def aviaryctl(*arguments, status: int = 0, cwd=None) -> str:
+def aviaryctl(*arguments, status: int = 0, cwd=None, input: str = "") -> str:
     """What it prints; fails unless it ends with `status`. What it says on standard error comes behind that."""
     command = [str(Aviary.find().with_name("aviaryctl")), *map(str, arguments)]
-    run = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120, cwd=cwd)
+    run = subprocess.run(command, input=input, capture_output=True, text=True, timeout=120, cwd=cwd)
     assert run.returncode == status, f"{command} ended with {run.returncode}:\n{run.stdout}{run.stderr}"
     return run.stdout + run.stderr
 

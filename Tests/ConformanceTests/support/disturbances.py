@@ -105,6 +105,8 @@ class Load:
         self.processes: list[subprocess.Popen] = []
         #: Whether clients watch /zookeeper/config, and go where it says.
         self.follows_list = False
+        #: For kazoo.
+        self.options = {}
 
     def history_path(self, number: int) -> pathlib.Path:
         return self.folder / f"history-{number}.jsonl"
@@ -121,6 +123,7 @@ class Load:
                 "names": self.names[replica.number],
                 "seed": self.seed,
                 "syncs": self.syncs,
+                "options": self.options,
                 "follows list": self.follows_list,
                 "history": str(self.history_path(replica.number)),
             }

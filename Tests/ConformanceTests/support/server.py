@@ -137,6 +137,10 @@ class Server:
         assert status is None or ended == status, f"{self.name} ended with {ended}, not {status}:\n{text}"
         return text
 
+    def figure(self, name: str) -> int:
+        """One of `mntr`."""
+        return int(re.search(rf"^zk_{name}\t(.*)$", four_letter_word(self.port, b"mntr").decode(), re.M)[1])
+
     @property
     def is_running(self) -> bool:
         return self.process is not None and self.process.poll() is None
@@ -209,6 +213,8 @@ class ZooKeeper(Server):
     def __init__(self, folder: pathlib.Path, port: int | None = None):
         super().__init__(folder, port)
         self.data = self.folder / "data"
+        #: Further lines of its zoo.cfg.
+        self.settings = {}
 
     def command(self) -> list[str]:
         java = shutil.which("java")
@@ -219,6 +225,7 @@ class ZooKeeper(Server):
             f"tickTime=2000\ndataDir={self.data}\nclientPort={self.port}\nclientPortAddress=127.0.0.1\n"
             "admin.enableServer=false\n4lw.commands.whitelist=*\nextendedTypesEnabled=true\nmaxClientCnxns=0\nenforceQuota=true\n"
             f"DigestAuthenticationProvider.superDigest={self.superuser_digest}\n"
+            + "".join(f"{key}={value}\n" for key, value in self.settings.items())
         )
         return [
             *(java, "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"),

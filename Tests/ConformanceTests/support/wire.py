@@ -120,6 +120,7 @@ BODIES = {
     Op.FILTERED_LIST_WITH_DATA: lambda r: (
         r.strings(), Stat.read(r), [Stat.read(r) for _ in range(r.int32())], [r.buffer() for _ in range(r.int32())]
     ),
+    Op.SASL: lambda r: r.buffer(),
     Op.LIST_RECURSIVE: lambda r: r.strings(),
     Op.WHO_AM_I: lambda r: sorted((r.string(), r.string()) for _ in range(r.int32())),
 }
@@ -128,9 +129,11 @@ BODIES = {
 class Wire:
     """One connection. Requests take the next xid by themselves; replies are decoded by the request of their xid."""
 
-    def __init__(self, port: int, seconds: float = 10.0):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=seconds)
+    def __init__(self, port: int, seconds: float = 10.0, tls=None, source: str | None = None):
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=seconds, source_address=source and (source, 0))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
         self.next_xid = 1
         self.pending: dict[int, int] = {}
         self.session: Session | None = None

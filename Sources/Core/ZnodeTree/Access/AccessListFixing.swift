@@ -8,13 +8,13 @@ enum AccessListFixing {
     /// - Returns: the encoded list; empty for "anybody may do everything".
     /// - Throws: INVALIDACL for a list that is null or empty, an unknown scheme, an id that is not one of its scheme,
     ///   or `auth` from a connection that has proven nothing.
-    static func fixed(_ list: RawSpan, identities: RawSpan) throws(TreeFailure) -> [UInt8] {
+    static func fixed(_ list: RawSpan, identities: RawSpan, version: UInt16) throws(TreeFailure) -> [UInt8] {
         if isOpen(list) { return [] }
         do {
             guard try AccessListReader(list).remainingCount <= Limits.accessEntryCountMax else {
                 throw TreeFailure.refused(.invalidACL)
             }
-            let entries = try fixedEntries(list, identities)
+            let entries = try fixedEntries(list, identities, version)
             guard !entries.isEmpty, entries.count <= Limits.accessEntryCountMax else {
                 throw TreeFailure.refused(.invalidACL)
             }
@@ -34,7 +34,8 @@ enum AccessListFixing {
         return list.equals(bytes)
     }
 
-    private static func fixedEntries(_ list: RawSpan, _ identities: RawSpan) throws -> [AccessEntry] {
+    private static func fixedEntries(_ list: RawSpan, _ identities: RawSpan, _ version: UInt16) throws -> [AccessEntry]
+    {
         var reader = JuteReader(list)
         var given: [AccessEntry] = []
         for entry in try AccessList(from: &reader).entries where !given.contains(entry) { given.append(entry) }
@@ -47,7 +48,7 @@ enum AccessListFixing {
                     entries.append(AccessEntry(permissions: entry.permissions, scheme: identity.0, id: identity.1))
                 }
             } else {
-                guard isValid(entry) else { throw TreeFailure.refused(.invalidACL) }
+                guard isValid(entry, version) else { throw TreeFailure.refused(.invalidACL) }
                 entries.append(entry)
             }
             guard entries.count <= Limits.accessEntryCountMax else { throw TreeFailure.refused(.invalidACL) }
@@ -66,11 +67,12 @@ enum AccessListFixing {
         return proven
     }
 
-    private static func isValid(_ entry: AccessEntry) -> Bool {
+    private static func isValid(_ entry: AccessEntry, _ version: UInt16) -> Bool {
         switch String(decoding: entry.scheme, as: UTF8.self) {
         case "world": entry.id == Array("anyone".utf8)
         case "digest": isDigest(entry.id)
         case "ip": unsafe AddressRange(entry.id.span.bytes) != nil
+        case "x509", "sasl", "user": version >= CommandVersion.fourth && !entry.id.isEmpty
         default: false
         }
     }

@@ -8,18 +8,21 @@ package enum CommandVersion {
     package static let second: UInt16 = 2
     /// The list of servers is replicated state.
     package static let third: UInt16 = 3
+    /// Access lists may name the schemes `x509`, `sasl` and `user`.
+    package static let fourth: UInt16 = 4
 
     /// - Parameter kind: an op code of ZooKeeper's.
     package static func needed(by kind: Int32, _ body: RawSpan) -> UInt16 {
         var reader = JuteReader(body)
         let operation = OpCode(rawValue: kind)
         guard operation == .multi else { return needed(by: operation, &reader) ?? 1 }
+        var highest: UInt16 = 1
         while let header = try? MultiHeader(from: &reader), !header.isDone,
             let version = needed(by: header.operation, &reader)
         {
-            if version > 1 { return version }
+            highest = max(highest, version)
         }
-        return 1
+        return highest
     }
 
     /// Goes past the request; nil if it cannot be read.
@@ -29,16 +32,36 @@ package enum CommandVersion {
             switch operation {
             case .create, .create2, .createContainer, .createTTL:
                 let request = try CreateRequest(from: &reader, hasTTL: operation == .createTTL)
-                return request.path.isOfQuota ? second : 1
+                return try namesLogin(request.accessList) ? fourth : request.path.isOfQuota ? second : 1
+            case .createIfNotExists:
+                let request = try CreateRequest(from: &reader, hasTTL: false)
+                return try namesLogin(request.accessList) ? fourth : second
+            case .setACL:
+                let request = try SetACLRequest(from: &reader)
+                return try namesLogin(request.accessList) ? fourth : 1
+            case .tryRemove, .removeRecursive, .checkNotExists:
+                _ = try DeleteRequest(from: &reader)
+                return second
+            case .checkStat:
+                _ = try CheckStatRequest(from: &reader)
+                return second
             case .delete, .check: _ = try DeleteRequest(from: &reader)
             case .setData: return try SetDataRequest(from: &reader).path.isOfQuota ? second : 1
             case .reconfig: return third
-            default: return operation.isKeeperWrite ? second : 1
+            default: break
             }
             return 1
         } catch {
             return nil
         }
+    }
+
+    private static func namesLogin(_ list: RawSpan) throws(JuteError) -> Bool {
+        var reader = try AccessListReader(list)
+        while let entry = try reader.next() {
+            if entry.scheme.equals("x509") || entry.scheme.equals("sasl") || entry.scheme.equals("user") { return true }
+        }
+        return false
     }
 }
 

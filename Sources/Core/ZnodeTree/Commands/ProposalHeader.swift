@@ -12,7 +12,7 @@ package import CoreTypes
 package struct ProposalHeader: Equatable, Sendable {
     package static let encodedByteCount = 16
     /// The newest version that this code executes.
-    package static let stateMachineVersion: UInt16 = 3
+    package static let stateMachineVersion: UInt16 = 4
 
     package var version: UInt16
     package var commandCount: UInt32

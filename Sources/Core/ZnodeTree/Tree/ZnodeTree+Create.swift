@@ -12,7 +12,8 @@ extension ZnodeTree {
         guard let mode = CreateMode(rawValue: request.flags) else { throw .refused(.badArguments) }
         let owner = try owner(mode, request.ttlMilliseconds, kind: kind, session: context.session)
         guard let parts = PathParts(request.path), !request.path.containsZero else { throw .refused(.badArguments) }
-        let accessList = try AccessListFixing.fixed(request.accessList, identities: context.identities)
+        let accessList = try AccessListFixing.fixed(
+            request.accessList, identities: context.identities, version: meta.commandVersion)
         guard let parent = try existing(parts.parent) else { throw .refused(.noNode) }
         try check(.create, parent, context)
         let data: RawSpan

@@ -53,7 +53,8 @@ extension ZnodeTree {
         _ request: borrowing SetACLRequest, context: borrowing CommandContext, output: ApplyOutput
     ) throws(TreeFailure) {
         try checkPath(request.path)
-        let accessList = try AccessListFixing.fixed(request.accessList, identities: context.identities)
+        let accessList = try AccessListFixing.fixed(
+            request.accessList, identities: context.identities, version: meta.commandVersion)
         guard let index = try existing(request.path) else { throw .refused(.noNode) }
         try check(.admin, index, context)
         try checkVersion(request.version, active[index].node.aversion)

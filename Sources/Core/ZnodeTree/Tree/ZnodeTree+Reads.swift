@@ -36,9 +36,21 @@ extension ZnodeTree {
     /// The fixed part of a znode, whoever asks; nil if there is none.
     package mutating func znode(at path: RawSpan) throws(TreeFailure) -> Znode? { try find(path)?.node }
 
-    /// What a watch that is set again compares: the Stat whoever asks, nil if the znode is gone.
-    package mutating func statForWatch(_ path: RawSpan) throws(TreeFailure) -> Stat? {
-        try find(path)?.node.stat
+    /// What a watch that is set again compares; nil if the znode is gone.
+    package mutating func statForWatch(_ path: RawSpan, identities: RawSpan) throws(TreeFailure) -> Stat? {
+        guard let found = try find(path) else { return nil }
+        guard unsafe AccessCheck.allows(.read, RawSpan(found.accessList), identities) else { throw .refused(.noAuth) }
+        return found.node.stat
+    }
+
+    /// Whether somebody could find a path by listing from the root, and read it, as far as it exists.
+    package mutating func isVisible(_ path: RawSpan, identities: RawSpan) throws(TreeFailure) -> Bool {
+        for end in stride(from: 1, through: path.byteCount, by: 1)
+        where end == 1 || end == path.byteCount || path.byte(at: end) == UInt8(ascii: "/") {
+            guard let found = try find(path.extracting(0..<end)) else { break }
+            guard unsafe AccessCheck.allows(.read, RawSpan(found.accessList), identities) else { return false }
+        }
+        return true
     }
 
     /// Appends `{acl, stat}`. Who may not administer the znode gets its digests masked (`getACL` of ZooKeeper 3.9).

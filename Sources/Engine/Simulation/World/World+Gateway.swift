@@ -303,7 +303,7 @@ extension World {
     ) {
         for watch in watches {
             let bytes = Array(history.paths.text(of: watch.path).utf8)
-            let stat = engine.read { tree in unsafe try? tree.statForWatch(bytes.span.bytes) }
+            let stat = engine.read { tree in unsafe try? tree.statForWatch(bytes.span.bytes, identities: RawSpan()) }
             let rearming: WatchRearming
             switch watch.kind {
             case .data: rearming = .data(mzxid: stat?.mzxid, relativeZxid: zxid.wireValue)

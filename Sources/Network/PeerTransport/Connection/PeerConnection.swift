@@ -1,6 +1,7 @@
 import Consensus
 import CoreTypes
 import NIOCore
+internal import TLS
 
 /// One connection with another replica: the last handler of its channel, from bytes to bodies and from bodies to bytes.
 ///
@@ -31,6 +32,9 @@ final class PeerConnection: ChannelInboundHandler {
     var heldUntil: Int64?
     /// When it was welcomed, in nanoseconds of the monotonic clock.
     var establishedAt: Int64 = 0
+
+    /// What the peer showed; nil without TLS.
+    private(set) var certificate: ShownCertificate?
 
     var context: ChannelHandlerContext?
     private var handshake: Handshake?
@@ -76,11 +80,29 @@ final class PeerConnection: ChannelInboundHandler {
     }
 
     func channelActive(context: ChannelHandlerContext) {
-        guard phase == .handshake, let terms = transport.open(self) else { return }
+        guard phase == .handshake, transport.open(self) else { return }
         let milliseconds = transport.options.handshakeMillisecondsMax
         timeout = context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(Int64(milliseconds))) {
             self.end(.refused(.tooSlow(milliseconds: milliseconds)))
         }
+        let awaitsTLS = transport.tls.map { target == nil || $0.isDialled } ?? false
+        if !awaitsTLS { beginHandshake() }
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        switch event as? TLSEvent {
+        case .plain: beginHandshake()
+        case .established(let shown?):
+            certificate = shown
+            beginHandshake()
+        case .established(nil): end(.refused(.tls("it shows no certificate")))
+        case .refused(let reason, let holder): end(.refused(.tls(reason + (holder.map { " (\($0))" } ?? ""))))
+        case .beginning, nil: break
+        }
+    }
+
+    private func beginHandshake() {
+        guard phase == .handshake, let terms = transport.terms(for: self) else { return }
         var handshake = target.map { Handshake(dialling: $0, terms) } ?? Handshake(accepting: terms)
         takeOutput(of: &handshake)
         self.handshake = handshake
@@ -170,6 +192,13 @@ final class PeerConnection: ChannelInboundHandler {
     }
 
     private func establish(_ facts: PeerFacts) {
+        let replica = facts.identity.replica
+        if let certificate,
+            let reason = transport.tls?.refusal(
+                of: certificate, as: replica, hosts: transport.peer(replica)?.hosts ?? [])
+        {
+            return end(.refused(.tls(reason)))
+        }
         timeout?.cancel()
         takesParts = handshake?.agreesOnParts(with: facts) ?? false
         output.sendsParts = takesParts

@@ -30,6 +30,8 @@ enum Refusal: Equatable {
     /// It ended before the handshake did.
     case cutShort
     case unreachable(String)
+    /// TLS failed, or the certificate is that of somebody else.
+    case tls(String)
 
     /// One word for those that are alike, for the log.
     var kind: String {
@@ -51,6 +53,8 @@ enum Refusal: Equatable {
         case .notLoopback: "not loopback"
         case .cutShort: "cut short"
         case .unreachable: "unreachable"
+        // Those of BoringSSL and of `TLSEvent`, before the name of a holder.
+        case .tls(let reason): "TLS " + reason.prefix(19)
         }
     }
 
@@ -59,7 +63,7 @@ enum Refusal: Equatable {
         switch self {
         case .foreign, .tooLong, .byPeer, .cutShort, .unreachable, .crowded: false
         case .version, .malformed, .secretOnOneSide, .badProof, .otherReceiver, .otherSender, .impossibleReplica,
-            .otherCluster, .unwelcome, .tooSlow, .notLoopback:
+            .otherCluster, .unwelcome, .tooSlow, .notLoopback, .tls:
             true
         }
     }
@@ -68,7 +72,7 @@ enum Refusal: Equatable {
 extension Refusal: CustomStringConvertible {
     var description: String {
         switch self {
-        case .foreign: "its first bytes are not those of a replica"
+        case .foreign: "its first bytes are not those of a replica, or only it speaks TLS"
         case .version(let theirs, let own):
             "its version is \(theirs), and this one's is \(own): no version is known to both"
         case .tooLong(let byteCount): "a greeting of \(byteCount) bytes is too long"
@@ -88,6 +92,7 @@ extension Refusal: CustomStringConvertible {
         case .notLoopback: "it is not on this machine, and no secret is shared"
         case .cutShort: "it ended before the handshake did"
         case .unreachable(let reason): reason
+        case .tls(let reason): "TLS: \(reason)"
         }
     }
 }

@@ -26,6 +26,15 @@ final class AuditLog: ApplyObserver {
         write(["user": "server", "operation": "\(operation)", "result": "\(result)"])
     }
 
+    /// A login of a user whom the server knows.
+    func note(login connection: ClientConnection, scheme: String, user: String, hasSucceeded: Bool) {
+        write([
+            "session": "\(hexadecimal(connection.machine.session))", "user": "\(scheme):\(user)",
+            "ip": "\(connection.address?.ipAddress ?? "")", "operation": "login",
+            "result": hasSucceeded ? "success" : "failure",
+        ])
+    }
+
     func applied(_ slot: Slot, proposal: RawSpan, lastZxid: Zxid, output: ApplyOutput) {
         guard var reader = try? CommandReader(proposal) else { return }
         var (commandIndex, result, event): (Int32, Int, Int) = (0, 0, 0)
@@ -155,7 +164,11 @@ final class AuditLog: ApplyObserver {
             var list = JuteReader(request.accessList)
             let entries = try AccessList(from: &list).entries.map { entry in
                 let letters = zip("rwcda", 0...).filter { entry.permissions.rawValue >> $0.1 & 1 != 0 }.map(\.0)
-                return String(decoding: entry.scheme + [UInt8(ascii: ":")] + entry.id, as: UTF8.self) + ":"
+                // A digest is a quick hash of a password, and by mistake often the password itself; so is what follows `auth`.
+                let isPlain = ["world", "ip", "x509", "sasl"].contains(String(decoding: entry.scheme, as: UTF8.self))
+                let user = Array(entry.id.prefix { $0 != UInt8(ascii: ":") })
+                let id = isPlain || user == entry.id ? entry.id : user + Array(":x".utf8)
+                return String(decoding: entry.scheme + [UInt8(ascii: ":")] + id, as: UTF8.self) + ":"
                     + String(letters)
             }
             return [
@@ -177,10 +190,14 @@ final class AuditLog: ApplyObserver {
             .ipAddress
         var names: [String] = []
         while let identity = try? reader.next() {
-            let isSuper = identity.scheme.equals("super")
-            // A name of a digest is whatever its user says.
-            let name = String(text(identity.id).prefix { $0 != ":" }).replacing(",", with: "\\,")
-            let known = isSuper ? "super" : name == "super" ? "digest:super" : name
+            let (scheme, id) = (text(identity.scheme), [UInt8](copying: identity.id))
+            let shown = ClientIdentities.Identity(scheme: Array(scheme.utf8), id: id).name
+            let escaped = shown.flatMap {
+                $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "\\") ? [UInt8(ascii: "\\"), $0] : [$0]
+            }
+            let name = String(decoding: escaped, as: UTF8.self)
+            // A name of a digest is whatever its user says, but has no colon: it cannot pass for one that was proven.
+            let known = scheme == "super" ? scheme : scheme == "digest" && name != "super" ? name : "\(scheme):\(name)"
             if !names.contains(known) { names.append(known) }
         }
         if let address { names.append(address) }

@@ -67,6 +67,10 @@ extension ServerOpening {
             server.endings.note("no snapshot was given over HTTP", error, client: client)
             return eventLoop.makeSucceededFuture(Self.json("snapshot", error: error, status: status))
         }
+        // A digest opens no door here that it does not open at the client port.
+        guard !configuration.security.requiresLogin || configuration.security.requiredSchemes.contains("digest") else {
+            return refuse("Not authorized: a login is required that HTTP cannot carry; use aviaryctl snapshot", 403)
+        }
         guard let authorization = question.authorization else {
             return refuse("Auth info is missing for the command", 401)
         }

@@ -142,10 +142,10 @@ extension ZooKeeperServer {
     }
 
     private func connectionLists(isLong: Bool) -> Members {
-        [
-            ("connections", .list(connections.all.map { .object($0.members(isLong: isLong, now: now)) })),
-            ("secure_connections", .list([])),
-        ]
+        [("connections", false), ("secure_connections", true)].map { name, isEncrypted in
+            let listed = connections.all.filter { $0.login.isEncrypted == isEncrypted }
+            return (name, .list(listed.map { .object($0.members(isLong: isLong, now: now)) }))
+        }
     }
 
     /// A number where the text is one.

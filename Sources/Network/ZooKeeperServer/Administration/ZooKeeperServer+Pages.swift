@@ -70,6 +70,7 @@ extension ZooKeeperServer {
         let (anyone, bytes, names) = (ClientIdentities(address: []).encoded, ByteBuilder(), ByteBuilder())
         let encodedPath = Array(path.utf8)
         do throws(any Error) {
+            guard configuration.servesAnybody else { throw TreeFailure.refused(.noAuth) }
             let stat = try engine.shared.withLock { tree throws(TreeFailure) in
                 _ = try tree.getData(encodedPath.span.bytes, identities: anyone.bytes, into: bytes)
                 let stat = try tree.stat(encodedPath.span.bytes, identities: anyone.bytes)

@@ -1,3 +1,5 @@
+internal import Crypto
+
 /// Turns an auth packet into the identities that it proves.
 ///
 /// Schemes: `digest`, whose credentials are `user:password` and whose identity is `user:base64(sha1("user:password"))`
@@ -15,7 +17,8 @@ struct Authenticator {
         switch scheme {
         case Authenticator.digest:
             let id = Authenticator.digestIdentity(of: credentials)
-            if id == superDigest {
+            // Digests are compared in constant time.
+            if let superDigest, SHA256.hash(data: id) == SHA256.hash(data: superDigest) {
                 guard identities.add(ClientIdentities.Identity(scheme: Authenticator.superScheme, id: [])) else {
                     return false
                 }
@@ -27,6 +30,9 @@ struct Authenticator {
             return text == id || identities.add(ClientIdentities.Identity(scheme: scheme, id: text))
         case Authenticator.address:
             return true
+        case Array("x509".utf8):
+            // Proven by the handshake, or not at all.
+            return identities.proven.contains { $0.scheme == scheme }
         default:
             return false
         }
@@ -36,7 +42,7 @@ struct Authenticator {
     static func digestIdentity(of credentials: [UInt8]) -> [UInt8] {
         let colon = UInt8(ascii: ":")
         let user = credentials.prefix { $0 != colon }
-        return Array(user) + [colon] + Base64.encode(SHA1.hash(credentials))
+        return Array(user) + [colon] + Base64.encode(Insecure.SHA1.hash(data: credentials))
     }
 
     private static let digest = Array("digest".utf8)

@@ -39,3 +39,10 @@ struct ClientIdentities {
         return true
     }
 }
+
+extension ClientIdentities.Identity {
+    init(_ scheme: String, _ name: String) { self.init(scheme: Array(scheme.utf8), id: Array(name.utf8)) }
+
+    /// What may be shown of it: of a digest, which is made of a password, only the user.
+    var name: [UInt8] { scheme.elementsEqual("digest".utf8) ? Array(id.prefix { $0 != UInt8(ascii: ":") }) : id }
+}

@@ -52,6 +52,7 @@ package struct ConfigurationFile: Equatable, Sendable {
     private var source: String
     private var problems: [ConfigurationNote] = []
     private var pages = HTTPKeys()
+    private var securityEntries: [String: SecurityJudge.Entry] = [:]
     private var lineOfKey: [String: Int] = [:]
 
     /// - Parameters:
@@ -81,6 +82,7 @@ package struct ConfigurationFile: Equatable, Sendable {
             take(entry)
         }
         checkTogether()
+        judgeSecurity()
         (server.administration, server.metrics) = (pages.administration, pages.metrics)
         if !problems.isEmpty { throw ConfigurationError(problems: problems) }
         // Equal files are equal wherever their keys stood.
@@ -107,14 +109,16 @@ package struct ConfigurationFile: Equatable, Sendable {
         if !problems.isEmpty { throw ConfigurationError(problems: problems) }
     }
 
-    /// Refuses to serve anybody where only an encrypted port was asked for.
+    /// Whether clients are served without TLS: not where only an encrypted port was asked for.
     ///
-    /// - Parameter hasPort: whether another one was asked for elsewhere.
-    package func checkSecurePort(hasPort: Bool) throws(ConfigurationError) {
-        guard securePortLine > 0, clientPortLine == 0, !hasPort else { return }
-        let text =
-            "secureClientPort alone: TLS is not served by this version, and a port that anyone can read was not asked for; "
-            + "if it is wanted, add clientPort"
+    /// - Parameter isNamed: whether such a port was asked for elsewhere.
+    /// - Throws: if that leaves no port.
+    package func hasPlainPort(isNamed: Bool) throws(ConfigurationError) -> Bool {
+        guard securePortLine > 0 || server.security.securePort != nil, clientPortLine == 0, !isNamed else {
+            return true
+        }
+        if server.security.securePort != nil { return false }
+        let text = "secureClientPort needs a key: name ssl.keyStore.location or aviary.tlsDirectory"
         throw ConfigurationError(problems: [ConfigurationNote(file: file, line: securePortLine, text: text)])
     }
 
@@ -123,7 +127,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         source = property.source
         switch ConfigurationKey(property.name) {
         case .frameByteCount, .outstandingRequests, .fourLetterWords, .superDigest, .commandsPerCheckpoint,
-            .connectionCount, .listenBacklog, .administration, .quotaEnforcement, .audit, .refused, .without:
+            .connectionCount, .listenBacklog, .administration, .quotaEnforcement, .audit, .security, .without:
             take(PropertiesText.Entry(line: 0, key: property.name, value: property.value))
         default:
             warn(0, "\(property.name) is no system property that ZooKeeper reads, and ignored: write it into the file")
@@ -136,7 +140,9 @@ package struct ConfigurationFile: Equatable, Sendable {
         var isSlip = !entry.hasSeparator && entry.value.isEmpty
         if !entry.hasSeparator, case .unknown = key { isSlip = true }
         guard !isSlip, !entry.key.isEmpty else {
-            let line = entry.value.isEmpty ? entry.key : "\(entry.key) \(entry.value)"
+            let line =
+                entry.value.isEmpty || entry.key.lowercased().contains("password")
+                ? entry.key : "\(entry.key) \(entry.value)"
             return refuse(entry.line, "\(line) is not key=value; begin the line with # if it is a comment")
         }
         switch key {
@@ -185,8 +191,8 @@ package struct ConfigurationFile: Equatable, Sendable {
         case .policy: takePolicy(entry)
         case .dynamicConfiguration:
             dynamicConfigurationFile = text(entry, "the file with the server.N lines")
-        case .refused(let reason):
-            guard entry.value.lowercased() != "true" else { return refuse(entry.line, "\(entry.key)=true: \(reason)") }
+        case .security(let name):
+            securityEntries[name] = SecurityJudge.Entry(value: entry.value, file: source, line: entry.line)
         case .without(let reason): warn(entry.line, "\(entry.key) \(reason); the line is ignored")
         case .unknown:
             warn(
@@ -350,6 +356,14 @@ package struct ConfigurationFile: Equatable, Sendable {
     }
 
     // MARK: Values together
+
+    private mutating func judgeSecurity() {
+        var judge = SecurityJudge(exchange(&securityEntries, with: [:]))
+        server.security = judge.judge()
+        if server.security.auditPath != nil { server.isAudited = true }
+        warnings = (warnings + judge.warnings).sorted { $0.line < $1.line }
+        problems = (problems + judge.problems).sorted { $0.line < $1.line }
+    }
 
     private mutating func checkTogether() {
         securePortLine = lineOfKey["secureClientPort"] ?? 0

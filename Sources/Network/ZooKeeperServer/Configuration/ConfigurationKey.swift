@@ -37,8 +37,8 @@ enum ConfigurationKey {
     /// `server.N`, with N.
     case server(number: String)
     case dynamicConfiguration
-    /// Protects something where it is true, and is not served: to start without it would be to start unprotected.
-    case refused(because: String)
+    /// One of `SecurityJudge`, by its name.
+    case security(String)
     /// Known, and answered by a warning that says why it means nothing here.
     case without(meaning: String)
     case unknown
@@ -81,7 +81,8 @@ enum ConfigurationKey {
         + "be silent is not counted in ticks"
     private static let quorums = "has no meaning here: a quorum is more than half of the voters, each with one vote"
     private static let sessions = "has no meaning here: every session is known to all servers"
-    private static let transport = "TLS is not served by this version: only the plain client port is opened"
+    private static let transport = "is not needed: there is one kind of connection, with TLS or without"
+    private static let reloading = "is always on: files of keys are read again when they change"
     private static let quotas = "is not needed: memory, queues and requests are bounded by this server's own limits"
     private static let log = "is ZooKeeper's log format's; this server's log prepares and recycles its own segments"
     private static let snapshots =
@@ -95,8 +96,7 @@ enum ConfigurationKey {
         "version": cluster,
         "connectToLearnerMasterLimit": cluster, "oraclePath": quorums, "localSessionsEnabled": sessions,
         "localSessionsUpgradingEnabled": sessions, "commitLogCount": cluster, "readonlymode.enabled": cluster,
-        "secureClientPort": transport, "secureClientPortAddress": transport, "portUnification": transport,
-        "client.portUnification": transport, "sslQuorumReloadCertFiles": transport,
+        "client.certReload": reloading, "sslQuorumReloadCertFiles": reloading,
         "serverCnxnFactory": transport,
         "preAllocSize": log, "txnLogSizeLimitInKb": log, "fsync.warningthresholdms": log, "flushDelay": log,
         "maxWriteQueuePollTime": log, "maxBatchSize": log,
@@ -113,26 +113,12 @@ enum ConfigurationKey {
         "jute.maxbuffer.extrasize": quotas, "nio.sessionlessCnxnTimeout": quotas,
         "znode.container.checkIntervalMs": "has no effect: containers and timed znodes are looked after all the time",
         "db.autocreate": "has no effect: an empty data directory is initialized, a damaged one is never",
-        "enforce.auth.schemes": "means nothing without enforce.auth.enabled",
     ]
-
-    /// Keys that protect, and why they are refused.
-    private static let protecting: [String: String] = [
-        "sessionRequireClientSASLAuth": protection, "enforce.auth.enabled": protection,
-        "sslQuorum":
-            "the servers prove who they are to each other by a shared secret, and what they send can be read on "
-            + "the way; if that will do, remove the line",
-    ]
-    private static let protection =
-        "this version serves clients that have not logged in; if access lists will do, remove the line"
 
     /// The same for whole families of keys.
     private static let prefixes: [(prefix: String, reason: String)] = [
         ("group.", quorums), ("weight.", quorums), ("quorum.", cluster), ("multiAddress.", cluster),
-        ("ssl.", transport), ("netty.", transport),
-        ("authProvider.", "has no effect: identities are proven by digest and address only"),
-        ("X509AuthenticationProvider.", transport),
-        ("sasl.", "SASL is not served by this version"), ("kerberos.", "SASL is not served by this version"),
+        ("netty.", transport),
         ("nio.", quotas), ("connection", quotas),
     ]
 
@@ -142,8 +128,8 @@ enum ConfigurationKey {
             self = key
         } else if let reason = ConfigurationKey.withoutMeaning[name] {
             self = .without(meaning: reason)
-        } else if let reason = ConfigurationKey.protecting[name] {
-            self = .refused(because: reason)
+        } else if SecurityJudge.keys.contains(name) || SecurityJudge.prefixes.contains(where: name.hasPrefix) {
+            self = .security(name)
         } else if let number = ConfigurationKey.serverNumber(name) {
             self = .server(number: number)
         } else if name.hasPrefix("admin.") {
@@ -167,7 +153,10 @@ enum ConfigurationKey {
             ClusterPolicy.groupPrefix + "*", ClusterPolicy.leadersKey, ClusterPolicy.neverLeadKey,
             ClusterPolicy.leaseKey,
         ]
-        return (Array(read.keys) + policy + ["admin.*", "dynamicConfigFile", "metricsProvider.*", "server.N"]).sorted()
+        let security = SecurityJudge.keys + SecurityJudge.prefixes.map { $0 + "*" }
+        return
+            (Array(read.keys) + policy + security + ["admin.*", "dynamicConfigFile", "metricsProvider.*", "server.N"])
+            .sorted()
     }
 
     /// Whether a key is `server.N`, of which there may be many.

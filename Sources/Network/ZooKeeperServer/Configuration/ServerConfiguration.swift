@@ -1,4 +1,5 @@
 import CoreTypes
+internal import TLS
 
 /// How clients are served.
 package struct ServerConfiguration: Sendable, Equatable {
@@ -6,6 +7,9 @@ package struct ServerConfiguration: Sendable, Equatable {
     package var clientAddress = "127.0.0.1"
     /// 0 takes a free one.
     package var clientPort = 2181
+    /// False where only `SecuritySettings.securePort` is listened on.
+    package var hasPlainPort = true
+    package var security = SecuritySettings()
     /// Connections that may wait to be accepted.
     package var listenBacklog = 1_024
     /// The unit from which the bounds of session timeouts follow.
@@ -87,6 +91,18 @@ package struct ServerConfiguration: Sendable, Equatable {
     package static let frameByteCountRange = 1_024...Limits.frameByteCountCeiling
 
     package init() {}
+
+    typealias ClientPlace = (address: String, port: Int, isSecure: Bool)
+
+    var clientPlaces: [ClientPlace] {
+        (hasPlainPort ? [(clientAddress, clientPort, false)] : [])
+            + (security.securePort.map { [(security.secureAddress ?? clientAddress, $0, true)] } ?? [])
+    }
+
+    /// Whether a client that proves nothing is served. If not, "anyone" of an access list is not whoever asks over HTTP.
+    var servesAnybody: Bool {
+        !security.requiresLogin && (hasPlainPort || security.clientTLS?.clientCertificate != .need)
+    }
 
     /// What clients may ask for, and the server grants, as a session's timeout.
     package var sessionTimeoutMilliseconds: ClosedRange<Int> {

@@ -23,7 +23,8 @@ package struct SystemProperty: Equatable, Sendable {
         let others = [
             "zookeeper.log.", "zookeeper.root.", "zookeeper.console.", "zookeeper.tracelog.", "zookeeper.jmx.",
         ]
-        return name == "jute.maxbuffer" || name.hasPrefix("zookeeper.") && !others.contains { name.hasPrefix($0) }
+        return name == "jute.maxbuffer" || name == SecurityJudge.jaasKey
+            || name.hasPrefix("zookeeper.") && !others.contains { name.hasPrefix($0) }
     }
 
     private static func words(of text: String) -> [String] {

@@ -14,7 +14,7 @@ extension ClientConnection {
         case .ahead, .connecting, .closing, .closed: return true
         case .served: break
         }
-        if isPaused { return true }
+        if isPaused || login.isBeingChecked { return true }
         let outstanding = machine.outstandingCount
         if outstanding == 0 { return isBehindInReading }
         return outstanding >= server.configuration.outstandingRequestsPerConnectionMax || server.isCongested
@@ -90,7 +90,7 @@ extension ClientConnection {
             case .served:
                 let hasMuchToSend = isBehind || output.readableBytes >= Self.outputByteCountPause
                 let hasManyWaiting = kept.count >= Self.keptCountPause || kept.byteCount >= Self.keptByteCountPause
-                guard hasMuchToSend || hasManyWaiting else { break }
+                guard hasMuchToSend || hasManyWaiting || login.isBeingChecked else { break }
                 isPaused = true
                 return offset
             case .ahead, .connecting: return offset
@@ -115,10 +115,11 @@ extension ClientConnection {
         return offset
     }
 
-    /// Whoever has no session yet gets no memory.
+    /// Whoever has no session yet, or lacks a login that is required, gets no memory.
     private var frameByteCountMax: Int {
         let most = server.configuration.frameByteCountMax
-        return machine.phase == .awaitingConnect ? min(most, Limits.firstFrameByteCountMax) : most
+        if machine.phase == .awaitingConnect { return min(most, Limits.firstFrameByteCountMax) }
+        return login.isRequired ? min(most, Self.loginFrameByteCountMax) : most
     }
 
     private func refuse(length: Int32) {
@@ -127,7 +128,8 @@ extension ClientConnection {
         cutOff(
             length > most
                 ? "a frame of \(length) bytes, more than jute.maxbuffer (\(most)) allows"
-                : "a first frame of \(length) bytes, more than any client has to say before it has a session")
+                : "a first frame of \(length) bytes, more than any client has to say before it has a session and is logged in"
+        )
     }
 
     /// A frame has begun and is not whole: what all of them may take is bounded.
@@ -165,9 +167,13 @@ extension ClientConnection {
     }
 
     private func take(_ header: RequestHeader, body: RawSpan) {
-        let action =
-            header.operation == .auth
-            ? authenticate(header, body: body) : machine.received(header, at: server.now)
+        if header.operation == .auth || header.operation == .sasl || login.isRequired {
+            return takeLogin(header, body: body)
+        }
+        act(machine.received(header, at: server.now), on: header, body: body)
+    }
+
+    func act(_ action: ConnectionStateMachine.RequestAction, on header: RequestHeader, body: RawSpan) {
         switch action {
         case .submit(let sequence, let followsWaiting):
             if followsWaiting, server.engine.batchNumber == lastBatchNumber { server.engine.endBatch() }
@@ -234,6 +240,7 @@ extension ClientConnection {
             return cutOff("a first frame of \(frame.byteCount) bytes that is no connect request")
         }
         server.statistics.connectRequests += 1
+        if login.isRequired, !server.doorkeeper.admit(self) { return }
         // Alone there is nobody who could know more.
         readsAreLinearizable = server.configuration.readsAreLinearizable && server.engine.isClustered
         connect(request)
@@ -259,42 +266,6 @@ extension ClientConnection {
         }
     }
 
-    // MARK: Identities
-
-    private func authenticate(_ header: RequestHeader, body: RawSpan) -> ConnectionStateMachine.RequestAction {
-        var reader = JuteReader(body)
-        guard let packet = try? AuthPacket(from: &reader) else {
-            cutOff("an auth packet that ends too early")
-            return .ignore
-        }
-        let (scheme, credentials) = ([UInt8](copying: packet.scheme), [UInt8](copying: packet.credentials))
-        // No identity, but what every client can say of a session, and says again wherever it connects.
-        let reads = scheme == ReadSetting.scheme ? ReadSetting(credentials) : nil
-        if let reads {
-            readsAreLinearizable = reads == .linearizable && server.engine.isClustered
-            machine.readsAreLinearizable = readsAreLinearizable
-        }
-        let isProven =
-            reads != nil || server.authenticator.prove(scheme: scheme, credentials: credentials, to: &identities)
-        if !isProven { server.noteFailedAuthentication(self, scheme: scheme) }
-        return machine.receivedAuth(header, isProven: isProven, at: server.now)
-    }
-}
-
-/// What a session says of its reads: `addauth reads linearizable`, or `local`.
-private enum ReadSetting {
-    case linearizable
-    case local
-
-    static let scheme = Array("reads".utf8)
-
-    init?(_ credentials: [UInt8]) {
-        switch credentials {
-        case Array("linearizable".utf8): self = .linearizable
-        case Array("local".utf8): self = .local
-        default: return nil
-        }
-    }
 }
 
 /// The bodies of requests that wait for their turn, first in, first out; one run of bytes for all of them.

@@ -29,6 +29,10 @@ extension ClientConnection {
             if let answer = try read(operation, &reader, setsWatch: true, into: bytes) { return answer }
             switch operation {
             case .ping: return .body
+            case .sasl:
+                // What was kept of it is its answer.
+                bytes.append(body)
+                return .body
             case .getACL: return try getACL(body, into: bytes)
             case .multiRead: return try multiRead(body, into: bytes)
             case .getEphemerals: return try getEphemerals(body, into: bytes)
@@ -260,7 +264,7 @@ extension ClientConnection {
         bytes.append(juteString: address?.ipAddress ?? "")
         for identity in identities.proven {
             bytes.append(juteBytes: identity.scheme)
-            bytes.append(juteBytes: Array(identity.id.prefix { $0 != UInt8(ascii: ":") }))
+            bytes.append(juteBytes: identity.name)
         }
         return .body
     }

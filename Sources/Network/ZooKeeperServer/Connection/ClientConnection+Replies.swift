@@ -28,7 +28,7 @@ extension ClientConnection {
     func fail(_ operation: OpCode, xid: Int32, error: ErrorCode, receivedAt: Int64) {
         let zxid: Int64
         switch (operation, error) {
-        case (.auth, _): zxid = 0
+        case (.auth, _), (_, .authFailed), (_, .sessionClosedRequireSASLAuth): zxid = 0
         // As ZooKeeper answers what it does not know.
         case (_, .unimplemented) where RequestKind(operation) == .unknown: zxid = -1
         default: zxid = server.appliedZxid

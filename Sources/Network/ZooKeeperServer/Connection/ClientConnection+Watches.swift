@@ -18,9 +18,10 @@ extension ClientConnection {
     /// What a client that was away waits for: told at once if it has happened, watched for again if not.
     ///
     /// All events of the request precede its reply, and carry zxid -1, as in ZooKeeper. What persistent watches missed is
-    /// not told, as there; and who may read the znode is not asked, as there: the client named it.
+    /// not told, as there. Of a znode that the client may not read nothing is told.
     func setWatches(_ body: RawSpan, hasPersistent: Bool) throws -> LocalAnswer {
         var request = try SetWatchesRequest(body, hasPersistent: hasPersistent)
+        let seen = request.relativeZxid
         while let element = try request.next() {
             let path = element.path
             let kind: WatchKind
@@ -28,13 +29,13 @@ extension ClientConnection {
             switch element.kind {
             case .data:
                 kind = .data
-                rearming = .data(mzxid: try statForWatch(path)?.mzxid, relativeZxid: request.relativeZxid)
+                rearming = try judge(path) { .data(mzxid: $0?.mzxid, relativeZxid: seen) }
             case .exist:
                 kind = .data
-                rearming = .exist(isThere: try statForWatch(path) != nil)
+                rearming = try judge(path) { .exist(isThere: $0 != nil) }
             case .child:
                 kind = .child
-                rearming = .child(pzxid: try statForWatch(path)?.pzxid, relativeZxid: request.relativeZxid)
+                rearming = try judge(path) { .child(pzxid: $0?.pzxid, relativeZxid: seen) }
             case .persistent: (kind, rearming) = (.persistent, .arm)
             case .persistentRecursive: (kind, rearming) = (.persistentRecursive, .arm)
             }
@@ -84,7 +85,16 @@ extension ClientConnection {
         server.mark(self)
     }
 
-    private func statForWatch(_ path: RawSpan) throws(TreeFailure) -> Stat? {
-        try server.engine.shared.withLock { tree throws(TreeFailure) in try tree.statForWatch(path) }
+    private func judge(_ path: RawSpan, _ rearming: (Stat?) -> WatchRearming) throws(TreeFailure) -> WatchRearming {
+        let identities = identities.encoded
+        do throws(TreeFailure) {
+            return rearming(
+                try server.engine.shared.withLock { tree throws(TreeFailure) in
+                    try tree.statForWatch(path, identities: identities.bytes)
+                })
+        } catch {
+            guard error == .refused(.noAuth) else { throw error }
+            return .arm
+        }
     }
 }

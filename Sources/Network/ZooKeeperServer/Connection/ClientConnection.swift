@@ -3,6 +3,7 @@ import Logging
 import NIOCore
 import ReplicaEngine
 import SystemPackage
+internal import TLS
 import ZooKeeperWire
 
 /// One client's connection: the last handler of its channel, from bytes to requests and from results to bytes.
@@ -20,6 +21,7 @@ final class ClientConnection: ChannelDuplexHandler {
     let server: ZooKeeperServer
     let address: SocketAddress?
     var identities: ClientIdentities
+    var login: LoginState
     var machine = ConnectionStateMachine()
     /// The name under which this connection holds its session; none before the first frame.
     var attachment = AttachmentID.none
@@ -32,8 +34,8 @@ final class ClientConnection: ChannelDuplexHandler {
     var context: ChannelHandlerContext?
     /// The channel was given something to write, and may still have it.
     var mayChannelHoldOutput = false
-    /// Of the socket, as long as there is a context; nil for what is no socket.
-    private(set) var descriptor: SystemPackage.FileDescriptor?
+    /// Of the socket, as long as there is a context; nil for what is no socket, and with TLS.
+    var descriptor: SystemPackage.FileDescriptor?
     /// The bytes of a frame that is not whole yet, or of requests that must wait unread.
     var unread = ByteBuffer()
     /// Bytes of a large frame of which that is the beginning, as counted by the server; else 0.
@@ -78,6 +80,7 @@ final class ClientConnection: ChannelDuplexHandler {
         self.address = address
         identities = ClientIdentities(address: address?.addressBytes ?? [])
         acceptedAt = now
+        login = LoginState(isRequired: server.configuration.security.requiresLogin)
     }
 
     // MARK: The channel's calls
@@ -126,6 +129,7 @@ final class ClientConnection: ChannelDuplexHandler {
     /// The client sends no more. It still gets what it was promised: the answer to a four-letter word, or to the end of its
     /// session, behind which the channel closes by itself.
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if let event = event as? TLSEvent { return take(event) }
         guard case .inputClosed? = event as? ChannelEvent else { return context.fireUserInboundEventTriggered(event) }
         if isPaused {
             hasInputEnded = true
@@ -172,6 +176,7 @@ final class ClientConnection: ChannelDuplexHandler {
     func endChannel(_ context: ChannelHandlerContext) {
         if hasBegunToEnd { return }
         hasBegunToEnd = true
+        if login.isInHandshake { return context.close(promise: nil) }
         endTimer = context.eventLoop.assumeIsolated().scheduleTask(in: Self.patienceWithReader) {
             context.close(promise: nil)
         }
@@ -186,6 +191,8 @@ final class ClientConnection: ChannelDuplexHandler {
         guard let context else { return }
         isLingering = true
         context.close(mode: .output, promise: nil)
+        // With TLS that is the end, if the client has said farewell already.
+        guard self.context != nil else { return }
         endTimer?.cancel()
         endTimer = context.eventLoop.assumeIsolated().scheduleTask(in: Self.patienceAfterAnswer) {
             context.close(promise: nil)
@@ -206,6 +213,8 @@ final class ClientConnection: ChannelDuplexHandler {
         unread = ByteBuffer()
         expectNothing()
         output = ByteBuffer()
+        // Who asked with a four-letter word, or got no session here, has done nothing wrong.
+        server.doorkeeper.release(self, hasFailed: login.isInHandshake || machine.session != .none)
         server.connectionClosed(self)
     }
 }

@@ -9,6 +9,7 @@ struct ConnectionEndings {
         var reason: String
         /// Whom an operator may look for.
         var client: String
+        var level: Logger.Level
         /// Not told of yet.
         var count = 1
         /// Nothing is told of before.
@@ -20,14 +21,17 @@ struct ConnectionEndings {
     private static let reasonCountMax = 32
     private static let quietNanoseconds: Int64 = 60_000_000_000
 
-    mutating func note(_ message: Logger.Message, _ reason: String, client: @autoclosure () -> String) {
+    mutating func note(
+        _ message: Logger.Message, _ reason: String, client: @autoclosure () -> String, level: Logger.Level = .info
+    ) {
         func words(_ text: String) -> String { text.filter { !$0.isNumber } }
         let known = entries.firstIndex { $0.message == message && words($0.reason) == words(reason) }
         guard let index = known ?? (entries.count == Self.reasonCountMax ? entries.count - 1 : nil) else {
-            return entries.append(Entry(message: message, reason: reason, client: client()))
+            return entries.append(Entry(message: message, reason: reason, client: client(), level: level))
         }
         if entries[index].count == 0 {
             (entries[index].message, entries[index].reason, entries[index].client) = (message, reason, client())
+            entries[index].level = level
         }
         entries[index].count += 1
     }
@@ -41,7 +45,7 @@ struct ConnectionEndings {
             let entry = entries[index]
             var metadata: Logger.Metadata = ["client": "\(entry.client)", "reason": "\(entry.reason)"]
             if entry.count > 1 { metadata["clients"] = "\(entry.count)" }
-            logger.info(entry.message, metadata: metadata)
+            logger.log(level: entry.level, entry.message, metadata: metadata)
             entries[index].count = 0
             entries[index].quietUntil = now + Self.quietNanoseconds
         }

@@ -9,6 +9,13 @@ extension ZooKeeperServer {
     /// More than this is not listed: nobody reads it, and everybody would wait for it.
     static let listedCountMax = 100_000
 
+    /// Whether a path is named to those who ask for lists and figures. They prove nothing, so they learn what any client could.
+    func shows(_ path: [UInt8]) -> Bool {
+        if configuration.security.showsAllNames { return true }
+        return configuration.servesAnybody
+            && engine.read { (try? $0.isVisible(path.span.bytes, identities: RawSpan())) == true }
+    }
+
     /// Sessions of this server that watch something, and what; nil if it is too much.
     func watchedPaths() -> [(session: UInt64, paths: [String])]? {
         guard let byPath = watchingSessions() else { return nil }
@@ -22,7 +29,7 @@ extension ZooKeeperServer {
     /// Paths that sessions of this server watch, and which; nil if it is too much.
     func watchingSessions() -> [(path: String, sessions: [UInt64])]? {
         guard engine.watches.count <= Self.listedCountMax else { return nil }
-        return engine.watches.watched.map { path, watchers in
+        return engine.watches.watched.filter { path, _ in shows(path) }.map { path, watchers in
             let sessions = watchers.compactMap { connection(of: $0)?.machine.session.rawValue }
             return (String(decoding: path, as: UTF8.self), sessions)
         }.sorted { $0.path < $1.path }
@@ -30,11 +37,12 @@ extension ZooKeeperServer {
 
     /// Open sessions, and their ephemerals; nil if it is too much.
     func openSessions() -> [(session: Session, ephemerals: [String])]? {
-        engine.read { tree in
+        let sessions: [(Session, [[UInt8]])]? = engine.read { tree in
             guard tree.sessionCount + tree.ephemeralCount <= Self.listedCountMax else { return nil }
-            return tree.openSessions.filter { !$0.isHidden }.map { session in
-                (session, tree.ephemeralPaths(of: session.id).map { String(decoding: $0, as: UTF8.self) })
-            }
+            return tree.openSessions.filter { !$0.isHidden }.map { ($0, tree.ephemeralPaths(of: $0.id)) }
+        }
+        return sessions?.map { session, paths in
+            (session, paths.filter(shows).map { String(decoding: $0, as: UTF8.self) })
         }
     }
 

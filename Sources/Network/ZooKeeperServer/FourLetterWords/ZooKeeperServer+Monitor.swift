@@ -15,7 +15,7 @@ extension ZooKeeperServer {
     func quotaFigures() -> [(key: String, namespace: String, value: Int64)] {
         let quotas =
             (try? engine.shared.withLock { tree throws(TreeFailure) in try tree.quotas(countMax: 1_000) }) ?? []
-        let namespaces = Dictionary(grouping: quotas) { quota in
+        let namespaces = Dictionary(grouping: quotas.filter { shows($0.path) }) { quota in
             String(decoding: quota.path.dropFirst().prefix { $0 != UInt8(ascii: "/") }, as: UTF8.self)
         }
         func sum(_ quotas: [ZnodeTree.QuotaStatus], _ figure: KeyPath<ZnodeTree.QuotaStatus, Int64>) -> Int64 {
@@ -67,10 +67,16 @@ extension ZooKeeperServer {
             ("connection_rejected", "\(statistics.rejectedConnections)"),
             ("connection_drop_count", "\(statistics.droppedConnections)"),
             ("auth_failed_count", "\(statistics.failedAuthentications)"),
+            ("tls_handshake_count", "\(statistics.handshakes)"),
+            ("unsuccessful_handshake", "\(statistics.failedHandshakes)"),
+            ("strangers", "\(doorkeeper.strangers.entries.count)"),
             ("watch_events_sent_count", "\(statistics.events)"),
             ("data_dir_size", "\(replica.storeByteCount)"),
             ("log_dir_size", "\(replica.logByteCount)"),
         ]
+        if let left = doorkeeper.protection.certificateSecondsLeft {
+            pairs.append(("certificate_seconds_left", "\(left)"))
+        }
         pairs += ofCluster()
         pairs += summary("readlatency", statistics.readLatency) + quantiles("readlatency", statistics.readTimes)
         pairs += summary("updatelatency", statistics.writeLatency) + quantiles("updatelatency", statistics.writeTimes)

@@ -79,8 +79,8 @@ extension ServerConfiguration {
 
     private var configurationText: String {
         """
-        clientPort=\(clientPort)
-        secureClientPort=-1
+        clientPort=\(hasPlainPort ? clientPort : -1)
+        secureClientPort=\(security.securePort ?? -1)
         dataDir=\(dataDirectory)
         dataLogDir=\(logDirectory)
         tickTime=\(tickTimeMilliseconds)

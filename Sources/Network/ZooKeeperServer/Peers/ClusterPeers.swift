@@ -16,6 +16,7 @@ final class ClusterPeers {
     private let settings: ClusterSettings
     private let eventLoop: any EventLoop
     private let logger: Logger
+    private let tls: PeerTLS?
     private let member: ClusterMember
     private var transport: PeerTransport?
     /// Called when messages were taken in: the turn must end.
@@ -26,11 +27,13 @@ final class ClusterPeers {
     ///   - state: what the data directory says; see `DataDirectory.prepareMember`.
     ///   - openEngine: called once, when it is known what cluster the replica belongs to.
     init(
-        settings: ClusterSettings, isReconfigurable: Bool, state: DirectoryState, eventLoop: any EventLoop,
+        settings: ClusterSettings, tls: PeerTLS?, isReconfigurable: Bool, state: DirectoryState,
+        eventLoop: any EventLoop,
         logger: Logger,
         openEngine: @escaping (ReplicationOptions) throws -> ReplicaEngine
     ) throws(EngineError) {
         self.settings = settings
+        self.tls = tls
         self.eventLoop = eventLoop
         self.logger = logger
         guard
@@ -39,7 +42,7 @@ final class ClusterPeers {
                 observers: settings.members.filter(\.isObserver).map(\.replica))
         else { throw EngineError(.directoryNotUsable, "the configured servers can be no cluster") }
         var terms = ClusterMember.Terms(servers: settings.servers)
-        terms.isOnLoopbackOnly = settings.secret == nil
+        terms.isOnLoopbackOnly = settings.secret == nil && tls?.isDialled != true
         terms.mayBeAhead = isReconfigurable || settings.listPath != nil
         member = try ClusterMember(
             configured: configured, terms: terms, state: state, isInitializing: settings.isInitializing, logger: logger,
@@ -122,7 +125,7 @@ final class ClusterPeers {
         }
         return PeerTransport(
             eventLoop: eventLoop, ownReplica: settings.ownReplica, listenAddress: listen, peers: peers,
-            secret: settings.secret?.bytes, logger: logger, delegate: self)
+            secret: settings.secret?.bytes, tls: tls, logger: logger, delegate: self)
     }
 }
 

@@ -136,13 +136,16 @@ struct ClusterJudge {
     }
 
     private mutating func checkSecret() {
-        guard sources.secret == nil, let open = sources.servers.first(where: { !$0.member.isOnLoopback }) else {
+        guard sources.secret == nil, !sources.hasTLS,
+            let open = sources.servers.first(where: { !$0.member.isOnLoopback })
+        else {
             return
         }
         refuse(
             open,
             "\(open.name) is reached over a network, so the servers must share a secret: write 16 random bytes or more "
                 + "into a file of mode 0600, the same on each, and name it by aviary.peerSecretFile or --peer-secret-file"
+                + "; or give them certificates: see aviaryctl certificates --help"
         )
     }
 

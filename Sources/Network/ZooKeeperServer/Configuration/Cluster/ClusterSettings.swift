@@ -8,7 +8,7 @@ package struct ClusterSettings: Equatable, Sendable {
     package var ownReplica: ReplicaID
     /// By rising number, none twice, at least one with a vote, `ownReplica` among them.
     package var members: [ConfiguredServer]
-    /// Nil only if every member is on loopback.
+    /// Nil only if every member is on loopback, or known by its certificate.
     package var secret: PeerSecret?
     /// An operator vouches that there was no cluster before; see the article *Formation*.
     package var isInitializing = false
@@ -80,6 +80,8 @@ package struct ClusterSources: Equatable, Sendable {
     /// What is in it; nil if there is no such file.
     package var myid: String?
     package var secret: PeerSecret?
+    /// The servers are known by their certificates.
+    package var hasTLS = false
     package var policy = ClusterPolicy()
     /// A server that is the only one named listens for others, and does not stand alone.
     package var isClusterOfOne = false

@@ -1,0 +1,87 @@
+internal import Crypto
+
+/// A login by DIGEST-MD5 (RFC 2831), without a security layer, as ZooKeeper has it.
+package struct DigestMD5: SASLExchange {
+    private static let tokenByteCountMax = 4_096
+
+    private let passwords: [String: String]
+    private let realm: String
+    private let service: String
+    private let nonce: String
+    private var hasChallenged = false
+
+    package init(
+        passwords: [String: String], realm: String = "zk-sasl-md5", service: String = "zookeeper",
+        nonce: String = randomSecret()
+    ) {
+        self.passwords = passwords
+        self.realm = realm
+        self.service = service
+        self.nonce = nonce
+    }
+
+    package mutating func step(_ token: [UInt8]) throws(LoginError) -> SASLStep {
+        guard hasChallenged else {
+            guard token.isEmpty else { throw LoginError("the client begins another mechanism than DIGEST-MD5") }
+            hasChallenged = true
+            return SASLStep(token: Array("realm=\"\(realm)\",nonce=\"\(nonce)\",charset=utf-8,algorithm=md5-sess".utf8))
+        }
+        let fields = try Self.fields(of: token)
+        guard let name = fields["username"], let clientNonce = fields["cnonce"], let response = fields["response"],
+            fields["nonce"] == nonce, fields["nc"] == "00000001", fields["qop", default: "auth"] == "auth",
+            fields["realm"] == realm, fields["digest-uri"] == "\(service)/\(realm)"
+        else { throw LoginError("the client's response is not one to this server's challenge") }
+        guard fields["authzid", default: name] == name else {
+            throw LoginError("nobody may act for another", name: name)
+        }
+        // An unknown user takes the same work, and is told the same.
+        let user = passwords.index(forKey: name).map { passwords[$0] }
+        let parts = [name, realm, user?.value ?? nonce]
+        let tail = ":\(nonce):\(clientNonce)" + (fields["authzid"].map { ":\($0)" } ?? "")
+        // The standard and Java hash what fits into ISO 8859-1 as that; Python hashes UTF-8.
+        for secret in [parts.map(Self.latinIfPossible), parts.map { Array($0.utf8) }] {
+            let key = Self.hash(Self.hash(secret.joined(separator: ":".utf8)) + tail.utf8).hexadecimal
+            func proof(_ method: String) -> String {
+                let request = Self.hash("\(method):\(service)/\(realm)".utf8).hexadecimal
+                return Self.hash("\(key):\(nonce):00000001:\(clientNonce):auth:\(request)".utf8).hexadecimal
+            }
+            // Digests are compared in constant time.
+            let isRight =
+                SHA256.hash(data: Array(proof("AUTHENTICATE").utf8)) == SHA256.hash(data: Array(response.utf8))
+            if isRight, let user { return SASLStep(token: Array("rspauth=\(proof(""))".utf8), name: user.key) }
+        }
+        throw LoginError(user == nil ? "there is no such user" : "the password is wrong", name: user?.key)
+    }
+
+    private static func hash(_ bytes: some Sequence<UInt8>) -> [UInt8] { Array(Insecure.MD5.hash(data: Array(bytes))) }
+
+    private static func latinIfPossible(_ text: String) -> [UInt8] {
+        let bytes = text.unicodeScalars.compactMap { UInt8(exactly: $0.value) }
+        return bytes.count == text.unicodeScalars.count ? bytes : Array(text.utf8)
+    }
+
+    /// `key=value,key="value"`, each key once.
+    private static func fields(of token: [UInt8]) throws(LoginError) -> [String: String] {
+        let malformed = LoginError("the client's response is malformed")
+        guard token.count <= tokenByteCountMax, let text = String(validating: token, as: UTF8.self) else {
+            throw malformed
+        }
+        var fields: [String: String] = [:]
+        var (key, word, isQuoted): (String?, String, Bool) = (nil, "", false)
+        var rest = (text + ",").unicodeScalars[...]
+        while let scalar = rest.popFirst() {
+            switch scalar {
+            case "\"": isQuoted.toggle()
+            case "\\" where isQuoted: word.unicodeScalars.append(rest.popFirst() ?? scalar)
+            case _ where isQuoted: word.unicodeScalars.append(scalar)
+            case "=" where key == nil: (key, word) = (word.lowercased(), "")
+            case ",":
+                if let key, fields.updateValue(word, forKey: key) != nil { throw malformed }
+                (key, word) = (nil, "")
+            default: if !scalar.properties.isWhitespace { word.unicodeScalars.append(scalar) }
+            }
+        }
+        if isQuoted { throw malformed }
+        return fields
+    }
+}

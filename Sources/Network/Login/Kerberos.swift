@@ -1,0 +1,82 @@
+internal import CKerberos
+
+/// A login by GSSAPI (RFC 4752), without a security layer.
+// Sendable because one thread has it at a time: a connection takes no step before the last one is back.
+package final class Kerberos: SASLExchange, @unchecked Sendable {
+    /// Who the server is.
+    package struct Service: Equatable, Sendable {
+        var keytab: String
+        var principal: String
+    }
+
+    /// What of `name/host@REALM` stands in access lists.
+    package struct Naming: Equatable, Sendable {
+        package var removesHost = false
+        package var removesRealm = false
+
+        package init() {}
+
+        /// Another realm than the server's is never removed: its users would pass for those of this one.
+        func name(of principal: String, at server: String) throws(LoginError) -> String {
+            let halves = principal.unicodeScalars.split(separator: "@", omittingEmptySubsequences: false)
+            guard halves.count == 2, halves[0].first ?? "/" != "/", !principal.unicodeScalars.contains("\\") else {
+                throw LoginError("the principal is not name@REALM or name/host@REALM", name: principal)
+            }
+            let realm = "@" + String(halves[1])
+            let name = String(removesHost ? halves[0].prefix { $0 != "/" } : halves[0])
+            return removesRealm && server.hasSuffix(realm) ? name : name + realm
+        }
+    }
+
+    private enum Awaited { case ticket, acknowledgement, choiceOfLayer }
+
+    private static let noSecurityLayer: UInt8 = 1
+
+    private let login = aviary_kerberos_new()
+    private let service: Service
+    private let naming: Naming
+    private var awaited = Awaited.ticket
+    private var server = ""
+
+    package init(_ service: Service, naming: Naming = Naming()) {
+        self.service = service
+        self.naming = naming
+    }
+
+    deinit { aviary_kerberos_free(login) }
+
+    /// Finds the server's key in its keytab.
+    func begin() throws(LoginError) {
+        server = String(
+            decoding: try output(aviary_kerberos_begin(login, service.keytab, service.principal)), as: UTF8.self)
+    }
+
+    package func step(_ token: [UInt8]) throws(LoginError) -> SASLStep {
+        switch awaited {
+        case .ticket:
+            guard !token.isEmpty else { throw LoginError("the client begins another mechanism than GSSAPI") }
+            try begin()
+            let answer = try output(aviary_kerberos_accept(login, token, token.count))
+            awaited = .acknowledgement
+            return answer.isEmpty ? try step([]) : SASLStep(token: answer)
+        case .acknowledgement:
+            awaited = .choiceOfLayer
+            return SASLStep(token: try output(aviary_kerberos_wrap(login, [Self.noSecurityLayer, 0, 0, 0], 4)))
+        case .choiceOfLayer:
+            // Behind the choice stands whom the client wants to act for; it is who its ticket says.
+            guard try output(aviary_kerberos_unwrap(login, token, token.count)).first == Self.noSecurityLayer else {
+                throw LoginError("the client wants a security layer: use TLS")
+            }
+            let principal = String(validating: try output(aviary_kerberos_client(login)), as: UTF8.self) ?? ""
+            return SASLStep(name: try naming.name(of: principal, at: server))
+        }
+    }
+
+    private func output(_ hasSucceeded: Bool) throws(LoginError) -> [UInt8] {
+        var count = 0
+        let start = aviary_kerberos_output(login, &count)
+        let bytes = Array(UnsafeBufferPointer(start: start, count: count))
+        guard hasSucceeded else { throw LoginError("Kerberos: " + String(decoding: bytes.prefix(300), as: UTF8.self)) }
+        return bytes
+    }
+}

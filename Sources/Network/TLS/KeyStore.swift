@@ -1,0 +1,130 @@
+internal import CCertificates
+internal import Crypto
+internal import NIOCore
+internal import NIOSSL
+internal import SwiftASN1
+
+/// What is in a file of keys and certificates.
+struct KeyStore {
+    private(set) var key: NIOSSLPrivateKey?
+    /// As DER; that of the key first.
+    private(set) var certificates: [[UInt8]] = []
+
+    /// - Parameter wantsKey: if not, a key is passed over, and may have another password.
+    init(_ bytes: [UInt8], password: String?, wantsKey: Bool) throws(TLSError) {
+        let blocks: [PEMBlock]
+        let isText = bytes.firstRange(of: "-----BEGIN ".utf8) != nil
+        if isText {
+            blocks = try PEMBlock.all(inPEM: bytes)
+        } else if bytes.starts(with: JavaKeyStore.magic) {
+            blocks = try JavaKeyStore(password: password).blocks(in: bytes, wantsKey: wantsKey)
+        } else if (try? NIOSSLCertificate(bytes: bytes + [0], format: .der)) != nil {
+            blocks = [PEMBlock(label: PEMBlock.certificate, bytes: bytes)]
+        } else if bytes.first == 0x30 {
+            blocks = try PEMBlock.all(inPKCS12: bytes, password: password ?? "")
+        } else {
+            throw TLSError("it is neither PEM nor PKCS#12 nor JKS")
+        }
+        certificates = blocks.filter { $0.label == PEMBlock.certificate }.map(\.bytes)
+        if certificates.isEmpty { throw TLSError("it holds no certificate") }
+        guard wantsKey else { return }
+        guard let block = blocks.first(where: { $0.label.hasSuffix(PEMBlock.key) }), !block.bytes.isEmpty else {
+            throw TLSError("it holds no private key: put the key and its certificate into one file")
+        }
+        let secret = Array((password ?? "").utf8.prefix(1_000))
+        key = try? NIOSSLPrivateKey(bytes: isText ? bytes : block.bytes, format: isText ? .pem : .der) { $0(secret) }
+        if key == nil { throw TLSError("its private key cannot be read: is the password right?") }
+    }
+}
+
+/// One thing in a file, as DER, and what PEM calls it.
+struct PEMBlock {
+    static let certificate = "CERTIFICATE"
+    static let key = "PRIVATE KEY"
+
+    var label: String
+    var bytes: [UInt8]
+
+    static func all(inPEM bytes: [UInt8]) throws(TLSError) -> [PEMBlock] {
+        try gather(or: "its PEM is damaged or cut short") { aviary_read_pem(bytes, bytes.count, $0, $1) }
+    }
+
+    static func all(inPKCS12 bytes: [UInt8], password: String) throws(TLSError) -> [PEMBlock] {
+        try gather(or: "the password is wrong, or it is no PKCS#12 with one key at most") {
+            aviary_read_pkcs12(bytes, bytes.count, password, $0, $1)
+        }
+    }
+
+    private static func gather(
+        or failure: String, _ read: (UnsafeMutableRawPointer, aviary_take_block) -> Bool
+    ) throws(TLSError) -> [PEMBlock] {
+        var blocks: [PEMBlock] = []
+        let isRead = withUnsafeMutablePointer(to: &blocks) { taker in
+            read(taker) { taker, label, bytes, count in
+                taker.assumingMemoryBound(to: [PEMBlock].self).pointee.append(
+                    PEMBlock(
+                        label: String(cString: label), bytes: Array(UnsafeBufferPointer(start: bytes, count: count))))
+            }
+        }
+        guard isRead else { throw TLSError(failure) }
+        return blocks
+    }
+}
+
+/// Java's own format, which no library here reads; the article *TLS* has it.
+private struct JavaKeyStore {
+    static let magic: [UInt8] = [0xFE, 0xED, 0xFE, 0xED, 0, 0, 0, 2]
+    private static let hashByteCount = 20
+    private static let damaged = TLSError("the password is wrong, or its JKS is damaged")
+
+    /// UTF-16, the high byte first. As in Java, certificates can be read without it.
+    private let password: [UInt8]
+
+    init(password: String?) { self.password = (password ?? "").utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] } }
+
+    /// The first key and its certificates; or all trusted certificates and the first of each key.
+    func blocks(in bytes: [UInt8], wantsKey: Bool) throws(TLSError) -> [PEMBlock] {
+        let body = Array(bytes.dropLast(Self.hashByteCount))
+        let seal = Insecure.SHA1.hash(data: password + Array("Mighty Aphrodite".utf8) + body)
+        guard password.isEmpty || seal.elementsEqual(bytes.suffix(Self.hashByteCount)) else { throw Self.damaged }
+        var rest = ByteBuffer(bytes: body.dropFirst(Self.magic.count))
+        func number<Number: FixedWidthInteger>(_ type: Number.Type) throws(TLSError) -> Int {
+            guard let number = rest.readInteger(as: type) else { throw Self.damaged }
+            return Int(clamping: number)
+        }
+        func field<Length: FixedWidthInteger>(_ type: Length.Type) throws(TLSError) -> [UInt8] {
+            let length = try number(type)
+            guard let field = rest.readBytes(length: length) else { throw Self.damaged }
+            return field
+        }
+        var trusted: [PEMBlock] = []
+        for _ in 0..<(try number(UInt32.self)) {
+            let isKey = try number(UInt32.self) == 1
+            _ = (alias: try field(UInt16.self), time: try number(UInt64.self))
+            let key = isKey ? try field(UInt32.self) : nil
+            var chain: [PEMBlock] = []
+            for _ in 0..<(isKey ? try number(UInt32.self) : 1) {
+                _ = try field(UInt16.self)
+                chain.append(PEMBlock(label: PEMBlock.certificate, bytes: try field(UInt32.self)))
+            }
+            if wantsKey, let key { return [PEMBlock(label: PEMBlock.key, bytes: try open(key))] + chain }
+            trusted += chain.prefix(1)
+        }
+        return trusted
+    }
+
+    private func open(_ protected: [UInt8]) throws(TLSError) -> [UInt8] {
+        guard let sealed = (try? DER.parse(protected))?.children.last?.bytes, sealed.count > 2 * Self.hashByteCount
+        else { throw Self.damaged }
+        var pad = Array(sealed.prefix(Self.hashByteCount))
+        var key = Array(sealed.dropFirst(Self.hashByteCount).dropLast(Self.hashByteCount))
+        for index in key.indices {
+            if index % Self.hashByteCount == 0 { pad = Array(Insecure.SHA1.hash(data: password + pad)) }
+            key[index] ^= pad[index % Self.hashByteCount]
+        }
+        guard Insecure.SHA1.hash(data: password + key).elementsEqual(sealed.suffix(Self.hashByteCount)) else {
+            throw TLSError("the password is not that of its key")
+        }
+        return key
+    }
+}

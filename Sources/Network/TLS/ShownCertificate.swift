@@ -1,0 +1,98 @@
+internal import NIOSSL
+internal import SwiftASN1
+
+/// The certificate of one end, and the names in it.
+package struct ShownCertificate: Sendable {
+    /// What can stand for its holder.
+    package enum Field: String, Sendable, CaseIterable {
+        case subject
+        case commonName = "cn"
+        case dns, uri, email
+    }
+
+    private let certificate: NIOSSLCertificate
+    let der: [UInt8]
+
+    init(_ certificate: NIOSSLCertificate) throws {
+        self.certificate = certificate
+        der = try certificate.toDERBytes()
+    }
+
+    /// When it expires, since 1970.
+    var expirySeconds: Int64 { Int64(certificate.notValidAfter) }
+
+    /// For messages.
+    package var holder: String { String((names(.subject).first ?? "a holder without a name").prefix(200)) }
+
+    /// All of a kind, none of them empty. The subject is written as Java's `X500Principal.getName` writes it, since that is what
+    /// access lists from ZooKeeper hold.
+    package func names(_ field: Field) -> [String] {
+        let names: [String] =
+            switch field {
+            case .subject: [subject.map { $0.map(\.description).joined(separator: "+") }.joined(separator: ",")]
+            case .commonName: subject.joined().filter { $0.keyword == "CN" }.compactMap(\.text)
+            case .dns: alternativeNames(.dnsName)
+            case .uri: alternativeNames(.uri)
+            case .email: alternativeNames(.email)
+            }
+        return names.filter { !$0.isEmpty }
+    }
+
+    private func alternativeNames(_ type: _SubjectAlternativeName.NameType) -> [String] {
+        certificate._subjectAlternativeNames().filter { $0.nameType == type }
+            .compactMap { String(validating: Array($0.contents), as: UTF8.self) }
+    }
+
+    /// The most specific part first; nothing unless all of it can be read.
+    private var subject: [[NameAttribute]] {
+        // Behind the version: number, algorithm, issuer, validity, subject.
+        let fields = (try? DER.parse(der))?.children.first?.children.drop { $0.identifier.tagClass == .contextSpecific }
+        guard let name = fields?.dropFirst(4).first else { return [] }
+        return (try? name.children.reversed().map { try $0.children.map(NameAttribute.init) }) ?? []
+    }
+}
+
+/// One `CN=name`, by RFC 2253.
+private struct NameAttribute: CustomStringConvertible {
+    private static let keywords = [
+        "2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O",
+        "2.5.4.11": "OU", "0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID",
+    ]
+
+    private let type: String
+    private let value: ASN1Node
+
+    init(_ node: ASN1Node) throws {
+        let parts = node.children
+        guard parts.count == 2 else { throw TLSError("a name cannot be read") }
+        type = try ASN1ObjectIdentifier(derEncoded: parts[0]).description
+        value = parts[1]
+    }
+
+    var keyword: String? { Self.keywords[type] }
+
+    var text: String? {
+        guard [.utf8String, .printableString, .ia5String, .teletexString].contains(value.identifier) else { return nil }
+        return value.bytes.flatMap { String(validating: $0, as: UTF8.self) }
+    }
+
+    var description: String {
+        guard let keyword, let scalars = text?.unicodeScalars else {
+            return "\(keyword ?? type)=#"
+                + value.encodedBytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        }
+        let start = scalars.prefix { $0 == " " }.count
+        let end = scalars.count - scalars.reversed().prefix { $0 == " " }.count
+        var result = keyword + "="
+        for (index, scalar) in scalars.enumerated() {
+            if index < start || index >= end || ",=+<>#;\"\\".unicodeScalars.contains(scalar) { result += "\\" }
+            result += scalar == "\0" ? "\\00" : String(scalar)
+        }
+        return result
+    }
+}
+
+extension ASN1Node {
+    var children: [ASN1Node] { if case .constructed(let nodes) = content { Array(nodes) } else { [] } }
+    var bytes: ArraySlice<UInt8>? { if case .primitive(let bytes) = content { bytes } else { nil } }
+}

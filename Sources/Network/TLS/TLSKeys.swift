@@ -1,0 +1,128 @@
+internal import CCertificates
+internal import CoreTypes
+package import Logging
+package import NIOCore
+internal import NIOSSL
+internal import PosixIO
+
+/// The keys of one end and whom it trusts, as its files were at one moment.
+///
+/// What lets a client resume a session belongs to this value: after any change of the files everybody is judged anew.
+package final class TLSKeys: Sendable {
+    package let settings: TLSSettings
+    let accepting: NIOSSLContext
+    let dialling: NIOSSLContext
+    private let own: ShownCertificate?
+    private let trust = Trust()
+
+    /// Reads the files.
+    ///
+    /// - Throws: `TLSError`.
+    package static func load(_ settings: TLSSettings) throws -> WatchedFiles<TLSKeys> {
+        try WatchedFiles(settings.paths) { try TLSKeys(settings, $0) }
+    }
+
+    private init(_ settings: TLSSettings, _ files: [String: [UInt8]]) throws {
+        func read(_ store: TLSSettings.Store, wantsKey: Bool) throws -> KeyStore {
+            let line = store.passwordPath.flatMap { files[$0] }?.prefix { $0 != 0x0A && $0 != 0x0D }
+            let password = line.map { String(decoding: $0, as: UTF8.self) } ?? store.password
+            do throws(TLSError) {
+                return try KeyStore(files[store.path] ?? [], password: password, wantsKey: wantsKey)
+            } catch {
+                throw TLSError("\(store.path): \(error)")
+            }
+        }
+        self.settings = settings
+        if let store = settings.trust { try trust.add(try read(store, wantsKey: false).certificates, of: store.path) }
+        if let path = settings.revocationPath { try trust.revoke(files[path] ?? [], of: path) }
+        let keys = try settings.keys.map { try read($0, wantsKey: true) }
+        var configuration = TLSConfiguration.makeClientConfiguration()
+        configuration.minimumTLSVersion = settings.ciphers.isEmpty ? .tlsv13 : .tlsv12
+        configuration.maximumTLSVersion = settings.allowsVersion13 ? .tlsv13 : .tlsv12
+        if !settings.ciphers.isEmpty { configuration.cipherSuites = settings.ciphers.joined(separator: ":") }
+        // `refusal` judges certificates; the system's authorities have no say.
+        configuration.trustRoots = .certificates([])
+        configuration.certificateVerification = .noHostnameVerification
+        // Frames say where they end, so nobody needs the other end's farewell.
+        configuration.shutdownTimeout = .zero
+        configuration.privateKey = keys?.key.map { .privateKey($0) }
+        do {
+            let chain = try (keys?.certificates ?? []).map { try NIOSSLCertificate(bytes: $0 + [0], format: .der) }
+            configuration.certificateChain = chain.map { .certificate($0) }
+            own = try chain.first.map(ShownCertificate.init)
+            dialling = try NIOSSLContext(configuration: configuration)
+            if settings.clientCertificate == .want { configuration.certificateVerification = .optionalVerification }
+            if settings.clientCertificate == .none { configuration.certificateVerification = .none }
+            accepting = try NIOSSLContext(configuration: configuration)
+        } catch {
+            throw TLSError(
+                "\(settings.keys?.path ?? "TLS"): its first certificate must be that of its key, RSA or elliptic (\(error))"
+            )
+        }
+    }
+
+    /// Until the own certificate expires.
+    package var secondsLeft: Int64? { own.map { $0.expirySeconds - WallClock.now.rawValue / 1_000 } }
+
+    /// Why certificates are not taken, the holder's first; nil if they are.
+    func refusal(of chain: [ShownCertificate], isOfServer: Bool) -> String? {
+        let bytes = chain.flatMap(\.der)
+        return aviary_trust_refusal(trust.pointer, bytes, bytes.count, isOfServer).map { String(cString: $0) }
+    }
+
+    package func hasRevoked(_ certificate: ShownCertificate) -> Bool {
+        aviary_trust_has_revoked(trust.pointer, certificate.der, certificate.der.count)
+    }
+
+    /// Whether a certificate is for a name or an address. Nothing is looked up: who answers for names has no say.
+    package func finds(host: String, in certificate: ShownCertificate) -> Bool {
+        let name = host.hasSuffix(".") ? String(host.dropLast()) : host
+        return aviary_trust_finds_host(trust.pointer, certificate.der, certificate.der.count, name)
+    }
+}
+
+extension WatchedFiles<TLSKeys> {
+    /// Looks at the files each second, and warns each hour of a certificate in its last two weeks. Call it on the loop.
+    ///
+    /// - Parameter onChange: is given new keys, on the loop.
+    package func watch(on eventLoop: any EventLoop, logger: Logger, onChange: @escaping (TLSKeys) -> Void)
+        -> RepeatedTask
+    {
+        let state = NIOLoopBoundBox((keys: value, seconds: 0, onChange: onChange), eventLoop: eventLoop)
+        return eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { [self] _ in
+            let keys = value
+            if keys !== state.value.keys {
+                (state.value.keys, state.value.seconds) = (keys, 0)
+                state.value.onChange(keys)
+            }
+            if state.value.seconds % 3_600 == 0, let left = keys.secondsLeft, left < 14 * 86_400 {
+                let when = left < 0 ? "has expired" : "expires in \(left / 3_600) hours"
+                logger.warning("the certificate in \(keys.settings.keys?.path ?? "") \(when): replace the file")
+            }
+            state.value.seconds += 1
+            lookSoon(logger: logger)
+        }
+    }
+}
+
+// Sendable because one thread fills it before others have it, and BoringSSL has a lock for what it remembers later.
+private final class Trust: @unchecked Sendable {
+    let pointer = aviary_trust_new()
+
+    deinit { aviary_trust_free(pointer) }
+
+    func add(_ certificates: [[UInt8]], of path: String) throws(TLSError) {
+        guard certificates.allSatisfy({ aviary_trust_add(pointer, $0, $0.count) }) else {
+            throw TLSError("\(path): one of its certificates cannot be read")
+        }
+    }
+
+    /// An empty file revokes nobody; one that is not understood must not pass for that.
+    func revoke(_ bytes: [UInt8], of path: String) throws(TLSError) {
+        if bytes.allSatisfy({ $0 == 0x0A || $0 == 0x0D }) || aviary_trust_revoke(pointer, bytes, bytes.count) { return }
+        let blocks = ((try? PEMBlock.all(inPEM: bytes)) ?? []).filter { !$0.label.hasSuffix(PEMBlock.key) }
+        guard !blocks.isEmpty, blocks.allSatisfy({ aviary_trust_revoke(pointer, $0.bytes, $0.bytes.count) }) else {
+            throw TLSError("\(path): it must hold revocation lists or certificates, as PEM or DER, or be empty")
+        }
+    }
+}

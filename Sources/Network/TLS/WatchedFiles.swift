@@ -1,0 +1,78 @@
+package import Logging
+internal import NIOPosix
+internal import Synchronization
+internal import SystemPackage
+
+/// What is made of some small files, and made anew when what is in them changes.
+///
+/// Files that make no sense, as when one of two is replaced and the other not yet, change nothing. Contents are compared, not times:
+/// so it does not matter how a file was replaced, or a link to it.
+///
+/// Threads: any.
+package final class WatchedFiles<Value: Sendable>: Sendable {
+    /// By path.
+    package typealias Contents = [String: [UInt8]]
+
+    private let paths: [String]
+    private let make: @Sendable (Contents) throws -> Value
+    private let present: Mutex<Value>
+    /// What was found last, good or not; nil if it could not be read.
+    private let seen: Mutex<Contents?>
+    private let isLooking = Atomic(false)
+
+    package init(_ paths: [String], make: @escaping @Sendable (Contents) throws -> Value) throws {
+        let contents = try Self.read(paths)
+        let value = try make(contents)
+        self.paths = paths
+        self.make = make
+        present = Mutex(value)
+        seen = Mutex(contents)
+    }
+
+    package var value: Value { present.withLock { $0 } }
+
+    /// Has another thread look at the files: they may lie where reading takes long.
+    package func lookSoon(logger: Logger) {
+        guard !isLooking.exchange(true, ordering: .acquiring) else { return }
+        NIOThreadPool.singleton.submit { [self] _ in
+            look(logger: logger)
+            isLooking.store(false, ordering: .releasing)
+        }
+    }
+
+    func look(logger: Logger) {
+        let found = Result { try Self.read(paths) }
+        let contents = try? found.get()
+        let former = seen.withLock { exchange(&$0, with: contents) }
+        guard former != contents else { return }
+        do {
+            let value = try make(try found.get())
+            present.withLock { $0 = value }
+            logger.notice("reloaded \(paths.filter { former?[$0] != contents?[$0] }.joined(separator: ", "))")
+        } catch {
+            logger.error("what was loaded before stays in use: \(error)")
+        }
+    }
+
+    private static func read(_ paths: [String]) throws -> Contents {
+        var contents = Contents()
+        var block = [UInt8](repeating: 0, count: 16_384)
+        for path in paths {
+            do {
+                // Without waiting, should it be a pipe.
+                let file = try FileDescriptor.open(FilePath(path), .readOnly, options: [.closeOnExec, .nonBlocking])
+                defer { try? file.close() }
+                var bytes: [UInt8] = []
+                while case let count = try block.withUnsafeMutableBytes({ try file.read(into: $0) }), count > 0 {
+                    bytes += block[..<count]
+                    guard bytes.count <= 16 << 20 else { throw TLSError("it is larger than 16 MiB") }
+                }
+                // The mark that some editors put before text.
+                contents[path] = bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? Array(bytes[3...]) : bytes
+            } catch {
+                throw TLSError("\(path) cannot be read: \(error)")
+            }
+        }
+        return contents
+    }
+}

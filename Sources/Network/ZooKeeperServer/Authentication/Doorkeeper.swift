@@ -1,0 +1,125 @@
+internal import Logging
+internal import Login
+internal import NIOCore
+internal import NIOPosix
+internal import Synchronization
+internal import TLS
+internal import ZooKeeperWire
+
+/// Keeps what those may cost who are nobody yet within bounds, and the slow part of logins away from the event loop.
+///
+/// Thread: the server's event loop.
+final class Doorkeeper {
+    private struct Check {
+        var connection: ClientConnection
+        var work: @Sendable () -> LoginOutcome
+        var header: RequestHeader
+    }
+
+    static let budgetSpent = "its address has failed too often just now"
+
+    let protection: Protection
+    private(set) var strangers: Strangers<ClientConnection>
+    var failures = FailureBudget()
+    private var waiting: [Check] = []
+    private var running: Check?
+    private let way: WayBack
+    private var reloading: RepeatedTask?
+    private var lookAt: Int64 = 0
+
+    init(_ settings: SecuritySettings, _ protection: Protection, eventLoop: any EventLoop) {
+        self.protection = protection
+        strangers = Strangers(countMax: settings.strangerCountMax, perAddressMax: settings.strangersPerAddressMax)
+        way = WayBack(eventLoop)
+    }
+
+    func start(_ server: ZooKeeperServer) {
+        reloading = protection.clientKeys?.watch(on: server.eventLoop, logger: server.logger) { keys in
+            for connection in server.connections.all where connection.login.certificate.map(keys.hasRevoked) == true {
+                connection.turnAway("certificate revoked", holder: connection.login.certificate?.holder)
+            }
+        }
+    }
+
+    func stop() {
+        reloading.take()?.cancel()
+        way.eventLoop.withLock { $0 = nil }
+    }
+
+    func passTime(_ server: ZooKeeperServer) {
+        let milliseconds = server.configuration.connectTimeoutMilliseconds
+        for entry in strangers.entries.prefix(while: { server.now - $0.since >= Int64(milliseconds) * 1_000_000 }) {
+            entry.connection.turnAway("no handshake or login within \(milliseconds) ms")
+        }
+        guard server.now >= lookAt else { return }
+        lookAt = server.now + 1_000_000_000
+        failures.forget(at: server.now)
+        protection.jaas?.lookSoon(logger: server.logger)
+        protection.users?.lookSoon(logger: server.logger)
+    }
+
+    // MARK: Strangers
+
+    /// A connection begins something that costs.
+    ///
+    /// - Returns: false if it was ended instead.
+    func admit(_ connection: ClientConnection) -> Bool {
+        let (address, now) = (connection.identities.address, connection.server.now)
+        guard !failures.isSpent(by: address, at: now) else {
+            connection.turnAway(Self.budgetSpent)
+            return false
+        }
+        if connection.login.isStranger { return true }
+        let loser = strangers.add(connection, from: address, at: now)
+        connection.login.isStranger = loser !== connection
+        loser?.turnAway(
+            "too many connections have not proved who they are (aviary.maxStrangers, aviary.maxStrangersPerAddress)")
+        return loser !== connection
+    }
+
+    /// It is somebody now, or it is gone.
+    func release(_ connection: ClientConnection, hasFailed: Bool) {
+        guard connection.login.isStranger else { return }
+        connection.login.isStranger = false
+        strangers.remove(connection)
+        waiting.removeAll { $0.connection === connection }
+        if hasFailed { failures.noteFailure(of: connection.identities.address, at: connection.server.now) }
+    }
+
+    // MARK: Checks
+
+    /// Does the work of a login on another thread, one at a time. The connection is a stranger, and takes no request meanwhile.
+    func check(_ connection: ClientConnection, _ header: RequestHeader, _ work: @escaping @Sendable () -> LoginOutcome)
+    {
+        waiting.append(Check(connection: connection, work: work, header: header))
+        beginNext(connection.server)
+    }
+
+    private func beginNext(_ server: ZooKeeperServer) {
+        guard running == nil else { return }
+        // Who guesses passwords waits behind everybody else.
+        let debts = waiting.map { failures.debtNanoseconds(of: $0.connection.identities.address, at: server.now) }
+        guard let index = debts.min().flatMap(debts.firstIndex) else { return }
+        let check = waiting.remove(at: index)
+        running = check
+        let bound = NIOLoopBound(self, eventLoop: server.eventLoop)
+        NIOThreadPool.singleton.submit { [way, work = check.work] _ in
+            let outcome = work()
+            way.eventLoop.withLock { $0?.execute { bound.value.ended(outcome) } }
+        }
+    }
+
+    private func ended(_ outcome: LoginOutcome) {
+        guard let check = running.take() else { return }
+        check.connection.server.noteTime()
+        check.connection.checked(check.header, outcome)
+        beginNext(check.connection.server)
+    }
+}
+
+/// Who is told of a check; nobody after the stop, when the loop may be gone.
+private final class WayBack: Sendable {
+    let eventLoop: Mutex<(any EventLoop)?>
+
+    init(_ eventLoop: any EventLoop) { self.eventLoop = Mutex(eventLoop) }
+}

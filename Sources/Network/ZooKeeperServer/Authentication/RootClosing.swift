@@ -1,0 +1,154 @@
+internal import CoreTypes
+internal import Logging
+internal import Login
+internal import PosixIO
+internal import ReplicaEngine
+internal import SystemPackage
+internal import ZnodeTree
+internal import ZooKeeperWire
+
+/// Gives a root that is open to the world to a first administrator, before any client is served.
+///
+/// 1. A password is made durable as `administrator.candidate`; one that is there is used again.
+/// 2. The root gets its digest, if its list still has the version that was seen: of servers that all try, one wins.
+/// 3. Whoever finds its digest there renames the file to `administrator`; the others remove theirs.
+/// 4. The system's znodes get the list of the root.
+///
+/// So the password is on a disk before the root needs it, wherever a crash falls. It has 128 random bits: no hash needs to be slow
+/// for that.
+///
+/// Thread: the server's event loop.
+final class RootClosing {
+    private static let retryNanoseconds: Int64 = 5_000_000_000
+
+    private unowned let engine: ReplicaEngine
+    private let logger: Logger
+    private let files = RealFileSystem()
+    private let directory: FilePath
+    private var attachment = AttachmentID.none
+    /// Opened, and not used yet.
+    private var session: SessionID?
+    private var retryAt = Int64.min
+
+    init(_ engine: ReplicaEngine, logger: Logger) {
+        self.engine = engine
+        self.logger = logger
+        directory = FilePath(engine.status.dataDirectory)
+        engine.register(self)
+    }
+
+    private var candidate: FilePath { directory.appending("administrator.candidate") }
+
+    /// Takes the next step.
+    func isDone(at now: Int64) -> Bool {
+        guard !engine.isInstalling, engine.stopReason == nil, session != nil || now >= retryAt else { return false }
+        retryAt = now + Self.retryNanoseconds
+        let session = session.take()
+        do {
+            let changes = try missingChanges()
+            if let session {
+                submit(changes, in: session)
+            } else if !changes.isEmpty {
+                // One that is still asked for is answered when there is a quorum.
+                if attachment == .none { askForSession() }
+            }
+            return changes.isEmpty
+        } catch {
+            logger.error("the root cannot be closed, and nobody is served: \(error)")
+            return false
+        }
+    }
+
+    /// Requests to set access lists.
+    private func missingChanges() throws -> [ByteBuilder] {
+        let root = try access(of: "/").list
+        let isOpen = root == .worldAnyoneAll
+        if !isOpen { try settlePassword(root) }
+        if isOpen, !(try files.exists(candidate)) {
+            let line = Array("admin:\(randomSecret())\n".utf8)
+            try files.replaceFile(candidate, with: line.span.bytes)
+        }
+        let list = isOpen ? AccessList([try candidateEntry()]) : root
+        return try (isOpen ? ["/"] : ["/zookeeper", "/zookeeper/quota"]).compactMap { path in
+            let present = try access(of: path)
+            guard present.list == .worldAnyoneAll else { return nil }
+            let body = ByteBuilder()
+            body.append(setACLRequest: path, accessList: list, version: present.version)
+            return body
+        }
+    }
+
+    private func candidateEntry() throws -> AccessEntry {
+        let line = try files.readFile(candidate, byteCountMax: 1_024).dropLast()
+        return AccessEntry(
+            permissions: .all, scheme: Array("digest".utf8), id: Authenticator.digestIdentity(of: Array(line)))
+    }
+
+    private func settlePassword(_ root: AccessList) throws {
+        guard try files.exists(candidate) else { return }
+        guard root.entries.contains(try candidateEntry()) else {
+            try files.remove(candidate)
+            return logger.notice("another server has closed the root: the file administrator is in its data directory")
+        }
+        let file = directory.appending("administrator")
+        try files.rename(candidate, to: file)
+        try files.syncDirectory(directory)
+        logger.notice(
+            "the root is closed to all but its administrator; \(file) has the digest login: move it to a safe place")
+    }
+
+    private func access(of path: String) throws -> (list: AccessList, version: Int32) {
+        let (bytes, name, owner) = (ByteBuilder(), Array(path.utf8), Identities.owner)
+        try engine.shared.withLock { tree throws(TreeFailure) in
+            try tree.getACL(name.span.bytes, identities: owner.span.bytes, into: bytes)
+        }
+        var reader = JuteReader(bytes.bytes)
+        return (try AccessList(from: &reader), try Stat(from: &reader).aversion)
+    }
+
+    private func askForSession() {
+        var random = SystemRandomNumberGenerator()
+        attachment = engine.makeAttachment(for: self)
+        let result = engine.openSession(
+            attachment, timeoutMilliseconds: 10_000, password: SessionPassword(using: &random))
+        if result != .accepted { attachment = .none }
+    }
+
+    private func submit(_ changes: [ByteBuilder], in session: SessionID) {
+        let owner = Identities.owner
+        let commands = changes.map { (OpCode.setACL, $0) } + [(.closeSession, ByteBuilder())]
+        for (index, (operation, body)) in commands.enumerated() {
+            let result = engine.submit(
+                kind: operation.rawValue, session: session, attachment: attachment, sequence: UInt64(index + 1),
+                identities: owner.span.bytes, body: body.bytes)
+            guard result == .accepted else { break }
+        }
+    }
+}
+
+extension RootClosing: ClientGateway {
+    func sessionEvent(_ event: SessionEvent) {
+        guard event.attachment == attachment else { return }
+        switch event.kind {
+        case .opened, .attached: session = event.session
+        case .refused, .closed, .expired, .moved: (attachment, session) = (.none, nil)
+        }
+    }
+
+    func commandApplied(_ result: CommandResult, body: RawSpan) {
+        guard result.kind == OpCode.setACL.rawValue else { return }
+        guard result.error == .ok || result.error == .badVersion else {
+            return logger.error(
+                "the root cannot be closed, and nobody is served: its access list is refused (\(result.error))")
+        }
+        retryAt = .min
+    }
+
+    /// What was asked for is forgotten with the replica's state.
+    func servingChanged(_ isServing: Bool) { (attachment, session, retryAt) = (.none, nil, .min) }
+    func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {}
+    func barrierReached(_ attachment: AttachmentID, token: UInt64) {}
+    func congestionChanged(_ isCongested: Bool) {}
+    func batchEnded() {}
+    func engineStopped(_ reason: String) {}
+}

@@ -1,0 +1,257 @@
+internal import CoreTypes
+internal import Logging
+internal import Login
+internal import NIOCore
+internal import ReplicaEngine
+internal import TLS
+internal import ZooKeeperWire
+
+/// How far a connection is with proving who it is.
+struct LoginState {
+    /// It lacks an identity that is required: nothing but a login is answered.
+    var isRequired: Bool
+    /// It is in the doorkeeper's list.
+    var isStranger = false
+    var isEncrypted = false
+    var isInHandshake = false
+    /// Another thread works on its login.
+    var isBeingChecked = false
+    var certificate: ShownCertificate?
+    var exchange: (any SASLExchange)?
+}
+
+/// What the work of a login came to.
+enum LoginOutcome: Sendable {
+    case user(UserFile.User)
+    case sasl(SASLStep, any SASLExchange)
+    case failed(LoginError)
+}
+
+/// From certificates, passwords and tickets to identities.
+///
+/// Invariant: a request is taken only when every login before it was judged, so it is checked against exactly those identities.
+extension ClientConnection {
+    private var security: SecuritySettings { server.configuration.security }
+
+    // MARK: TLS
+
+    func take(_ event: TLSEvent) {
+        server.noteTime()
+        switch event {
+        case .plain: break
+        case .beginning:
+            // Nothing may go past the channel from now on.
+            descriptor = nil
+            (login.isEncrypted, login.isInHandshake) = (true, true)
+            _ = server.doorkeeper.admit(self)
+        case .established(let certificate):
+            (login.isInHandshake, login.certificate) = (false, certificate)
+            if let certificate, let reason = refusal(of: certificate) {
+                return turnAway(reason, holder: certificate.holder)
+            }
+            server.statistics.handshakes += 1
+            noteIdentities()
+        case .refused(let reason, let holder):
+            if machine.phase != .closed { server.statistics.failedHandshakes += 1 }
+            turnAway("TLS: \(reason)", holder: holder)
+        }
+    }
+
+    /// Takes the identity of a trusted certificate, or says why not.
+    private func refusal(of certificate: ShownCertificate) -> String? {
+        let host =
+            (try? SocketAddress(packedIPAddress: ByteBuffer(bytes: identities.address), port: 0))?.ipAddress ?? ""
+        if let keys = server.doorkeeper.protection.clientKeys?.value, keys.settings.checksHost,
+            !keys.finds(host: host, in: certificate)
+        {
+            return "certificate is not for the client's address"
+        }
+        guard let name = certificate.names(security.certificateField).first, become(.init("x509", name)) else {
+            return
+                "certificate has no \(security.certificateField.rawValue) to know its holder by (aviary.x509Identity)"
+        }
+        return nil
+    }
+
+    /// Ends a connection that is not let in.
+    func turnAway(_ reason: String, holder: String? = nil) {
+        guard machine.phase != .closed else { return }
+        server.statistics.rejectedConnections += 1
+        server.endings.note(
+            "client refused", reason, client: endpoint + (holder.map { ", \($0)" } ?? ""), level: .warning)
+        closeChannel()
+    }
+
+    // MARK: Requests
+
+    /// A login, or any request before one that is required.
+    func takeLogin(_ header: RequestHeader, body: RawSpan) {
+        var reader = JuteReader(body)
+        do throws(JuteError) {
+            switch header.operation {
+            case .auth:
+                let packet = try AuthPacket(from: &reader)
+                authenticate(header, scheme: [UInt8](copying: packet.scheme), [UInt8](copying: packet.credentials))
+            case .sasl:
+                guard let section = server.doorkeeper.protection.jaas?.value, !section.isEmpty else {
+                    noteFailure("sasl", LoginError("no JAAS file names a user or a keytab"))
+                    return refuse(header, with: .unimplemented)
+                }
+                step(header, token: [UInt8](copying: try reader.string()), section)
+            default:
+                let schemes = security.requiredSchemes.joined(separator: " or ")
+                noteFailure(schemes, LoginError("a request came before the login that is required"))
+                refuse(header, with: .sessionClosedRequireSASLAuth)
+            }
+        } catch {
+            cutOff("an auth packet that ends too early")
+        }
+    }
+
+    private func authenticate(_ header: RequestHeader, scheme: [UInt8], _ credentials: [UInt8]) {
+        // No identity, but what every client can say of a session, and says again wherever it connects.
+        if scheme == ReadSetting.scheme, let reads = ReadSetting(credentials) {
+            readsAreLinearizable = reads == .linearizable && server.engine.isClustered
+            machine.readsAreLinearizable = readsAreLinearizable
+            return accept(header)
+        }
+        let nameBytes = credentials.prefix { $0 != UInt8(ascii: ":") }
+        let name = String(decoding: nameBytes, as: UTF8.self)
+        // Many programs know no other scheme than digest. They get no digest, which would be a quick hash of the password.
+        if let users = server.doorkeeper.protection.users?.value,
+            scheme.elementsEqual("user".utf8) || scheme.elementsEqual("digest".utf8) && users[name] != nil
+        {
+            let password = Array(credentials.dropFirst(nameBytes.count + 1).prefix(Self.loginFrameByteCountMax))
+            guard server.doorkeeper.admit(self) else { return }
+            if let user = users.recall(name, password: password) { return conclude(header, .user(user)) }
+            let shortName = String(decoding: nameBytes.prefix(256), as: UTF8.self)
+            return check(header) { () throws(LoginError) in .user(try users.verify(shortName, password: password)) }
+        }
+        if server.authenticator.prove(scheme: scheme, credentials: credentials, to: &identities) {
+            return accept(header)
+        }
+        noteFailure(
+            String(decoding: scheme.prefix(64), as: UTF8.self),
+            LoginError("the scheme is unknown, or proves nothing more"))
+        refuse(header, with: .authFailed)
+    }
+
+    /// Room for a ticket of Kerberos that names many groups.
+    static let loginFrameByteCountMax = 65_536
+
+    private func step(_ header: RequestHeader, token: [UInt8], _ section: JAASSection) {
+        guard token.count <= Self.loginFrameByteCountMax else { return turnAway("a token of \(token.count) bytes") }
+        guard server.doorkeeper.admit(self) else { return }
+        let exchange = login.exchange.take() ?? section.exchange(beginningWith: token, naming: security.kerberosNaming)
+        check(header) { () throws(LoginError) in
+            var exchange = exchange
+            let step = try exchange.step(token)
+            return .sasl(step, exchange)
+        }
+    }
+
+    private func check(_ header: RequestHeader, _ work: @escaping @Sendable () throws(LoginError) -> LoginOutcome) {
+        login.isBeingChecked = true
+        server.doorkeeper.check(self, header) {
+            do throws(LoginError) {
+                return try work()
+            } catch {
+                return .failed(error)
+            }
+        }
+    }
+
+    /// The other thread is done; the requests behind the login are taken at the end of the turn.
+    func checked(_ header: RequestHeader, _ outcome: LoginOutcome) {
+        login.isBeingChecked = false
+        guard machine.phase == .served else { return }
+        conclude(header, outcome)
+        server.noteInput(of: self)
+    }
+
+    private func conclude(_ header: RequestHeader, _ outcome: LoginOutcome) {
+        switch outcome {
+        case .user(let user):
+            guard become(.init("user", user.name), isSuper: user.isSuper) else {
+                return refuse(header, with: .authFailed)
+            }
+            server.audit?.note(login: self, scheme: "user", user: user.name, hasSucceeded: true)
+            accept(header)
+        case .sasl(let step, let exchange):
+            if let name = step.name {
+                let isSuper = name == "super" && security.superPassword != nil && exchange is DigestMD5
+                guard become(.init("sasl", name), isSuper: isSuper) else { return refuse(header, with: .authFailed) }
+                server.audit?.note(login: self, scheme: "sasl", user: name, hasSucceeded: true)
+                noteIdentities()
+            } else {
+                login.exchange = exchange
+            }
+            answer(header, token: step.token)
+        case .failed(let error):
+            let isSASL = header.operation == .sasl
+            noteFailure(isSASL ? "sasl" : "user", error)
+            if isSASL, security.requiredSchemes.contains("sasl") {
+                return refuse(header, with: .sessionClosedRequireSASLAuth)
+            }
+            guard isSASL, security.keepsFailedSASLClients else { return refuse(header, with: .authFailed) }
+            server.doorkeeper.failures.noteFailure(of: identities.address, at: server.now)
+            noteIdentities()
+            answer(header, token: nil)
+        }
+    }
+
+    // MARK: Outcomes
+
+    /// - Returns: false if the connection has as many identities as it may have.
+    private func become(_ identity: ClientIdentities.Identity, isSuper: Bool = false) -> Bool {
+        identities.add(identity)
+            && (!isSuper && !security.superUsers.contains(identity) || identities.add(.init("super", "")))
+    }
+
+    private func noteIdentities() {
+        let schemes = security.requiredSchemes.map { Array($0.utf8) }
+        if identities.proven.contains(where: { schemes.contains($0.scheme) }) { login.isRequired = false }
+        if !login.isRequired, login.exchange == nil { server.doorkeeper.release(self, hasFailed: false) }
+    }
+
+    private func noteFailure(_ scheme: String, _ error: LoginError) {
+        server.statistics.failedAuthentications += 1
+        let name = error.name.map { String($0.prefix(200)) }
+        server.endings.note(
+            "authentication failed", error.description,
+            client: "\(endpoint), \(scheme)" + (name.map { ":\($0)" } ?? ""),
+            level: .warning)
+        if let name { server.audit?.note(login: self, scheme: scheme, user: name, hasSucceeded: false) }
+    }
+
+    private func accept(_ header: RequestHeader) {
+        noteIdentities()
+        act(machine.receivedAuth(header, isProven: true, at: server.now), on: header, body: RawSpan())
+    }
+
+    private func refuse(_ header: RequestHeader, with error: ErrorCode) {
+        act(machine.refuse(header, with: error, at: server.now), on: header, body: RawSpan())
+    }
+
+    private func answer(_ header: RequestHeader, token: [UInt8]?) {
+        let body = ByteBuilder()
+        if let token { body.append(juteBytes: token) } else { body.append(bigEndian: Int32(-1)) }
+        act(machine.receivedLoginStep(header, at: server.now), on: header, body: body.bytes)
+    }
+}
+
+/// What a session says of its reads: `addauth reads linearizable`, or `local`.
+private enum ReadSetting {
+    case linearizable
+    case local
+
+    static let scheme = Array("reads".utf8)
+
+    init?(_ credentials: [UInt8]) {
+        switch credentials {
+        case Array("linearizable".utf8): self = .linearizable
+        case Array("local".utf8): self = .local
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,80 @@
+import Foundation
+import Logging
+import NIOSSL
+import Testing
+
+@testable import TLS
+
+/// The golden files hold one key that protects nothing, made by `keytool` with the password `changeit`.
+@Suite("files of keys")
+struct KeyStoreTests {
+    private static func path(_ name: String) -> String {
+        URL(filePath: #filePath).deletingLastPathComponent().path + "/Golden/" + name
+    }
+
+    private static func bytes(_ name: String) throws -> [UInt8] {
+        Array(try Data(contentsOf: URL(filePath: path(name))))
+    }
+
+    @Test("each format gives the same key and certificate", arguments: ["keys.jks", "keys.p12"])
+    func formats(name: String) throws {
+        let (store, text) = (
+            try KeyStore(Self.bytes(name), password: "changeit", wantsKey: true),
+            try KeyStore(Self.bytes("keys.pem"), password: "changeit", wantsKey: true)
+        )
+        #expect(store.key != nil && store.key == text.key && store.certificates == text.certificates)
+    }
+
+    @Test(
+        "without its password there is no key", arguments: ["keys.jks", "keys.p12", "keys.pem"],
+        [nil, "other", String(repeating: "x", count: 5_000)])
+    func passwords(name: String, password: String?) throws {
+        let bytes = try Self.bytes(name)
+        #expect(throws: TLSError.self) { try KeyStore(bytes, password: password, wantsKey: true) }
+    }
+
+    @Test("a file that is cut short anywhere is refused", arguments: ["keys.jks", "keys.p12", "keys.pem"])
+    func cutShort(name: String) throws {
+        let bytes = try Self.bytes(name)
+        for count in 0..<(bytes.count - 1) {
+            #expect(throws: TLSError.self) {
+                try KeyStore(Array(bytes[..<count]), password: "changeit", wantsKey: true)
+            }
+        }
+    }
+
+    @Test("no byte of a JKS can be changed unnoticed, and none makes more of it than there was")
+    func changedByte() throws {
+        let bytes = try Self.bytes("keys.jks")
+        for index in bytes.indices {
+            var changed = bytes
+            changed[index] ^= 0xFF
+            #expect(throws: TLSError.self) { try KeyStore(changed, password: "changeit", wantsKey: false) }
+            #expect((try? KeyStore(changed, password: nil, wantsKey: false))?.certificates.count ?? 0 <= 1)
+        }
+    }
+
+    @Test("a file that is no revocation list does not pass for an empty one")
+    func revocations() {
+        #expect(throws: TLSError.self) { try TLSKeys.load(TLSSettings(revocationPath: Self.path("keys.jks"))) }
+    }
+
+    @Test("what was loaded stays while its file is gone or makes no sense")
+    func watching() throws {
+        let path = FileManager.default.temporaryDirectory.path + "/watched-\(UUID())"
+        try "1".write(toFile: path, atomically: true, encoding: .utf8)
+        let files = try WatchedFiles([path]) { files in
+            guard let number = Int(String(decoding: files[path] ?? [], as: UTF8.self)) else {
+                throw TLSError("no number")
+            }
+            return number
+        }
+        let values = try ["x", "2", nil, "3", nil].map { (text: String?) in
+            try text?.write(toFile: path, atomically: true, encoding: .utf8)
+                ?? FileManager.default.removeItem(atPath: path)
+            files.look(logger: Logger(label: "") { _ in SwiftLogNoOpLogHandler() })
+            return files.value
+        }
+        #expect(values == [1, 2, 2, 3, 3])
+    }
+}

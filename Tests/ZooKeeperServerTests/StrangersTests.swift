@@ -1,0 +1,34 @@
+import Testing
+
+@testable import ZooKeeperServer
+
+@Suite("what strangers may cost")
+struct StrangersTests {
+    private final class Connection {}
+
+    private static let second: Int64 = 1_000_000_000
+
+    @Test("a newcomer is refused until an older one has had its time, and a full address pushes out only its own")
+    func room() {
+        var strangers = Strangers<Connection>(countMax: 3, perAddressMax: 2)
+        let all = (0..<6).map { _ in Connection() }
+        let arrivals: [(address: UInt8, second: Int64)] = [(1, 0), (2, 0), (2, 0), (3, 1), (2, 2), (3, 2)]
+        let losers = zip(all, arrivals).map { connection, arrival in
+            let loser = strangers.add(connection, from: [arrival.address], at: arrival.second * Self.second)
+            return all.firstIndex { $0 === loser }
+        }
+        #expect(losers == [nil, nil, nil, 3, 1, 0] && strangers.entries.count == 3)
+    }
+
+    @Test("an address fails a hundred times at once, then ten times a second")
+    func budget() {
+        var budget = FailureBudget()
+        let counts = [0, 1, 60].map { (second: Int64) in
+            (0..<1_000).count { _ in
+                defer { budget.noteFailure(of: [1], at: second * Self.second) }
+                return !budget.isSpent(by: [1], at: second * Self.second)
+            }
+        }
+        #expect(counts == [100, 10, 100] && !budget.isSpent(by: [2], at: 60 * Self.second))
+    }
+}

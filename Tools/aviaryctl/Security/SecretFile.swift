@@ -1,0 +1,45 @@
+import ArgumentParser
+import FoundationEssentials
+import Glibc
+import PosixIO
+import SystemPackage
+
+/// A small text that only its owner may read. Errors end the tool.
+struct SecretFile {
+    let path: String
+
+    init(_ path: String) { self.path = path }
+
+    /// Nil if there is no such file.
+    func read() throws -> String? {
+        if access(path, F_OK) != 0, errno == ENOENT { return nil }
+        guard let text = try? String(contentsOfFile: path, encoding: .utf8) else {
+            throw failure("it cannot be read as UTF-8")
+        }
+        return text
+    }
+
+    /// In one step, so that a server never reads half of it; with the owner and the mode that it had.
+    func write(_ text: String) throws {
+        let (files, bytes) = (RealFileSystem(), Array(text.utf8))
+        let resolved = realpath(path, nil)
+        defer { free(resolved) }
+        let file = FilePath(resolved.map { String(cString: $0) } ?? (path.contains("/") ? path : "./" + path))
+        var former = stat()
+        let wasThere = stat(path, &former) == 0
+        do throws(FileError) {
+            try files.createDirectories(file.removingLastComponent())
+            try files.replaceFile(file, with: bytes.span.bytes)
+        } catch {
+            throw failure("\(error)")
+        }
+        if wasThere, chown(path, former.st_uid, former.st_gid) != 0 || chmod(path, former.st_mode & 0o777) != 0 {
+            say("aviaryctl: \(path) has another owner now; see that the server may read it")
+        }
+    }
+
+    func failure(_ reason: String, status: Int32 = 73) -> ExitCode {
+        say("aviaryctl: \(path): \(reason)")
+        return ExitCode(status)
+    }
+}
