@@ -38,6 +38,8 @@ struct ComparisonRun {
             options.options(workloads, placement: placement), directory: directory)
         defer { comparison.stop() }
         try comparison.prepare(recipes)
+        let agreements = comparison.servers.compactMap { server in server.tlsAgreement.map { (server.name, $0) } }
+        if !agreements.isEmpty { common.print(agreements.map { "\($0): \($1), certificates on both sides" } + [""]) }
         var outcomes: [ServerComparison.Outcome] = []
         for workload in workloads {
             let outcome = try comparison.run(workload)
@@ -62,6 +64,7 @@ struct ComparisonRun {
             let reads = comparesReads ? [("reads", report.readsJSON(outcomes))] : []
             let document = JSONValue.object(
                 [("machine", .array(machine.lines.map { .string($0) }))] + options.json + reads + [
+                    ("tls", .object(agreements.map { ($0, .string($1)) })),
                     ("replicas", .integer(replicaCount)),
                     ("connections", placement.map { .string($0.rawValue) } ?? .null),
                     (

@@ -52,6 +52,7 @@ struct RecoveryCommand: ParsableCommand {
         try servers.split(separator: ",").map { name in
             let recipe = try choice.recipe(String(name))
             if recipe.program == .floor { throw BenchmarkError("the floor keeps nothing that could come back") }
+            if recipe.tls != nil { throw BenchmarkError("recovery is measured without TLS") }
             return recipe
         }
     }

@@ -1,6 +1,8 @@
 import ArgumentParser
 import BenchmarkSupport
 
+extension TLSVersion: ExpressibleByArgument {}
+
 /// Which program a server's name stands for.
 struct ServerChoice: ParsableArguments {
     @Option(help: "The aviaryd to start; the one beside this tool when left out.")
@@ -9,6 +11,8 @@ struct ServerChoice: ParsableArguments {
         name: .customLong("aviaryd-argument"), parsing: .unconditionalSingleValue,
         help: "A further argument for aviaryd; may be repeated.")
     var aviarydArguments: [String] = []
+    @Option(help: "The version of TLS for the servers whose names end in -tls.")
+    var tlsVersion = TLSVersion.v13
 
     /// The recipes for a list of names, separated by commas, each of them for so many replicas; the floor has one.
     func recipes(_ list: String, replicaCount: Int, valueByteCount: Int) throws -> [ServerRecipe] {
@@ -37,7 +41,12 @@ struct ServerChoice: ParsableArguments {
         if let equals = text.firstIndex(of: "=") {
             let (name, place) = (String(text[..<equals]), String(text[text.index(after: equals)...]))
             if place.contains("/") {
-                return ServerRecipe(name: name, program: .aviaryd(path: place, arguments: aviarydArguments))
+                var recipe = ServerRecipe(name: name, program: .aviaryd(path: place, arguments: aviarydArguments))
+                if name.hasSuffix("-tls") { recipe.tls = tlsVersion }
+                return recipe
+            }
+            guard !name.hasSuffix("-tls") else {
+                throw BenchmarkError("TLS is measured only with servers that this tool starts")
             }
             let addresses = try place.split(separator: ",").map { try ServerAddress(parsing: String($0)) }
             return ServerRecipe(name: name, program: .running(addresses))
@@ -45,13 +54,18 @@ struct ServerChoice: ParsableArguments {
         switch text {
         case "zookeeper": return ServerRecipe(name: text, program: .zooKeeper(isTuned: false))
         case "zookeeper-tuned": return ServerRecipe(name: text, program: .zooKeeper(isTuned: true))
+        case "aviaryd-tls", "zookeeper-tls", "zookeeper-tuned-tls":
+            var secure = ServerRecipe(name: text, program: try recipe(String(text.dropLast("-tls".count))).program)
+            secure.tls = tlsVersion
+            return secure
         case "floor": return ServerRecipe(name: text, program: .floor)
         case "aviaryd":
             let path = aviaryd ?? ScratchDirectory.sibling("aviaryd")
             return ServerRecipe(name: text, program: .aviaryd(path: path, arguments: aviarydArguments))
         default:
             throw BenchmarkError(
-                "'\(text)' is not a server: aviaryd, zookeeper, zookeeper-tuned, floor, NAME=PATH or NAME=HOST:PORT")
+                "'\(text)' is not a server: aviaryd, zookeeper, zookeeper-tuned, one of these with -tls, floor,"
+                    + " NAME=PATH or NAME=HOST:PORT")
         }
     }
 }

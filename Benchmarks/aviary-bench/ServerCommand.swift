@@ -11,6 +11,9 @@ struct ServerCommand: ParsableCommand {
               aviaryd           the release build beside this tool
               zookeeper         Debian's package, with its own defaults
               zookeeper-tuned   the same, tuned for this load (see --json)
+              aviaryd-tls, zookeeper-tls, zookeeper-tuned-tls, NAME-tls=PATH
+                                the same over TLS, with certificates on both
+                                sides, one version and one cipher for all
               floor             a bare server; see help floor-server
               NAME=PATH         another aviaryd, such as one built from
                                 an earlier commit
@@ -37,6 +40,7 @@ struct ServerCommand: ParsableCommand {
 
             Examples:
               aviary-bench server
+              aviary-bench server --servers aviaryd,aviaryd-tls,zookeeper-tls
               aviary-bench server --workloads set/16x8 --rounds 3 --seconds 2
               aviary-bench server --keys 100000 --seconds 30 \\
                   --require 'set/16x8:rate>=3' \\

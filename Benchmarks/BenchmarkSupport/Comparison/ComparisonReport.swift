@@ -15,6 +15,14 @@ package struct ComparisonReport {
             } ?? 0
     }
 
+    /// Whose figures are divided by whose: the primary's by all others', and so those of the first server with TLS.
+    private var pairs: [(server: Int, reference: Int)] {
+        let secure = recipes.firstIndex { $0.tls != nil }.flatMap { $0 == primary ? nil : $0 }
+        return [primary, secure].compactMap { $0 }.flatMap { server in
+            names.indices.filter { $0 != server }.map { (server, $0) }
+        }
+    }
+
     /// The table of one workload, the ratios and their bars.
     package func text(_ outcome: ServerComparison.Outcome) -> String {
         var table = TextTable([
@@ -49,13 +57,13 @@ package struct ComparisonReport {
             let name = names[index] + String(repeating: " ", count: width - names[index].count)
             lines.append("  \(name) \(Figures.bar(rate, of: highest, width: 50)) \(Figures.rate(rate))")
         }
-        for index in names.indices where index != primary {
+        for (server, index) in pairs {
             let parts = [RoundFigures.Metric.rate, .p50, .p99].map { metric in
-                let ratio = outcome.ratio(metric, of: primary, to: index)
+                let ratio = outcome.ratio(metric, of: server, to: index)
                 return "\(metric.rawValue) \(Figures.ratio(ratio.median))"
                     + " [\(Figures.ratio(ratio.lowest)) .. \(Figures.ratio(ratio.highest))]"
             }
-            lines.append("  \(names[primary]) / \(names[index]): \(parts.joined(separator: ", "))")
+            lines.append("  \(names[server]) / \(names[index]): \(parts.joined(separator: ", "))")
         }
         for (index, count) in outcome.repeatCounts.enumerated() where count > 0 {
             lines.append("  note: \(count) disturbed rounds of \(names[index]) were made again")
@@ -150,11 +158,11 @@ package struct ComparisonReport {
 
     private func ratios(_ outcome: ServerComparison.Outcome) -> JSONValue {
         .array(
-            names.indices.filter { $0 != primary }.map { index in
+            pairs.map { server, index in
                 .object(
-                    [("of", .string(names[primary])), ("to", .string(names[index]))]
+                    [("of", .string(names[server])), ("to", .string(names[index]))]
                         + ([.rate, .p50, .p99, .p999] + RoundFigures.Metric.costs).map { metric in
-                            let ratio = outcome.ratio(metric, of: primary, to: index)
+                            let ratio = outcome.ratio(metric, of: server, to: index)
                             return (
                                 metric.rawValue,
                                 .object([

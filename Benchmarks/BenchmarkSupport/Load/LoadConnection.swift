@@ -14,7 +14,7 @@ struct RequestInFlight {
 /// Xids are 1, 2, 3, ...; those from `oldestXid` up to `nextXid` are in flight, and a request lies in the ring at its
 /// xid modulo the ring's size. A server answers a connection in order, so a reply must carry `oldestXid`.
 struct LoadConnection {
-    let descriptor: Int32
+    let transport: Transport
     /// Its number among all connections of the run; its own directory has the same.
     let index: UInt32
     let ring: UnsafeMutablePointer<RequestInFlight>
@@ -38,8 +38,8 @@ struct LoadConnection {
     var partialCapacity: Int
     var partialCount = 0
 
-    init(descriptor: Int32, index: Int, outstandingCount: Int) {
-        self.descriptor = descriptor
+    init(transport: Transport, index: Int, outstandingCount: Int) {
+        self.transport = transport
         self.index = UInt32(index)
         var size = 1
         while size < outstandingCount { size *= 2 }

@@ -11,13 +11,13 @@ package final class LoadRun {
     }
 
     private let plan: LoadPlan
-    private var descriptors: [Int32] = []
+    private var transports: [Transport] = []
     private var threads: [WorkerThread] = []
     private var outcomes: [Outcome] = []
 
     private init(_ plan: LoadPlan) { self.plan = plan }
 
-    deinit { for descriptor in descriptors { close(descriptor) } }
+    deinit { for transport in transports { transport.close() } }
 
     /// Opens the sessions and starts the threads.
     ///
@@ -43,7 +43,7 @@ package final class LoadRun {
             socket.setTimeout(milliseconds: 30_000)
             try socket.sendAll(SessionFrames.connect(timeoutMilliseconds: 40_000))
             _ = try SessionGrant(try socket.receiveFrame())
-            descriptors.append(socket.release())
+            transports.append(socket.release())
         }
     }
 
@@ -52,7 +52,7 @@ package final class LoadRun {
         for number in 0..<count {
             let first = plan.connectionCount * number / count
             let end = plan.connectionCount * (number + 1) / count
-            let mine = Array(descriptors[first..<end])
+            let mine = Array(transports[first..<end])
             let outcome = Outcome()
             outcomes.append(outcome)
             let plan = self.plan
@@ -60,7 +60,7 @@ package final class LoadRun {
                 try WorkerThread {
                     outcome.result = Result {
                         var worker = try LoadWorker(
-                            plan, descriptors: mine, firstIndex: first, versions: versions, stop: stop)
+                            plan, transports: mine, firstIndex: first, versions: versions, stop: stop)
                         return try worker.run()
                     }
                 })
@@ -78,16 +78,18 @@ package final class LoadRun {
     }
 
     private func closeSessions() throws {
-        for descriptor in descriptors { _ = fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL, 0) & ~O_NONBLOCK) }
-        var open = descriptors
-        descriptors = []
-        while let descriptor = open.popLast() {
-            let socket = Socket(adopting: descriptor)
+        for descriptor in transports.map(\.descriptor) {
+            _ = fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL, 0) & ~O_NONBLOCK)
+        }
+        var open = transports
+        transports = []
+        while let transport = open.popLast() {
+            let socket = Socket(adopting: transport)
             do {
                 try socket.sendAll(SessionFrames.close(xid: .max))
                 _ = try socket.receiveFrame()
             } catch {
-                for other in open { close(other) }
+                for other in open { other.close() }
                 throw BenchmarkError("closing a session: \(error)")
             }
         }

@@ -16,7 +16,7 @@ extension LoadWorker {
                 let flags = events[index].flags
                 if connection.pointee.isClosed { continue }
                 if flags & UInt32(BENCHMARK_POLL_WRITABLE) != 0 { try flush(connection) }
-                if flags & ~UInt32(BENCHMARK_POLL_WRITABLE) != 0 { try receive(connection) }
+                if flags & ~UInt32(BENCHMARK_POLL_WRITABLE) != 0 { while try receive(connection) {} }
             }
             if result.wasDisconnected { return }
         }
@@ -31,17 +31,20 @@ extension LoadWorker {
     }
 
     /// Takes what has arrived, checks it, and sends as many new requests as replies came.
-    private mutating func receive(_ connection: UnsafeMutablePointer<LoadConnection>) throws {
+    ///
+    /// - Returns: whether OpenSSL may hold more, for which there was no room and of which epoll will not tell.
+    private mutating func receive(_ connection: UnsafeMutablePointer<LoadConnection>) throws -> Bool {
         let kept = connection.pointee.partialCount
         if kept > 0 { inbound.copyMemory(from: connection.pointee.partial, byteCount: kept) }
         connection.pointee.partialCount = 0
-        let got = recv(connection.pointee.descriptor, inbound + kept, inboundCapacity - kept, 0)
+        let got = connection.pointee.transport.receive(inbound + kept, inboundCapacity - kept)
         guard got > 0 else {
             if got < 0 && (errno == EAGAIN || errno == EINTR) {
                 connection.pointee.keepPartial(inbound, kept)
-                return
+            } else {
+                try disconnected(connection, code: got == 0 ? 0 : errno)
             }
-            return try disconnected(connection, code: got == 0 ? 0 : errno)
+            return false
         }
         let now = monotonicNanoseconds()
         let total = kept + got
@@ -62,7 +65,15 @@ extension LoadWorker {
             offset += ReplyLayout.lengthByteCount + length
         }
         if offset < total { connection.pointee.keepPartial(inbound + offset, total - offset) }
-        guard replyCount > 0 else { return }
+        if replyCount > 0 { try follow(replyCount, on: connection, at: now) }
+        return total == inboundCapacity && connection.pointee.transport.tls != nil
+    }
+
+    /// Counts replies and sends what takes their place.
+    @inline(__always)
+    private mutating func follow(_ replyCount: Int, on connection: UnsafeMutablePointer<LoadConnection>, at now: UInt64)
+        throws
+    {
         lastReplyAt = now
         if now < deadline {
             result.count(replyCount, after: now &- startedAt)
@@ -91,7 +102,7 @@ extension LoadWorker {
             connection.pointee.keepUnsent(outbound, byteCount)
             return
         }
-        let sent = Glibc.send(connection.pointee.descriptor, outbound, byteCount, Int32(MSG_NOSIGNAL))
+        let sent = connection.pointee.transport.send(outbound, byteCount)
         if sent == byteCount { return }
         if sent < 0 && errno != EAGAIN && errno != EINTR { return try disconnected(connection, code: errno) }
         let taken = max(0, sent)
@@ -132,8 +143,7 @@ extension LoadWorker {
     private func flush(_ connection: UnsafeMutablePointer<LoadConnection>) throws {
         let count = connection.pointee.unsentCount
         guard count > 0 else { return watch(connection, forWriting: false) }
-        let sent = Glibc.send(
-            connection.pointee.descriptor, connection.pointee.unsent, count, Int32(MSG_NOSIGNAL))
+        let sent = connection.pointee.transport.send(connection.pointee.unsent, count)
         guard sent > 0 else { return }
         connection.pointee.dropUnsent(sent)
         if connection.pointee.unsentCount == 0 { watch(connection, forWriting: false) }
@@ -143,7 +153,7 @@ extension LoadWorker {
         let token = UInt32(connection - connections)
         var flags = UInt32(BENCHMARK_POLL_READABLE)
         if forWriting { flags |= UInt32(BENCHMARK_POLL_WRITABLE) }
-        _ = benchmark_poll_watch(poll, connection.pointee.descriptor, token, flags, 0)
+        _ = benchmark_poll_watch(poll, connection.pointee.transport.descriptor, token, flags, 0)
     }
 
     @inline(never)

@@ -33,9 +33,9 @@ struct LoadWorker: ~Copyable {
     var lastReplyAt: UInt64 = 0
     var openCount: Int
 
-    /// - Parameter descriptors: connected sockets with an open session each, numbered from `firstIndex`.
+    /// - Parameter transports: connected sockets with an open session each, numbered from `firstIndex`.
     init(
-        _ plan: LoadPlan, descriptors: [Int32], firstIndex: Int, versions: UnsafeMutablePointer<Int32>?,
+        _ plan: LoadPlan, transports: [Transport], firstIndex: Int, versions: UnsafeMutablePointer<Int32>?,
         stop: StopFlag?
     ) throws {
         self.plan = plan
@@ -45,15 +45,15 @@ struct LoadWorker: ~Copyable {
         generator = SplitMix64(seed: plan.seed &+ UInt64(firstIndex) &* 0x9E37_79B9)
         poll = benchmark_poll_create()
         guard poll >= 0 else { throw BenchmarkError.system("epoll_create1", "") }
-        connectionCount = descriptors.count
-        connections = .allocate(capacity: descriptors.count)
-        openCount = descriptors.count
-        for (offset, descriptor) in descriptors.enumerated() {
+        connectionCount = transports.count
+        connections = .allocate(capacity: transports.count)
+        openCount = transports.count
+        for (offset, transport) in transports.enumerated() {
             let connection = LoadConnection(
-                descriptor: descriptor, index: firstIndex + offset, outstandingCount: plan.outstandingCount)
+                transport: transport, index: firstIndex + offset, outstandingCount: plan.outstandingCount)
             (connections + offset).initialize(to: connection)
-            Socket.setNonblocking(descriptor)
-            _ = benchmark_poll_watch(poll, descriptor, UInt32(offset), UInt32(BENCHMARK_POLL_READABLE), 1)
+            Socket.setNonblocking(transport.descriptor)
+            _ = benchmark_poll_watch(poll, transport.descriptor, UInt32(offset), UInt32(BENCHMARK_POLL_READABLE), 1)
         }
         templates = Self.makeTemplates(plan, value: value)
         let largestReply = templates.map(\.replyByteCount).max() ?? 0

@@ -4,6 +4,8 @@ import Glibc
 package struct ServerAddress: Sendable, Equatable, CustomStringConvertible {
     package var host: String
     package var port: UInt16
+    /// With which the port is spoken to; nil for one in the clear.
+    var tls: TLSClient?
 
     package init(host: String, port: UInt16) {
         self.host = host

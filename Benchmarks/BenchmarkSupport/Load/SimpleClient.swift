@@ -19,6 +19,9 @@ package final class SimpleClient {
         self.socket = socket
     }
 
+    /// The version and the cipher of TLS; nil in the clear.
+    var agreement: String? { socket.transport.agreement }
+
     /// Sends one request and returns its error code and body.
     package func request(_ operation: Operation, path: String, value: [UInt8] = []) throws -> (Int32, [UInt8]) {
         xid += 1

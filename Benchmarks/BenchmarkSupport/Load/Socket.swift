@@ -2,11 +2,15 @@ import Glibc
 
 /// A blocking TCP socket with its Nagle delay off; closed when it is dropped.
 struct Socket: ~Copyable {
-    let descriptor: Int32
+    let transport: Transport
 
-    init(adopting descriptor: Int32) { self.descriptor = descriptor }
+    var descriptor: Int32 { transport.descriptor }
 
-    /// Connects; a refused connection is thrown at once.
+    init(adopting descriptor: Int32) { transport = Transport(descriptor: descriptor) }
+
+    init(adopting transport: Transport) { self.transport = transport }
+
+    /// Connects, under TLS if the address says so; a refused connection is thrown at once.
     init(connectingTo address: ServerAddress) throws {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { throw BenchmarkError.system("socket", "\(address)") }
@@ -15,6 +19,7 @@ struct Socket: ~Copyable {
             Glibc.close(descriptor)
             throw error
         }
+        Self.setTimeout(descriptor, milliseconds: 30_000)
         let connected = withUnsafePointer(to: &target) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
@@ -25,15 +30,18 @@ struct Socket: ~Copyable {
             Glibc.close(descriptor)
             throw BenchmarkError.system("connect to", "\(address)", code: code)
         }
-        self.descriptor = descriptor
         Self.disableDelay(descriptor)
+        do { transport = try address.tls?.connect(descriptor) ?? Transport(descriptor: descriptor) } catch {
+            Glibc.close(descriptor)
+            throw error
+        }
     }
 
-    deinit { close(descriptor) }
+    deinit { transport.close() }
 
-    /// Gives the descriptor away; it is not closed by this value any more.
-    consuming func release() -> Int32 {
-        let kept = descriptor
+    /// Gives the connection away; it is not closed by this value any more.
+    consuming func release() -> Transport {
+        let kept = transport
         discard self
         return kept
     }
@@ -47,7 +55,9 @@ struct Socket: ~Copyable {
         _ = fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL, 0) | O_NONBLOCK)
     }
 
-    func setTimeout(milliseconds: Int) {
+    func setTimeout(milliseconds: Int) { Self.setTimeout(descriptor, milliseconds: milliseconds) }
+
+    private static func setTimeout(_ descriptor: Int32, milliseconds: Int) {
         var time = timeval(tv_sec: milliseconds / 1000, tv_usec: (milliseconds % 1000) * 1000)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))
         setsockopt(descriptor, SOL_SOCKET, SO_SNDTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))
@@ -57,9 +67,7 @@ struct Socket: ~Copyable {
         var offset = 0
         while offset < bytes.count {
             let sent = bytes.withUnsafeBytes { buffer in
-                Glibc.send(
-                    descriptor, buffer.baseAddress.map { $0 + offset }, bytes.count - offset,
-                    Int32(MSG_NOSIGNAL))
+                transport.send(buffer.baseAddress.map { $0 + offset }, bytes.count - offset)
             }
             if sent < 0 && errno == EINTR { continue }
             guard sent > 0 else { throw BenchmarkError.system("send", "\(bytes.count) bytes") }
@@ -73,7 +81,7 @@ struct Socket: ~Copyable {
         var offset = 0
         while offset < count {
             let got = bytes.withUnsafeMutableBytes { buffer in
-                recv(descriptor, buffer.baseAddress.map { $0 + offset }, count - offset, 0)
+                transport.receive(buffer.baseAddress.map { $0 + offset }, count - offset)
             }
             if got < 0 && errno == EINTR { continue }
             guard got != 0 else { throw BenchmarkError("the server closed the connection") }
@@ -88,7 +96,7 @@ struct Socket: ~Copyable {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 16384)
         while bytes.count < limit {
-            let got = chunk.withUnsafeMutableBytes { recv(descriptor, $0.baseAddress, $0.count, 0) }
+            let got = chunk.withUnsafeMutableBytes { transport.receive($0.baseAddress, $0.count) }
             if got < 0 && errno == EINTR { continue }
             guard got >= 0 else { throw BenchmarkError.system("receive", "an answer") }
             if got == 0 { break }

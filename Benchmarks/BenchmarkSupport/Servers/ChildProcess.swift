@@ -23,6 +23,24 @@ final class ChildProcess {
 
     deinit { kill() }
 
+    /// Where `PATH` has a program, which comes with this package of Debian.
+    static func find(_ name: String, package: String) throws -> String {
+        let folders = (getenv("PATH").map { String(cString: $0) } ?? "/usr/bin").split(separator: ":")
+        let paths: [String] = folders.map { "\($0)/\(name)" }
+        guard let path = paths.first(where: { access($0, X_OK) == 0 }) else {
+            throw BenchmarkError("there is no \(name): apt-get install \(package)")
+        }
+        return path
+    }
+
+    /// Runs a program to its end, which must be a good one.
+    static func run(_ path: String, _ arguments: [String], logPath: String) throws {
+        let child = try ChildProcess(name: path, path: path, arguments: arguments, logPath: logPath)
+        var status: Int32 = -1
+        child.hasEnded = waitpid(child.process, &status, 0) == child.process
+        guard status == 0 else { throw BenchmarkError("\(path) failed; its last words:\n\(child.lastWords)") }
+    }
+
     /// True as long as the program runs.
     var isRunning: Bool {
         if !hasEnded, waitpid(process, nil, WNOHANG) == process { hasEnded = true }

@@ -4,6 +4,10 @@ import Glibc
 package final class MeasuredServer {
     package let recipe: ServerRecipe
     package let addresses: [ServerAddress]
+    /// The version and the cipher that a handshake agreed on; nil for a server that is measured in the clear.
+    package private(set) var tlsAgreement: String?
+    /// By the plain port beside them, at which counters are asked for.
+    private var secureAddresses: [UInt16: ServerAddress] = [:]
     private var children: [ChildProcess] = []
     private var commands: [(path: String, arguments: [String], log: String)] = []
     private let directory: String
@@ -19,7 +23,8 @@ package final class MeasuredServer {
         } else {
             ScratchDirectory.remove(directory)
             try ScratchDirectory.make(directory)
-            let clientPorts = try Listener.freePorts(recipe.replicaCount * 3)
+            let clientPorts = try Listener.freePorts(recipe.replicaCount * 4)
+            let tls = try recipe.tls.map { try TLSClient($0, directory: directory) }
             let peerPorts = Array(clientPorts.dropFirst(recipe.replicaCount))
             addresses = clientPorts.prefix(recipe.replicaCount).map { ServerAddress(host: "127.0.0.1", port: $0) }
             for replica in 1...recipe.replicaCount {
@@ -28,8 +33,14 @@ package final class MeasuredServer {
                 if recipe.replicaCount > 1, !recipe.isEtcd {
                     try TextFile.write("\(replica)\n", to: "\(own)/data/myid")
                 }
-                let text = recipe.configuration(
+                var text = recipe.configuration(
                     directory: own, replica: replica, clientPorts: clientPorts, peerPorts: peerPorts)
+                if let tls {
+                    var secure = ServerAddress(host: "127.0.0.1", port: clientPorts[clientPorts.count - replica])
+                    secure.tls = tls
+                    secureAddresses[clientPorts[replica - 1]] = secure
+                    text += tls.serverConfiguration(port: secure.port)
+                }
                 try TextFile.write(text, to: "\(own)/\(recipe.configurationName)")
                 let (path, arguments) = try recipe.command(
                     directory: own, port: clientPorts[replica - 1], tool: ScratchDirectory.ownProgram)
@@ -39,6 +50,7 @@ package final class MeasuredServer {
         }
         try waitUntilReady(seconds: commands.isEmpty ? 3 : 120)
         try checkSettings()
+        for address in secureAddresses.values { try checkTLS(at: address) }
     }
 
     deinit { stop(removingData: false) }
@@ -50,6 +62,23 @@ package final class MeasuredServer {
             throw BenchmarkError(
                 "this aviaryd does not know \(key): give a newer one with --aviaryd, or leave \(name) out with --servers"
             )
+        }
+    }
+
+    /// The secure port may open a moment after the plain one.
+    private func checkTLS(at address: ServerAddress) throws {
+        let end = monotonicNanoseconds() + 10_000_000_000
+        while true {
+            do {
+                let client = try SimpleClient(address, replyMilliseconds: 5000)
+                tlsAgreement = client.agreement
+                return try client.close()
+            } catch {
+                guard monotonicNanoseconds() < end else {
+                    throw BenchmarkError("\(name) does not serve TLS at \(address): \(error)\n\(lastWords)")
+                }
+                usleep(100_000)
+            }
         }
     }
 
@@ -125,6 +154,10 @@ package final class MeasuredServer {
     /// The addresses that connections are dealt out to, as the replicas say now who leads; all of them, in their own
     /// order, when no placement is asked for.
     package func place(_ placement: Placement?) throws -> [ServerAddress] {
+        try plainPlace(placement).map { secureAddresses[$0.port] ?? $0 }
+    }
+
+    private func plainPlace(_ placement: Placement?) throws -> [ServerAddress] {
         guard let placement else { return addresses }
         let end = monotonicNanoseconds() + 20_000_000_000
         while true {

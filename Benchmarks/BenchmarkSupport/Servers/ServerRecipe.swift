@@ -24,6 +24,8 @@ package struct ServerRecipe: Sendable {
     package var settings: [(key: String, value: String)] = []
     /// Whether its clients send a `sync` before each read.
     package var syncsBeforeReads = false
+    /// With which its clients connect; nil in the clear.
+    package var tls: TLSVersion?
 
     package init(name: String, program: Program) {
         self.name = name
@@ -54,6 +56,11 @@ package struct ServerRecipe: Sendable {
 extension ServerRecipe {
     static let java = "/usr/bin/java"
     static let jar = "/usr/share/java/zookeeper.jar"
+    /// ZooKeeper has TLS only with Netty, of which Debian's jar does not name all that is needed.
+    private static let nettyFactory = "org.apache.zookeeper.server.NettyServerCnxnFactory"
+    private static let nettyJars = ["codec", "resolver", "transport-native-unix-common"].map {
+        "/usr/share/java/netty-\($0).jar"
+    }
 
     /// Options of the Java machine for the tuned variant: no heap growth, no pauses for a concurrent collector, the
     /// limit on requests in flight above what is sent, no digest, a snapshot every million transactions, log files
@@ -78,7 +85,9 @@ extension ServerRecipe {
             }
             let tuning = isTuned ? Self.tunedOptions(replicaCount: replicaCount) : []
             let main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
-            return (Self.java, tuning + ["-cp", Self.jar, main, "\(directory)/zoo.cfg"])
+            let netty = tls == nil ? [] : ["-Dzookeeper.serverCnxnFactory=\(Self.nettyFactory)"]
+            let jars = [Self.jar] + (tls == nil ? [] : Self.nettyJars)
+            return (Self.java, tuning + netty + ["-cp", jars.joined(separator: ":"), main, "\(directory)/zoo.cfg"])
         case .aviaryd(let path, let arguments):
             guard access(path, X_OK) == 0 else {
                 throw BenchmarkError(

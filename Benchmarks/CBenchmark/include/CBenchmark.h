@@ -1,11 +1,12 @@
 // What the benchmark needs of Linux and Swift's Glibc module does not show: epoll, the packed event of which Swift
-// cannot lay out itself, and the flags of direct input and output.
+// cannot lay out itself, the flags of direct input and output, and OpenSSL.
 #ifndef CBENCHMARK_H
 #define CBENCHMARK_H
 
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
 #endif
+#include <stddef.h>
 #include <stdint.h>
 
 /// What `benchmark_poll_wait` tells of one descriptor.
@@ -43,5 +44,33 @@ int benchmark_spawn(const char *path, char *const arguments[], int output);
 
 /// The magic number of the file system that holds `path`, or 0.
 uint64_t benchmark_file_system_kind(const char *path);
+
+struct benchmark_tls_context;
+struct benchmark_tls;
+
+/// Loads OpenSSL, which all functions below need; 0 when it is not there.
+int benchmark_tls_load(void);
+
+/// A client that offers one version (0x0304 is 1.3) and one cipher, by its name in the standard; or NULL.
+struct benchmark_tls_context *benchmark_tls_context_create(
+    int version, const char *cipher, const char *authorityPath, const char *identityPath);
+void benchmark_tls_context_free(struct benchmark_tls_context *context);
+
+/// Shakes hands on a blocking socket, which stays the caller's; or NULL.
+struct benchmark_tls *benchmark_tls_connect(struct benchmark_tls_context *context, int descriptor);
+void benchmark_tls_free(struct benchmark_tls *tls);
+
+/// Why this thread was just given NULL.
+const char *benchmark_tls_failure(void);
+
+/// What the handshake agreed on.
+const char *benchmark_tls_version(struct benchmark_tls *tls);
+const char *benchmark_tls_cipher(struct benchmark_tls *tls);
+
+/// Like `recv`. After a call that filled all of `count`, more may wait of which epoll knows nothing.
+long benchmark_tls_receive(struct benchmark_tls *tls, void *bytes, size_t count);
+
+/// Like `send`. The next call must begin with all the bytes that were not taken.
+long benchmark_tls_send(struct benchmark_tls *tls, const void *bytes, size_t count);
 
 #endif
