@@ -65,7 +65,7 @@ public final class GuestSession: CoordinationStore {
     /// Whether others write through other replicas.
     public var readsMayBeOld: Bool { session.store.readsMayBeOld }
 
-    /// Watches a znode. Changes of what the guest may not read are left out.
+    /// Watches a znode. Changes of what the guest may not read are left out; a watch that fires once ends with `notAuthorized` then.
     public func watch(_ path: String, _ scope: WatchScope) async throws(AviaryError) -> ZnodeEvents {
         try await store.watch(path, scope, for: session.local)
     }

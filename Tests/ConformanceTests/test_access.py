@@ -72,6 +72,8 @@ def test_the_page_is_no_way_around_a_login(server):
         owner.create("/inside", b"value", flags=EPHEMERAL)
         assert ask(server, "/tree?path=/inside")[0] == ask(server, "/tree?path=/missing")[0] == 403
         assert b"inside" not in all_that_is_told(server)
+        owner.set_acl("/", OWN)
+        assert ask(server, "/commands/snapshot", {"Authorization": f"digest {LOGIN.decode()}"})[0] == 403
 
 
 def test_events_need_the_right_to_read(server):
@@ -133,6 +135,7 @@ def test_no_password_and_no_data_in_any_message(server, keys, tmp_path):
     with Wire(server.secure_port, tls=keys.context(keys.issue("CN=a:b,O=c"))) as wire:
         wire.connect(), wire.auth("digest", LOGIN), wire.auth("user", b"app:swordfish")
         wire.create("/a", b"swordfish")
+        wire.auth("digest", b"swordfish")
         wire.set_acl("/a", OWN + [(1, "auth", "owner:swordfish"), (1, "digest", "by-mistake:swordfish")])
         told = all_that_is_told(server).decode()
         rotated = audit.rename(tmp_path / "audit.1")
@@ -157,7 +160,9 @@ def check_closed(server, login: bytes):
 @pytest.mark.parametrize("candidate", [None, "admin:left-by-a-crash\n"])
 def test_a_closed_root(server, candidate):
     if candidate:
-        server.start().kill()
+        with client(server.start()) as wire:
+            wire.set_acl("/", [(15, "world", "anyone"), *OWN])
+        server.kill()
         (server.data / "administrator.candidate").touch(mode=0o600)
         (server.data / "administrator.candidate").write_text(candidate)
     server.settings["aviary.closedRoot"] = "true"
@@ -168,6 +173,9 @@ def test_a_closed_root(server, candidate):
     assert file.stat().st_mode & 0o077 == 0 and login.decode() not in server.output and candidate in (None, file.read_text())
     check_closed(server, login)
     assert "zookeeper" in aviaryctl("ls", "-s", server.hosts, "--login", file)
+    aviaryctl("create", "/app", "--acl", "x509:CN=a:b:ra", "--acl", "world:anyone:r", "-s", server.hosts, "--login", file)
+    with client(server) as nobody:
+        assert nobody.get_acl("/app").body[0] == [(17, "x509", "CN=a:b"), (1, "world", "anyone")]
     assert server.stop() == 0
     aviaryctl("verify", server.data)
     file.unlink()

@@ -198,6 +198,16 @@ def test_the_secure_port_alone_and_the_swift_client(server, keys, tmp_path):
     assert server.stop() == 0
 
 
+@pytest.mark.parametrize("is_secure", [True, False])
+def test_the_port_in_a_servers_line(server, keys, is_secure):
+    keys.secure(server, {"dataDir": server.data})
+    server.settings["server.1"] = f"127.0.0.1:1:2;{server.secure_hosts if is_secure else server.hosts}"
+    server.command()
+    server.command = lambda: [str(Aviary.find()), "--config", str(server.folder / "aviary.cfg")]
+    server.launch().wait_for_output(rf" {'on' if is_secure else 'and'} {server.secure_hosts} \(TLS\)")
+    assert ("WITHOUT TLS" in server.output) != is_secure
+
+
 def test_files_change_and_connections_stay(server, keys):
     keys.secure(server).start()
     file = keys.server() / "key.pem"

@@ -18,17 +18,18 @@ struct ServerOptions: ParsableArguments {
             valueName: "path"))
     var tls: String?
 
-    @Option(help: ArgumentHelp("Log in with the user:password that this file holds.", valueName: "file"))
-    var login: String?
+    @Option(
+        help: ArgumentHelp("Log in with the user:password that this file holds; may be repeated.", valueName: "file"))
+    var login: [String] = []
 
     private func clientOptions() throws -> ZooKeeperClient.Options {
         var options = ZooKeeperClient.Options()
         options.tls = tls.map { access($0 + "/.", F_OK) == 0 ? TLSFiles(directory: $0) : TLSFiles(trustStore: $0) }
-        if let login {
+        for login in login {
             guard let text = try SecretFile(login).read() else {
                 throw ValidationError("--login: there is no file \(login)")
             }
-            options.credentials = [("digest", String(text.prefix { !$0.isNewline }))]
+            options.credentials += [("digest", String(text.prefix { !$0.isNewline }))]
         }
         return options
     }
@@ -120,11 +121,38 @@ struct CreateCommand: AsyncParsableCommand {
     @Argument(help: "Its data.") var data = ""
     @Flag(name: .shortAndLong, help: "And what is missing above it.") var parents = false
     @Flag(help: "Let the server number it.") var sequential = false
+    @Option(
+        help: ArgumentHelp(
+            "Who may do what, such as x509:CN=billing:cdrwa; may be repeated. Without it everybody may do everything.",
+            valueName: "scheme:name:cdrwa"))
+    var acl: [String] = []
     @OptionGroup var server: ServerOptions
 
+    private func rules() throws -> [AccessRule] {
+        if parents, !acl.isEmpty { throw ValidationError("--acl does not go with --parents: make each with its own") }
+        return try acl.map { text in
+            let parts = text.split(separator: ":", omittingEmptySubsequences: false)
+            guard parts.count >= 3, let letters = parts.last, !letters.isEmpty,
+                letters.allSatisfy({ "rwcda".contains($0) })
+            else {
+                throw ValidationError("--acl: write scheme:name:letters, the letters out of cdrwa")
+            }
+            let bits = "rwcda".enumerated().reduce(Int32(0)) {
+                $0 | (letters.contains($1.element) ? 1 << $1.offset : 0)
+            }
+            return AccessRule(
+                .init(rawValue: bits), scheme: String(parts[0]),
+                identity: parts.dropFirst().dropLast().joined(separator: ":"))
+        }
+    }
+
     func run() async throws {
+        let rules = try rules()
         try await server.ask { client in
             let mode: NodeMode = sequential ? .persistentSequential : .persistent
+            if !rules.isEmpty {
+                return print(try await client.create(path, Array(data.utf8), mode: mode, access: rules).path)
+            }
             print(try await client.create(path, data, mode: mode, withParents: parents).path)
         }
     }

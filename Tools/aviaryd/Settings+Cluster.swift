@@ -39,9 +39,7 @@ extension Settings {
         }
         let own = sources.ownEntry(in: cluster)
         if let own { try takeClientPlace(own, clients, file) }
-        server.hasPlainPort = try StartFailure.ofConfiguration { () throws(ConfigurationError) in
-            try file?.hasPlainPort(isNamed: clients.clientPort != nil || own?.clientPort != nil) ?? true
-        }
+        try judgePlainPort(own, clients, file)
         if clients.clientAddress == nil, file?.clientAddressLine ?? 0 == 0, own?.clientAddress == nil {
             isLocalByDefault = cluster == nil && server.security.secureAddress == nil
             if let cluster { server.clientAddress = cluster.clientAddress }
@@ -120,9 +118,26 @@ extension Settings {
         return secret
     }
 
+    /// The port behind the `;` of this server's line is a plain one, as in ZooKeeper, unless it is the secure one.
+    private mutating func judgePlainPort(_ own: ServerEntry?, _ clients: ClientOptions, _ file: ConfigurationFile?)
+        throws(StartFailure)
+    {
+        let isListed = own?.clientPort != nil && own?.clientPort != server.security.securePort
+        server.hasPlainPort = try StartFailure.ofConfiguration { () throws(ConfigurationError) in
+            try file?.hasPlainPort(isNamed: clients.clientPort != nil || isListed) ?? true
+        }
+        guard isListed, let own, let secure = server.security.securePort, file?.clientPortLine == 0 else { return }
+        let text = "\(own.name) opens port \(server.clientPort) WITHOUT TLS; for TLS alone write ;\(secure) there"
+        warnings.append(ConfigurationNote(file: own.file, line: own.line, text: text))
+    }
+
     private mutating func takeClientPlace(
         _ own: ServerEntry, _ clients: ClientOptions, _ file: ConfigurationFile?
     ) throws(StartFailure) {
+        if own.clientPort != nil, own.clientPort == server.security.securePort {
+            server.security.secureAddress = server.security.secureAddress ?? own.clientAddress
+            return
+        }
         if let conflict = file?.conflict(with: own) { throw StartFailure(.configuration, conflict.description) }
         if clients.clientPort == nil, let port = own.clientPort { server.clientPort = port }
         if clients.clientAddress == nil, let address = own.clientAddress { server.clientAddress = address }

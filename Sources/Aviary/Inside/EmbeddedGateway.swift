@@ -271,6 +271,10 @@ final class EmbeddedGateway: ClientGateway {
             guard let stream = streams[watcher] else { continue }
             if let identities = stream.guest?.identities, !AccessCheck.allows(.read, accessList, identities.span.bytes)
             {
+                // It is used up: nobody is to wait for ever.
+                if stream.firesOnce {
+                    stream.end(AviaryError(.notAuthorized, "the access rules do not allow this watch"))
+                }
                 continue
             }
             stream.send(change)

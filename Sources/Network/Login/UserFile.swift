@@ -79,7 +79,7 @@ package final class UserFile: Sendable {
     /// Takes some 60 ms, for an unknown user too.
     package func verify(_ name: String, password: [UInt8]) throws(LoginError) -> User {
         if let user = recall(name, password: password) { return user }
-        let hash = try (self[name] ?? users.first)?.hashed(password) ?? ""
+        let hash = (try? (self[name] ?? users.first)?.hashed(password)) ?? ""
         // The name is not told: it may be a password that was typed into the wrong place.
         guard let user = self[name] else { throw LoginError("there is no such user") }
         // Digests are compared in constant time.

@@ -165,7 +165,7 @@ final class AuditLog: ApplyObserver {
             let entries = try AccessList(from: &list).entries.map { entry in
                 let letters = zip("rwcda", 0...).filter { entry.permissions.rawValue >> $0.1 & 1 != 0 }.map(\.0)
                 // A digest is a quick hash of a password, and by mistake often the password itself; so is what follows `auth`.
-                let isPlain = ["world", "ip", "x509", "sasl"].contains(String(decoding: entry.scheme, as: UTF8.self))
+                let isPlain = ["world", "ip", "x509"].contains(String(decoding: entry.scheme, as: UTF8.self))
                 let user = Array(entry.id.prefix { $0 != UInt8(ascii: ":") })
                 let id = isPlain || user == entry.id ? entry.id : user + Array(":x".utf8)
                 return String(decoding: entry.scheme + [UInt8(ascii: ":")] + id, as: UTF8.self) + ":"
@@ -191,7 +191,9 @@ final class AuditLog: ApplyObserver {
         var names: [String] = []
         while let identity = try? reader.next() {
             let (scheme, id) = (text(identity.scheme), [UInt8](copying: identity.id))
-            let shown = ClientIdentities.Identity(scheme: Array(scheme.utf8), id: id).name
+            var shown = ClientIdentities.Identity(scheme: Array(scheme.utf8), id: id).name
+            // Credentials without a colon are all password.
+            if scheme == "digest", Authenticator.digestIdentity(of: shown) == id { shown = Array("x".utf8) }
             let escaped = shown.flatMap {
                 $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "\\") ? [UInt8(ascii: "\\"), $0] : [$0]
             }

@@ -68,8 +68,10 @@ extension ServerOpening {
             return eventLoop.makeSucceededFuture(Self.json("snapshot", error: error, status: status))
         }
         // A digest opens no door here that it does not open at the client port.
-        guard !configuration.security.requiresLogin || configuration.security.requiredSchemes.contains("digest") else {
-            return refuse("Not authorized: a login is required that HTTP cannot carry; use aviaryctl snapshot", 403)
+        guard configuration.servesAnybody else {
+            return refuse(
+                "Not authorized: clients need a login or a certificate, which HTTP does not carry; use aviaryctl snapshot",
+                403)
         }
         guard let authorization = question.authorization else {
             return refuse("Auth info is missing for the command", 401)

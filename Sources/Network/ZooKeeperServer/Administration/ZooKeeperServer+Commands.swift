@@ -50,6 +50,7 @@ extension ZooKeeperServer {
         let words = authorization.split(separator: " ", omittingEmptySubsequences: false)
         var identities = ClientIdentities(address: client?.addressBytes ?? [])
         guard words.count == 2 || words == ["ip"], !words.contains(""),
+            doorkeeper.protection.users?.value[String(words[words.count - 1].prefix { $0 != ":" })] == nil,
             authenticator.prove(
                 scheme: Array(words[0].utf8), credentials: Array((words.dropFirst().first ?? "").utf8), to: &identities)
         else { return nil }

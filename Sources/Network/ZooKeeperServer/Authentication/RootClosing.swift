@@ -62,20 +62,26 @@ final class RootClosing {
     /// Requests to set access lists.
     private func missingChanges() throws -> [ByteBuilder] {
         let root = try access(of: "/").list
-        let isOpen = root == .worldAnyoneAll
+        let isOpen = root.entries.contains(where: Self.isOpen)
         if !isOpen { try settlePassword(root) }
         if isOpen, !(try files.exists(candidate)) {
-            let line = Array("admin:\(randomSecret())\n".utf8)
+            // No user of the server can have this name, and take its place.
+            let line = Array("first+admin:\(randomSecret())\n".utf8)
             try files.replaceFile(candidate, with: line.span.bytes)
         }
-        let list = isOpen ? AccessList([try candidateEntry()]) : root
+        let list = isOpen ? AccessList([try candidateEntry()] + root.entries.filter { !Self.isOpen($0) }) : root
         return try (isOpen ? ["/"] : ["/zookeeper", "/zookeeper/quota"]).compactMap { path in
             let present = try access(of: path)
-            guard present.list == .worldAnyoneAll else { return nil }
+            guard present.list.entries.contains(where: Self.isOpen) else { return nil }
             let body = ByteBuilder()
             body.append(setACLRequest: path, accessList: list, version: present.version)
             return body
         }
+    }
+
+    /// Whether it lets everybody do more than read.
+    private static func isOpen(_ entry: AccessEntry) -> Bool {
+        entry.scheme.elementsEqual("world".utf8) && !entry.permissions.isSubset(of: .read)
     }
 
     private func candidateEntry() throws -> AccessEntry {

@@ -209,7 +209,8 @@ extension ClientConnection {
     }
 
     private func noteIdentities() {
-        let schemes = security.requiredSchemes.map { Array($0.utf8) }
+        // A user of the server logs in as a digest does, and proves more.
+        let schemes = security.requiredSchemes.flatMap { $0 == "digest" ? [$0, "user"] : [$0] }.map { Array($0.utf8) }
         if identities.proven.contains(where: { schemes.contains($0.scheme) }) { login.isRequired = false }
         if !login.isRequired, login.exchange == nil { server.doorkeeper.release(self, hasFailed: false) }
     }

@@ -145,14 +145,15 @@ struct SecurityJudge {
             if field == nil { refuse("aviary.x509Identity", "is subject, cn, dns, uri or email, not \(word)") }
             settings.certificateField = field ?? .subject
         }
-        settings.jaasPath = text(Self.jaasKey).map { $0.hasPrefix("file:") ? String($0.dropFirst(5)) : $0 }
+        // Java takes a URL, and a second equals sign for "no other file".
+        settings.jaasPath = text(Self.jaasKey).map { String($0.trimmingPrefix("=").trimmingPrefix("file:")) }
         settings.jaasSection = text("sasl.serverconfig") ?? settings.jaasSection
         settings.kerberosNaming.removesHost = flag("kerberos.removeHostFromPrincipal")
         settings.kerberosNaming.removesRealm = flag("kerberos.removeRealmFromPrincipal")
         settings.keepsFailedSASLClients = flag("allowSaslFailedClients")
         settings.usersPath = text("aviary.usersFile")
         if let name = text("X509AuthenticationProvider.superUser") { settings.superUsers.append(.init("x509", name)) }
-        if let password = text("SASLAuthenticationProvider.superPassword") {
+        if settings.jaasPath != nil, let password = text("SASLAuthenticationProvider.superPassword") {
             settings.superPassword = Password(text: password)
         }
         for key in entries.keys.sorted() {
