@@ -121,7 +121,8 @@ let network: [Target] = [
     .target(
         name: "PeerTransport",
         dependencies: [
-            "CoreTypes", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", "Clustering", "TLS", crypto, nioCore,
+            "CoreTypes", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", "Clustering", "TLS", crypto, system,
+            nioCore,
             nioPosix,
             logging,
         ],

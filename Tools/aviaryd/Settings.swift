@@ -51,6 +51,7 @@ struct Settings {
         if let megabytes = file?.snapshotMegabytes { engine.logByteCountPerSnapshot = megabytes * 1_048_576 }
         if let count = file?.commandsPerCheckpointMax { engine.commandsPerCheckpointMax = count }
         engine.log.archive = (place.archiveDir ?? file?.archiveDirectory).map { FilePath($0) }
+        engine.log.spareCountMaxWithRoom += engine.logByteCountPerSnapshot / engine.log.segmentByteCount
         engine.enforcesQuotas = file?.enforcesQuotas ?? false
         if isUnsafe { engine.log.syncMode = .unsafeNoSync }
         server.dataDirectory = dataDirectory

@@ -90,6 +90,7 @@
 
     /// Appends an integer, most significant byte first (network and Jute order).
     @inlinable
+    @inline(__always)
     package func append<Value: FixedWidthInteger>(bigEndian value: Value) {
         reserve(MemoryLayout<Value>.size)
         unsafe storage.storeBytes(of: value.bigEndian, toByteOffset: count, as: Value.self)
@@ -98,6 +99,7 @@
 
     /// Appends an integer, least significant byte first (the order of every file).
     @inlinable
+    @inline(__always)
     package func append<Value: FixedWidthInteger>(littleEndian value: Value) {
         reserve(MemoryLayout<Value>.size)
         unsafe storage.storeBytes(of: value.littleEndian, toByteOffset: count, as: Value.self)

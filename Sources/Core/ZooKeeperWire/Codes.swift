@@ -1,8 +1,13 @@
 /// What a request asks for, or, negative, what only a server may ask for.
 ///
 /// Any number is a value: an unknown one is answered, never trapped on. Source: `ZooDefs.OpCode`.
+@usableFromInline
 package struct OpCode: RawRepresentable, Hashable, Sendable {
-    package var rawValue: Int32
+    @usableFromInline package var rawValue: Int32
+
+    /// Written out, because the synthesised one is not inlined across modules: each case of a `switch` would be a call.
+    @inlinable
+    package static func == (left: OpCode, right: OpCode) -> Bool { left.rawValue == right.rawValue }
 
     @inlinable
     package init(rawValue: Int32) { self.rawValue = rawValue }
@@ -60,8 +65,13 @@ package struct OpCode: RawRepresentable, Hashable, Sendable {
 }
 
 /// The error of a reply. Any number is a value. Source: `KeeperException.Code`.
+@usableFromInline
 package struct ErrorCode: RawRepresentable, Hashable, Sendable {
-    package var rawValue: Int32
+    @usableFromInline package var rawValue: Int32
+
+    /// Written out, because the synthesised one is not inlined across modules: each case of a `switch` would be a call.
+    @inlinable
+    package static func == (left: ErrorCode, right: ErrorCode) -> Bool { left.rawValue == right.rawValue }
 
     @inlinable
     package init(rawValue: Int32) { self.rawValue = rawValue }

@@ -1,6 +1,7 @@
 package import CoreTypes
 
 /// What the four bytes before a frame say.
+@usableFromInline
 package enum FrameLength: Equatable, Sendable {
     /// So many bytes follow.
     case body(byteCount: Int)
@@ -10,7 +11,7 @@ package enum FrameLength: Equatable, Sendable {
     case tooLong(Int32)
 
     /// Bytes of the length itself.
-    package static let byteCount = 4
+    @inlinable package static var byteCount: Int { 4 }
 
     /// - Parameter byteCountMax: `jute.maxbuffer`; a frame of exactly that many bytes is taken.
     @inlinable

@@ -8,6 +8,7 @@ package import CoreTypes
 ///
 /// A boolean is true for every byte but 0, and a string is not checked to be UTF-8 here: both as in ZooKeeper's
 /// `BinaryInputArchive`.
+@usableFromInline
 package struct JuteReader: ~Escapable {
     @usableFromInline let span: RawSpan
 
@@ -126,7 +127,6 @@ package struct JuteReader: ~Escapable {
     }
 
     /// The bytes from `start`, an offset that was passed already, up to here: a value read once and kept encoded.
-    @inlinable
     @_lifetime(copy self)
     package func bytesRead(from start: Int) -> RawSpan {
         invariant(start >= 0 && start <= offset, "bytes from \(start) of \(offset) read")
@@ -148,8 +148,10 @@ package struct JuteReader: ~Escapable {
 }
 
 /// Why bytes from the network are not the Jute record they should be.
+@usableFromInline
 package struct JuteError: Error, Equatable, Sendable, CustomStringConvertible {
     /// What is wrong.
+    @usableFromInline
     package enum Reason: Equatable, Sendable {
         /// The bytes end before the value does: so many were wanted.
         case endOfBytes(wanted: Int)
@@ -164,12 +166,13 @@ package struct JuteError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Where the value begins, in bytes from the start of the record.
     package var offset: Int
 
-    @inlinable
+    @usableFromInline
     package init(_ reason: Reason, offset: Int) {
         self.reason = reason
         self.offset = offset
     }
 
+    @usableFromInline
     package var description: String {
         switch reason {
         case .endOfBytes(let wanted):

@@ -25,7 +25,10 @@ package enum PathRules {
         var depth = 1
         while index < count {
             let byte = unsafe bytes[index]
-            if byte == slash {
+            // Most bytes are letters and digits.
+            if byte > slash, byte < 0x7F {
+                index &+= 1
+            } else if byte == slash {
                 try unsafe checkComponent(bytes, componentStart..<index)
                 index += 1
                 componentStart = index

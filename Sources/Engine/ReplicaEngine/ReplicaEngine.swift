@@ -63,7 +63,12 @@ package final class ReplicaEngine {
     package var keepsAllEvents = false
 
     /// Commands that have no slot yet.
-    var proposals = ProposalQueue()
+    var proposals: ProposalQueue {
+        _read { yield unsafe uncheckedProposals }
+        _modify { yield unsafe &uncheckedProposals }
+    }
+    // Touched six times for each command, by methods that call nobody: checking that at run time for overlaps only costs.
+    @exclusivity(unchecked) private var uncheckedProposals = ProposalQueue()
     /// Commands submitted under one number share a slot.
     package var batchNumber: UInt64 { proposals.batchNumber }
     package var isCongested: Bool { proposals.isCongested }

@@ -8,9 +8,10 @@ package import ZnodeTree
 package final class SharedTree: @unchecked Sendable {
     // Sendable because `tree` is touched only while `lock` is held.
     private let lock = Mutex<Void>(())
-    private var tree: ZnodeTree
+    // The lock excludes overlapping accesses already.
+    @exclusivity(unchecked) private var tree: ZnodeTree
 
-    package init(_ tree: consuming ZnodeTree) { self.tree = tree }
+    package init(_ tree: consuming ZnodeTree) { unsafe self.tree = tree }
 
     /// Runs `body` while no other thread sees or changes the tree.
     ///
@@ -18,11 +19,11 @@ package final class SharedTree: @unchecked Sendable {
     package func withLock<Result, Failure: Error>(
         _ body: (inout ZnodeTree) throws(Failure) -> Result
     ) throws(Failure) -> Result {
-        try lock.withLock { _ throws(Failure) in try body(&tree) }
+        try lock.withLock { _ throws(Failure) in unsafe try body(&tree) }
     }
 
     /// Puts another tree in the place of this one; readers wait meanwhile. If `body` throws, the old one stays.
     package func replace<Failure: Error>(with body: (inout ZnodeTree) throws(Failure) -> ZnodeTree) throws(Failure) {
-        try lock.withLock { _ throws(Failure) in tree = try body(&tree) }
+        try lock.withLock { _ throws(Failure) in unsafe tree = try body(&tree) }
     }
 }

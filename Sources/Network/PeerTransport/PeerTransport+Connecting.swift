@@ -125,6 +125,7 @@ extension PeerTransport {
     /// one that acknowledges nothing. And lets it take no more than it is about to send: behind megabytes in its buffer
     /// nothing could be urgent.
     private static func setOptions(of channel: any Channel, _ limits: PeerTransportOptions) throws {
+        try DirectWrite.install(in: channel)
         guard let options = channel.syncOptions else { return }
         try options.setOption(.socketOption(.so_keepalive), value: 1)
         #if os(Linux)

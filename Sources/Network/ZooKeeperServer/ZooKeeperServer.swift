@@ -26,14 +26,15 @@ package final class ZooKeeperServer {
     /// The monotonic clock at start, in nanoseconds.
     let startedAt: Int64
 
-    var statistics = ServerStatistics()
+    // Unchecked as in `ClientConnection`.
+    @exclusivity(unchecked) var statistics = ServerStatistics()
     private(set) var activity = ActivityMeter()
     /// The monotonic clock, read once per batch of input or results, in nanoseconds.
-    private(set) var now: Int64
+    @exclusivity(unchecked) private(set) var now: Int64
     /// Commands submitted and not answered, of all connections.
-    var outstandingCount = 0
+    @exclusivity(unchecked) var outstandingCount = 0
     /// Of large requests that have begun to arrive.
-    var expectedByteCount = 0
+    @exclusivity(unchecked) var expectedByteCount = 0
     /// Scratch for encoding one reply; used and emptied within one call.
     let scratch = ByteBuilder(capacity: 4_096)
 
@@ -42,8 +43,10 @@ package final class ZooKeeperServer {
 
     private(set) var connections = ConnectionList()
     private var connectionByAttachment: [AttachmentID: ClientConnection] = [:]
+    /// Results of one connection follow each other.
+    @exclusivity(unchecked) private var recent: ClientConnection?
     /// Who has output to be written or must end; written at the end of the turn.
-    private var marked: [ClientConnection] = []
+    @exclusivity(unchecked) private var marked: [ClientConnection] = []
     /// In a cluster: who has sent something in this turn.
     private var speaking: [ClientConnection] = []
     /// Who has requests that waited for a result of the slot that is being delivered.
@@ -54,7 +57,7 @@ package final class ZooKeeperServer {
     private var isTurnEndScheduled = false
     /// When connections are looked at next.
     private var connectionCheckAt: Int64 = 0
-    private var traffic = ClientTraffic()
+    @exclusivity(unchecked) private var traffic = ClientTraffic()
     /// Who waits for what it has seen to be applied here.
     var held: [HeldClient] = []
     var isEngineCongested = false
@@ -319,7 +322,10 @@ package final class ZooKeeperServer {
         connection.cutOff("the replica takes no sessions now")
     }
 
-    func connection(of attachment: AttachmentID) -> ClientConnection? { connectionByAttachment[attachment] }
+    func connection(of attachment: AttachmentID) -> ClientConnection? {
+        if recent?.attachment != attachment { recent = connectionByAttachment[attachment] }
+        return recent
+    }
 
     /// A client sent something whole.
     func heard(from session: SessionID, _ attachment: AttachmentID) {
@@ -373,6 +379,7 @@ package final class ZooKeeperServer {
         guard connections.remove(connection) else { return }
         if connection.attachment != .none {
             connectionByAttachment[connection.attachment] = nil
+            recent = nil
             engine.detach(connection.attachment)
         }
         if isStopping, connections.count == 0 { drained?.succeed() }

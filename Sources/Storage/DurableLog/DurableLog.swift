@@ -20,6 +20,8 @@ package final class DurableLog: @unchecked Sendable {
     private let preparer: SegmentPreparer
     private let probe: [SyncModeProbe.Result]
     private let reader: LogReader
+    /// Of the options, which are too large to be copied for each command.
+    private let usualRecordByteCountMax: Int
     private let isClosed = Atomic<Bool>(false)
     private let writerThread: DedicatedThread?
     private let preparerThread: DedicatedThread?
@@ -62,6 +64,7 @@ package final class DurableLog: @unchecked Sendable {
         writer = parts.writer
         preparer = parts.preparer
         probe = parts.probe
+        usualRecordByteCountMax = parts.shared.options.usualRecordByteCountMax
         reader = LogReader(parts.shared)
         let archiver = SegmentArchiver(parts.shared)
         self.archiver = archiver
@@ -236,8 +239,8 @@ package final class DurableLog: @unchecked Sendable {
     ///   up what is appended behind it until it is made: so the disk is asked whether it has room for that.
     package func hasRoom(forByteCount byteCount: Int, longest: Int = 0) -> Bool {
         guard shared.locked({ shared.hasRoom(for: byteCount) }) else { return false }
+        if longest <= usualRecordByteCountMax { return true }
         let options = shared.options
-        if longest <= options.usualRecordByteCountMax { return true }
         let needed = options.segmentByteCount(forRecordOf: longest) + 2 * options.segmentByteCount
         return (try? shared.fileSystem.freeByteCount(shared.directory)).map { $0 >= UInt64(needed) } ?? false
     }

@@ -18,6 +18,9 @@ package struct LogOptions: Sendable {
     package var retainedTailByteCount = 64 * 1_048_576
     /// Retired segments kept for use again; more are removed.
     package var spareCountMax = 2
+    /// The same while the disk has room for sixteen times as many. A snapshot retires many segments at once; each that is removed must
+    /// be made anew, of zeros, and so its bytes are written twice.
+    package var spareCountMaxWithRoom = 2
     /// Where segments are copied once they are full; nil for nowhere. See `LogArchive`.
     package var archive: FilePath?
     /// Idleness after which the last group gets a mark behind it.

@@ -4,6 +4,7 @@ internal import ZooKeeperWire
 /// Finding znodes for a read: nothing is brought into the delta, which only changes may grow.
 extension ZnodeTree {
     /// The znode at a path, as it is taken component by component; nil if it is not there.
+    @inline(__always)
     mutating func find(_ path: RawSpan, wantsData: Bool = false) throws(TreeFailure) -> FoundNode? {
         do throws(StorageFault) {
             if path.isRootPath { return try look(.none, RawSpan(), wantsData: wantsData) }
@@ -41,6 +42,7 @@ extension ZnodeTree {
     }
 
     /// The child of a znode by its name in full.
+    @inline(__always)
     private func look(_ parent: NodeID, _ name: RawSpan, wantsData: Bool) throws(StorageFault) -> FoundNode? {
         if !ZnodeKey.isHashed(nameByteCount: name.byteCount) {
             return try look(parent, keyName: name, nameHash: hash64(name), wantsData)

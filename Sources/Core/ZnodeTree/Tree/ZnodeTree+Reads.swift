@@ -120,6 +120,7 @@ extension ZnodeTree {
 
     // MARK: Parts
 
+    @inline(__always)
     private mutating func readable(_ path: RawSpan, _ identities: RawSpan, wantsData: Bool) throws(TreeFailure)
         -> FoundNode
     {

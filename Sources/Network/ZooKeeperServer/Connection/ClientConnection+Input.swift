@@ -1,6 +1,7 @@
 import CoreTypes
 import Logging
 import NIOCore
+internal import PeerTransport
 import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
@@ -22,7 +23,9 @@ extension ClientConnection {
     }
 
     /// True while the client leaves replies unread: it may not ask for more.
-    private var isBehindInReading: Bool { context?.channel.isWritable == false }
+    private var isBehindInReading: Bool {
+        (directWrite.map { !$0.isEmpty } ?? mayChannelHoldOutput) && context?.channel.isWritable == false
+    }
 
     /// With so much to be sent no request is answered: a client may ask for a gigabyte with a few bytes. What it asked waits
     /// until it has taken what it has. It is more than the channel takes before it says that it is behind: so it will say, too,

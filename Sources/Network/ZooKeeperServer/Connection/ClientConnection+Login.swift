@@ -2,6 +2,7 @@ internal import CoreTypes
 internal import Logging
 internal import Login
 internal import NIOCore
+internal import PeerTransport
 internal import ReplicaEngine
 internal import TLS
 internal import ZooKeeperWire
@@ -40,8 +41,9 @@ extension ClientConnection {
         switch event {
         case .plain: break
         case .beginning:
-            // Nothing may go past the channel from now on.
+            // Nothing may go past TLS from now on.
             descriptor = nil
+            directWrite = context.flatMap { try? DirectWrite.install(in: $0.channel) }
             (login.isEncrypted, login.isInHandshake) = (true, true)
             _ = server.doorkeeper.admit(self)
         case .established(let certificate):

@@ -1,6 +1,7 @@
 import CoreTypes
 import Logging
 import NIOCore
+internal import PeerTransport
 import ReplicaEngine
 import SystemPackage
 import ZnodeTree
@@ -190,7 +191,7 @@ extension ClientConnection {
         context.writeAndFlush(wrapOutboundOut(output), promise: nil)
         // The memory is used again if the channel has written everything; if not, this makes a new buffer.
         if output.capacity > 1 << 16 { output = ByteBuffer() } else { output.clear() }
-        if !context.channel.isWritable { checkUnreadReplies() }
+        if directWrite?.isEmpty != true, !context.channel.isWritable { checkUnreadReplies() }
     }
 
     /// Most replies are small, and the socket takes them at once: then the way through the channel would cost a quarter
@@ -207,6 +208,7 @@ extension ClientConnection {
 
     /// Whether everything has left that the channel was given: only then may others write to the socket.
     private func isChannelEmpty() -> Bool {
+        if let directWrite { return directWrite.isEmpty }
         guard mayChannelHoldOutput else { return true }
         mayChannelHoldOutput = unreadByteCount > 0
         return !mayChannelHoldOutput

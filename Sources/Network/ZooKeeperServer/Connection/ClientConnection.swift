@@ -1,6 +1,7 @@
 import CoreTypes
 import Logging
 import NIOCore
+internal import PeerTransport
 import ReplicaEngine
 import SystemPackage
 internal import TLS
@@ -12,6 +13,9 @@ import ZooKeeperWire
 /// are decoded where they were read; what is copied is a command's body, once, into the engine's batch. Replies gather
 /// in `output` and leave in one write per turn of the event loop.
 ///
+/// What each request touches is not checked at run time for overlapping accesses, which took a tenth of the server's time: those are
+/// values whose methods call nobody, so none can overlap.
+///
 /// Thread: the event loop of the channel, which is the server's and drives the engine.
 final class ClientConnection: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
@@ -20,12 +24,12 @@ final class ClientConnection: ChannelDuplexHandler {
 
     let server: ZooKeeperServer
     let address: SocketAddress?
-    var identities: ClientIdentities
-    var login: LoginState
-    var machine = ConnectionStateMachine()
+    @exclusivity(unchecked) var identities: ClientIdentities
+    @exclusivity(unchecked) var login: LoginState
+    @exclusivity(unchecked) var machine = ConnectionStateMachine()
     /// The name under which this connection holds its session; none before the first frame.
-    var attachment = AttachmentID.none
-    var statistics = ConnectionStatistics()
+    @exclusivity(unchecked) var attachment = AttachmentID.none
+    @exclusivity(unchecked) var statistics = ConnectionStatistics()
     /// Where this connection stands in the server's list. Kept by the list.
     var listIndex = 0
     /// When it was accepted, in nanoseconds of the monotonic clock.
@@ -36,28 +40,30 @@ final class ClientConnection: ChannelDuplexHandler {
     var mayChannelHoldOutput = false
     /// Of the socket, as long as there is a context; nil for what is no socket, and with TLS.
     var descriptor: SystemPackage.FileDescriptor?
+    /// With TLS: what writes the encrypted bytes.
+    var directWrite: DirectWrite?
     /// The bytes of a frame that is not whole yet, or of requests that must wait unread.
     var unread = ByteBuffer()
     /// Bytes of a large frame of which that is the beginning, as counted by the server; else 0.
-    var expectedByteCount = 0
+    @exclusivity(unchecked) var expectedByteCount = 0
     /// Replies and events that have not been written to the channel.
-    var output = ByteBuffer()
+    @exclusivity(unchecked) var output = ByteBuffer()
     /// Bodies of requests that wait for their turn.
-    var kept = KeptRequests()
+    @exclusivity(unchecked) var kept = KeptRequests()
     /// The engine's batch that took this connection's last command or barrier.
-    var lastBatchNumber: UInt64 = 0
+    @exclusivity(unchecked) var lastBatchNumber: UInt64 = 0
     /// The session is there, and requests that came right behind the first frame have not been looked at yet.
     var isToBegin = false
     /// The connection is in the server's list of those that have something to write, or are to end, at the end of the turn.
-    var isMarked = false
+    @exclusivity(unchecked) var isMarked = false
     /// The connection is in the server's list of those whose requests are taken at the end of the turn.
     var hasInput = false
     /// The channel wanted to read on, and was held back.
-    var isReadHeld = false
+    @exclusivity(unchecked) var isReadHeld = false
     /// Of answers since the client had last taken everything, or nearly.
-    var answerByteCount = 0
+    @exclusivity(unchecked) var answerByteCount = 0
     /// Whole requests wait in `unread`: for the client to take its answers, or for writes that others wait for already.
-    var isPaused = false
+    @exclusivity(unchecked) var isPaused = false
     /// The client sends no more, and what it sent is not all taken yet.
     var hasInputEnded = false
     /// It was answered in text, and may have sent more than was read: a newline behind a four-letter word.

@@ -61,7 +61,7 @@ final class SegmentPreparer: @unchecked Sendable {
                 try prepare()
                 return .worked
             }
-            if let surplus = shared.locked({ takeSurplus() }) {
+            if let surplus = takeSurplus() {
                 try shared.fileSystem.remove(surplus)
                 return .worked
             }
@@ -135,7 +135,14 @@ final class SegmentPreparer: @unchecked Sendable {
     }
 
     private func takeSurplus() -> FilePath? {
-        shared.catalog.spares.count > shared.options.spareCountMax ? shared.catalog.spares.removeLast() : nil
+        let (count, options) = (shared.locked { shared.catalog.spares.count }, shared.options)
+        guard count > options.spareCountMax else { return nil }
+        if count <= options.spareCountMaxWithRoom, let free = try? shared.fileSystem.freeByteCount(shared.directory),
+            free >= UInt64(16 * options.spareCountMaxWithRoom * options.segmentByteCount)
+        {
+            return nil
+        }
+        return shared.locked { shared.catalog.spares.popLast() }
     }
 
     /// The oldest segment whose file may be used for something else. Under the lock.
