@@ -30,6 +30,7 @@ let unixSignals: Target.Dependency = .product(name: "UnixSignals", package: "swi
 /// What replicas need to reach each other over TCP: two thirds of what an embedding program builds.
 let overNetwork: Target.Dependency = .target(name: "PeerTransport", condition: .when(traits: ["Network"]))
 let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
+let histogram: Target.Dependency = .product(name: "Histogram", package: "hdrhistogram-swift")
 
 let core: [Target] = [
     .target(name: "CIntrinsics", path: "Sources/Core/CIntrinsics"),
@@ -166,7 +167,7 @@ let tools: [Target] = [
     .executableTarget(name: "house", path: "Tools/house", swiftSettings: house),
     .target(name: "CBenchmark", path: "Benchmarks/CBenchmark"),
     .target(
-        name: "BenchmarkSupport", dependencies: ["CBenchmark", "CLMDB", "CoreTypes"],
+        name: "BenchmarkSupport", dependencies: ["CBenchmark", "CLMDB", "CoreTypes", histogram],
         path: "Benchmarks/BenchmarkSupport", swiftSettings: house),
     .executableTarget(
         name: "aviary-bench",
@@ -273,6 +274,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/swiftlang/swift-docc-plugin", from: "1.4.0"),
+        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
     ],
     targets: core + storage + engine + network + facade + tools + verification
 )

@@ -16,11 +16,13 @@ struct AviaryBench: AsyncParsableCommand {
             the working directory, or where --directory says; it must be a real disk, and needs a few gigabytes.
 
             Exit codes: 0 all is well; 1 something could not be measured, or a reply was wrong (nothing that was \
-            printed counts then); 2 a --require was not kept; 64 the command line was not understood.
+            printed counts then); 2 a --require or a limit was not kept; 64 the command line was not understood.
             """,
         subcommands: [
             ServerCommand.self, ClusterCommand.self, ReadsCommand.self, EmbeddedCommand.self, RecoveryCommand.self,
-            FloorServerCommand.self, DiskCommand.self, LMDBCommand.self,
+            SweepCommand.self, ScaleCommand.self, CrowdCommand.self, TimelineCommand.self, SlowDiskCommand.self,
+            CountsCommand.self, GoalsCommand.self, CompareCommand.self, FloorServerCommand.self, DiskCommand.self,
+            LMDBCommand.self,
         ],
         defaultSubcommand: ServerCommand.self)
 }

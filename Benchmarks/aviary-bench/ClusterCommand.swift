@@ -7,7 +7,7 @@ extension Placement: ExpressibleByArgument {}
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Compares clusters of three servers on this machine: aviaryd and Apache ZooKeeper.",
+        abstract: "Compares clusters of three servers on this machine: aviaryd, Apache ZooKeeper and etcd.",
         discussion: """
             Starts three processes of each server, with fresh directories below --directory, on free ports of \
             127.0.0.1, and ends them when the run is over. All of them share this machine's processors and its disk, and \
@@ -18,6 +18,9 @@ struct ClusterCommand: ParsableCommand {
               zookeeper         Debian's package, with its own defaults
               zookeeper-tuned   the same, tuned for this load (see --json);
                                 synced, like the others
+              etcd              Debian's etcd-server with its own defaults,
+                                for set, get, mixed and zipf; its reads are
+                                linearizable
               NAME=PATH         another aviaryd, such as one built from
                                 an earlier commit
               NAME=HOST:PORT,HOST:PORT,...
@@ -28,7 +31,7 @@ struct ClusterCommand: ParsableCommand {
             before every round (zk_server_state of mntr).
 
             A workload is KIND/CONNECTIONSxOUTSTANDING[/BYTES]: set/16x8/1024 keeps 8 sets of 1024 bytes in flight on \
-            each of 16 connections. Kinds are set, get, mixed (nine gets to one set) and create. Rounds, warm-up, checks \
+            each of 16 connections. Kinds, open loops, TLS, rounds, warm-up, checks \
             and the first table are those of the command server, see help server. Where several ZooKeepers take part, \
             the one that looks better counts, figure by figure, in the summary and in every --require without @NAME.
 
@@ -37,7 +40,7 @@ struct ClusterCommand: ParsableCommand {
             Behind the workloads every cluster is asked how often a read is old: a set through one replica is answered, and \
             the znode is read through another one at once, in all pairs. --require-fresh holds it to ZooKeeper's share.
 
-            How long the cluster pauses when its leader dies is measured elsewhere.
+            How long the cluster pauses when its leader dies is measured by the command timeline.
 
             The default, all workloads, takes about twenty minutes. Examples:
               aviary-bench cluster
@@ -63,6 +66,7 @@ struct ClusterCommand: ParsableCommand {
     @Flag(name: .customLong("require-fresh"), help: "More old answers than the better ZooKeeper gives are a failure.")
     var mustBeFresh = false
     @OptionGroup var options: ComparisonOptions
+    @OptionGroup var bounds: RequireOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
@@ -71,7 +75,7 @@ struct ClusterCommand: ParsableCommand {
             throw ValidationError("--fresh-reads is a count, and --require-fresh needs one")
         }
         guard replicas >= 2 else { throw ValidationError("a cluster has two processes at least") }
-        do { _ = try comparison() } catch let error as BenchmarkError { throw ValidationError(error.description) }
+        try validating(comparison)
     }
 
     private func comparison() throws -> ComparisonRun {
@@ -81,7 +85,8 @@ struct ClusterCommand: ParsableCommand {
             throw BenchmarkError("the floor is one process and no cluster: compare with it by the command server")
         }
         return ComparisonRun(
-            recipes: recipes, workloads: try options.workloads(workloads), placement: connect, options: options,
+            title: "cluster", recipes: recipes, workloads: try options.workloads(workloads, for: recipes),
+            placement: connect, options: options, bounds: bounds,
             common: common, replicaCount: replicas, freshReadCount: freshReadCount, mustBeFresh: mustBeFresh)
     }
 

@@ -3,10 +3,12 @@ import BenchmarkSupport
 
 /// One comparison from its start to its verdict: servers started, workloads run, tables and JSON printed, bounds judged.
 struct ComparisonRun {
+    let title: String
     let recipes: [ServerRecipe]
     let workloads: [Workload]
     let placement: Placement?
     let options: ComparisonOptions
+    let bounds: RequireOptions
     let common: CommonOptions
     let replicaCount: Int
     /// How many reads of each cluster are made elsewhere than the write before them.
@@ -34,8 +36,9 @@ struct ComparisonRun {
         let machine = MachineDescription(directory: directory)
         let report = ComparisonReport(recipes)
         common.print(machine.lines + [headline, ""])
-        let comparison = try ServerComparison(
-            options.options(workloads, placement: placement), directory: directory)
+        var settings = options.options(workloads, placement: placement)
+        settings.measuresFloors = true
+        let comparison = ServerComparison(settings, directory: directory)
         defer { comparison.stop() }
         try comparison.prepare(recipes)
         let agreements = comparison.servers.compactMap { server in server.tlsAgreement.map { (server.name, $0) } }
@@ -60,27 +63,26 @@ struct ComparisonRun {
         common.print(
             ["floors, measured before the rounds of each workload:"] + comparison.floors.lines.map { "  \($0)" })
         let verdicts = try judge(outcomes, report)
-        if common.json {
-            let reads = comparesReads ? [("reads", report.readsJSON(outcomes))] : []
-            let document = JSONValue.object(
-                [("machine", .array(machine.lines.map { .string($0) }))] + options.json + reads + [
-                    ("tls", .object(agreements.map { ($0, .string($1)) })),
-                    ("replicas", .integer(replicaCount)),
-                    ("connections", placement.map { .string($0.rawValue) } ?? .null),
-                    (
-                        "tunedZooKeeper",
-                        .array(ServerRecipe.tunedOptions(replicaCount: replicaCount).map { .string($0) })
-                    ),
-                    ("floors", comparison.floors.json), ("workloads", report.json(outcomes)),
-                    (
-                        "oldAnswers",
-                        .array(
-                            zip(recipes, freshness).map { .object([("name", .string($0.name)), ("figures", $1.json)]) })
-                    ),
-                    ("requirements", .array(verdicts.map(\.json))),
-                ])
-            print(document.text())
+        var findings = Findings()
+        findings.notes = [headline] + agreements.map { "\($0): \($1)" } + comparison.floors.lines
+        for outcome in outcomes {
+            findings.add(outcome, of: recipes, as: "\(outcome.workload)")
+            findings.plotPercentiles(outcome, of: recipes, as: "\(outcome.workload)")
         }
+        findings.add(freshness, of: recipes)
+        let reads = comparesReads ? [("reads", report.readsJSON(outcomes))] : []
+        let members: [(String, JSONValue)] = [
+            ("tls", .object(agreements.map { ($0, .string($1)) })), ("replicas", .integer(replicaCount)),
+            ("connections", placement.map { .string($0.rawValue) } ?? .null),
+            ("tunedZooKeeper", .array(ServerRecipe.tunedOptions(replicaCount: replicaCount).map { .string($0) })),
+            ("floors", comparison.floors.json), ("workloads", report.json(outcomes)),
+            (
+                "oldAnswers",
+                .array(zip(recipes, freshness).map { .object([("name", .string($0.name)), ("figures", $1.json)]) })
+            ),
+            ("requirements", .array(verdicts.map(\.json))),
+        ]
+        try common.publish(title, findings, machine, options.json + reads + members)
         let isFresh = !mustBeFresh || isAsFresh(freshness, report.primary)
         if verdicts.contains(where: { !$0.holds }) || !isFresh { throw ExitCode(2) }
     }
@@ -103,11 +105,11 @@ struct ComparisonRun {
             case .followers: ", connections to the followers in turn"
             }
         return "\(options.valueByteCount)-byte values, \(options.keys) znodes at depth \(options.depth),"
-            + " \(options.rounds) rounds of \(options.seconds) s, \(shape)\(place)"
+            + " \(options.rounds.count) rounds of \(options.rounds.seconds) s, \(shape)\(place)"
     }
 
     private func judge(_ outcomes: [ServerComparison.Outcome], _ report: ComparisonReport) throws -> [Verdict] {
-        try options.requirements().map { requirement in
+        try bounds.requirements().map { requirement in
             let figure = requirement.figure(in: outcomes, names: recipes.map(\.name), primary: report.primary)
             let verdict = Verdict(requirement: requirement, figure: figure)
             let shown = figure.map { Figures.ratio($0) } ?? "not measured"

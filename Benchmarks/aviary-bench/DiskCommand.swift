@@ -20,8 +20,9 @@ struct DiskCommand: ParsableCommand {
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
+        try check(seconds, in: 0.001...86_400, "--seconds")
         let counts = sizes.split(separator: ",").map { Int($0) ?? 0 }
-        guard !counts.isEmpty, counts.allSatisfy({ $0 > 0 && $0 % 512 == 0 && $0 <= 16 << 20 }), seconds > 0 else {
+        guard !counts.isEmpty, counts.allSatisfy({ $0 > 0 && $0 % 512 == 0 && $0 <= 16 << 20 }) else {
             throw ValidationError("sizes are multiples of 512 up to 16 MiB, separated by commas")
         }
     }
@@ -30,6 +31,7 @@ struct DiskCommand: ParsableCommand {
         let directory = try common.prepareDirectory()
         let machine = MachineDescription(directory: directory)
         common.print(machine.lines + [""])
+        var findings = Findings()
         var rows: [JSONValue] = []
         var table = TextTable(["mode", "bytes", "writes", "p50", "p99", "p99.9", "max", "bytes/s", "disk B/write"])
         for mode in DiskFloor.Mode.allCases {
@@ -51,6 +53,10 @@ struct DiskCommand: ParsableCommand {
                             Figures.bytes(rate * Double(byteCount)) + "/s",
                             perWrite.map { Figures.decimal($0, 0) } ?? "-",
                         ])
+                for (name, share) in [("p50", 0.5), ("p99", 0.99)] {
+                    findings.add(
+                        "\(byteCount) bytes", mode.rawValue, name, .nanoseconds, [Double(histogram.percentile(share))])
+                }
                 rows.append(
                     .object([
                         ("mode", .string(mode.rawValue)), ("bytes", .integer(byteCount)), ("rate", .number(rate)),
@@ -61,11 +67,6 @@ struct DiskCommand: ParsableCommand {
             }
         }
         common.print([table.text])
-        if common.json {
-            print(
-                JSONValue.object([
-                    ("machine", .array(machine.lines.map { .string($0) })), ("writes", .array(rows)),
-                ]).text())
-        }
+        try common.publish("disk", findings, machine, [("writes", .array(rows))])
     }
 }

@@ -44,10 +44,11 @@ struct EmbeddedCommand: AsyncParsableCommand {
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
-        guard 1000...10_000_000 ~= keys, rounds >= 1, seconds > 0, writers >= 1, 1...keys ~= deltaKeyCount,
+        try check(seconds, in: 0.001...86_400, "--seconds")
+        guard 1000...10_000_000 ~= keys, rounds >= 1, writers >= 1, 1...keys ~= deltaKeyCount,
             8...1_000_000 ~= valueByteCount
         else { throw ValidationError("1000 to 10,000,000 keys, values of 8 to 1,000,000 bytes, a round, a writer") }
-        do { _ = try bounds() } catch let error as BenchmarkError { throw ValidationError(error.description) }
+        try validating(bounds)
     }
 
     private func bounds() throws -> [Bound] { try require.map { try Bound(parsing: $0, names: Self.names) } }
@@ -56,6 +57,10 @@ struct EmbeddedCommand: AsyncParsableCommand {
         let directory = try common.prepareDirectory()
         let machine = MachineDescription(directory: directory)
         common.print(machine.lines + ["\(keys) znodes of \(valueByteCount) bytes at depth 3, \(rounds) rounds", ""])
+        try report(await measure(in: directory), machine)
+    }
+
+    func measure(in directory: String) async throws -> EmbeddedRounds {
         var options = StoreOptions()
         options.checkpointIntervalSeconds = 3600
         let measurement = try EmbeddedMeasurement(
@@ -72,7 +77,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
         _ = try lmdb.load()
         var figures = EmbeddedRounds()
         for round in 0..<rounds { try await self.round(round, measurement, lmdb, directory, &figures) }
-        try report(figures, machine)
+        return figures
     }
 
     private func round(
@@ -145,14 +150,13 @@ struct EmbeddedCommand: AsyncParsableCommand {
             common.print(["\(holds ? "kept" : "NOT KEPT"): \(bound) (\(Figures.ratio(figure)))"])
             verdicts.append(.object([("requirement", .string(bound.description)), ("holds", .boolean(holds))]))
         }
-        if common.json {
-            print(
-                JSONValue.object([
-                    ("machine", .array(machine.lines.map { .string($0) })), ("rounds", figures.json),
-                    ("ratios", .object(Self.names.map { ($0, .number(figures.spread($0).median)) })),
-                    ("requirements", .array(verdicts)),
-                ]).text())
-        }
+        try common.publish(
+            "embedded", figures.findings(writerCount: writers), machine,
+            [
+                ("rounds", figures.json),
+                ("ratios", .object(Self.names.map { ($0, .number(figures.spread($0).median)) })),
+                ("requirements", .array(verdicts)),
+            ])
         if !isKept { throw ExitCode(2) }
     }
 }

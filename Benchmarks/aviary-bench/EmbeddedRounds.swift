@@ -78,6 +78,22 @@ struct EmbeddedRounds {
         return lines
     }
 
+    func findings(writerCount: Int) -> Findings {
+        var findings = Findings()
+        let rows: [(String, Figure.Unit, [Double], [Double])] = [
+            ("1 writer", .nanoseconds, Self.percentile(0.5, oneWriter), Self.percentile(0.5, bareWrite)),
+            ("\(writerCount) writers, own znodes", .perSecond, ownWriters, bareGroups),
+            ("\(writerCount) writers, all znodes", .perSecond, manyWriters, bareGroups),
+            ("get from LMDB", .perSecond, storeGets, rawGets), ("get from the delta", .perSecond, deltaGets, rawGets),
+        ]
+        for (subject, unit, own, floor) in rows {
+            for (server, rounds) in [("embedded", own), ("floor", floor)] {
+                findings.add(subject, server, unit == .perSecond ? "rate" : "p50", unit, rounds)
+            }
+        }
+        return findings
+    }
+
     /// Everything, by round.
     var json: JSONValue {
         func series(_ name: String, _ values: [Double]) -> (String, JSONValue) {

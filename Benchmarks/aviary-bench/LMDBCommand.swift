@@ -21,7 +21,8 @@ struct LMDBCommand: ParsableCommand {
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
-        guard 1...50_000_000 ~= keys, 1...2000 ~= rowByteCount, seconds > 0 else {
+        try check(seconds, in: 0.001...86_400, "--seconds")
+        guard 1...50_000_000 ~= keys, 1...2000 ~= rowByteCount else {
             throw ValidationError("1 to 50,000,000 keys, rows of 1 to 2000 bytes")
         }
     }
@@ -32,6 +33,7 @@ struct LMDBCommand: ParsableCommand {
         common.print(machine.lines + ["\(keys) rows of \(rowByteCount) bytes", ""])
         let nanoseconds = UInt64(seconds * 1e9)
         var table = TextTable(["keys", "operation", "rate"], leftCount: 2)
+        var findings = Findings()
         var rows: [JSONValue] = []
         for style in LMDBFloor.KeyStyle.allCases {
             Progress.say("\(style.rawValue)")
@@ -46,6 +48,7 @@ struct LMDBCommand: ParsableCommand {
             }
             for figure in figures {
                 table.add([style.rawValue, figure.name, Figures.rate(figure.rate)])
+                findings.add(figure.name, style.rawValue, "rate", .perSecond, [figure.rate])
                 rows.append(
                     .object([
                         ("keys", .string(style.rawValue)), ("operation", .string(figure.name)),
@@ -54,11 +57,6 @@ struct LMDBCommand: ParsableCommand {
             }
         }
         common.print([table.text])
-        if common.json {
-            print(
-                JSONValue.object([
-                    ("machine", .array(machine.lines.map { .string($0) })), ("figures", .array(rows)),
-                ]).text())
-        }
+        try common.publish("lmdb", findings, machine, [("figures", .array(rows))])
     }
 }

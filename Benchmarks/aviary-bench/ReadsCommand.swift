@@ -43,8 +43,6 @@ struct ReadsCommand: ParsableCommand {
             """)
 
     private static let replicaCount = 3
-    /// With the longest key it fits into one frame of HTTP/2.
-    private static let etcdValueByteCountMax = 16_000
 
     @Option(help: "The servers, separated by commas.")
     var servers = "local,read-index,lease,zookeeper,etcd"
@@ -54,15 +52,14 @@ struct ReadsCommand: ParsableCommand {
     var connect = Placement.spread
     @Option(help: "How long a lease lasts.")
     var leaseMilliseconds = 250
-    @Option(help: "The etcd to start.")
-    var etcd = "/usr/bin/etcd"
     @OptionGroup var options: ComparisonOptions
+    @OptionGroup var bounds: RequireOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
         guard leaseMilliseconds >= 1 else { throw ValidationError("--lease-milliseconds is at least 1") }
-        do { _ = try comparison() } catch let error as BenchmarkError { throw ValidationError(error.description) }
+        try validating(comparison)
     }
 
     private func comparison() throws -> ComparisonRun {
@@ -70,23 +67,21 @@ struct ReadsCommand: ParsableCommand {
         guard !names.isEmpty, Set(names).count == names.count else {
             throw BenchmarkError("name at least one server, and none twice")
         }
-        let workloads = try options.workloads(workloads)
+        let recipes = try (names.filter { $0 == "local" } + names.filter { $0 != "local" }).map(recipe)
+        let workloads = try options.workloads(workloads, for: recipes)
         guard !workloads.isEmpty, workloads.allSatisfy({ $0.kind == .get || $0.kind == .mixed }) else {
             throw BenchmarkError("name workloads that read, get or mixed; writes are compared by the command cluster")
         }
-        let largest = workloads.compactMap(\.valueByteCount).reduce(options.valueByteCount, max)
-        guard largest <= Self.etcdValueByteCountMax || !names.contains("etcd") else {
-            throw BenchmarkError(
-                "etcd is sent values of \(Self.etcdValueByteCountMax) bytes at most: leave it out with --servers")
-        }
-        let localFirst = names.filter { $0 == "local" } + names.filter { $0 != "local" }
         return ComparisonRun(
-            recipes: try localFirst.map(recipe), workloads: workloads, placement: connect, options: options,
-            common: common, replicaCount: Self.replicaCount, comparesReads: true)
+            title: "reads", recipes: recipes, workloads: workloads, placement: connect, options: options,
+            bounds: bounds,
+            common: common, replicaCount: Self.replicaCount, freshReadCount: 600 * options.rounds.count,
+            comparesReads: true)
     }
 
     private func recipe(_ name: String) throws -> ServerRecipe {
-        var recipe = ServerRecipe(name: name, program: try choice.recipe("aviaryd").program)
+        var recipe = try choice.recipe("aviaryd")
+        recipe.name = name
         recipe.replicaCount = Self.replicaCount
         let linearizable = ("aviary.linearizableReads", "true")
         switch name {
@@ -96,7 +91,7 @@ struct ReadsCommand: ParsableCommand {
         case "zookeeper", "zookeeper-tuned":
             recipe.program = try choice.recipe(name).program
             recipe.syncsBeforeReads = true
-        case "etcd": recipe.program = .etcd(path: etcd)
+        case "etcd": recipe.program = .etcd(path: choice.etcd)
         default:
             throw BenchmarkError(
                 "'\(name)' is not a server: local, read-index, lease, zookeeper, zookeeper-tuned or etcd")

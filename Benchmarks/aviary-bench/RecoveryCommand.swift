@@ -42,16 +42,16 @@ struct RecoveryCommand: ParsableCommand {
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
-        guard 1000...KeySpace.keyCountMax ~= znodes, rounds >= 1, seconds >= 0.1 else {
-            throw ValidationError("1000 to \(KeySpace.keyCountMax) znodes, a round, a tenth of a second")
+        try check(seconds, in: 0.1...86_400, "--seconds")
+        try check(valueByteCount, in: 0...Workload.valueByteCountMax, "--value-bytes")
+        guard 1000...KeySpace.keyCountMax ~= znodes, rounds >= 1 else {
+            throw ValidationError("1000 to \(KeySpace.keyCountMax) znodes, a round")
         }
-        do { _ = try recipes() } catch let error as BenchmarkError { throw ValidationError(error.description) }
+        try validating(recipes)
     }
 
     private func recipes() throws -> [ServerRecipe] {
-        try servers.split(separator: ",").map { name in
-            let recipe = try choice.recipe(String(name))
-            if recipe.program == .floor { throw BenchmarkError("the floor keeps nothing that could come back") }
+        try choice.ownTrees(servers).map { recipe in
             if recipe.tls != nil { throw BenchmarkError("recovery is measured without TLS") }
             return recipe
         }
@@ -63,9 +63,10 @@ struct RecoveryCommand: ParsableCommand {
         common.print(machine.lines + ["\(znodes) znodes of \(valueByteCount) bytes", ""])
         var documents: [JSONValue] = []
         var isKept = true
+        var findings = Findings()
         for recipe in try recipes() {
             do {
-                let (document, kept) = try measure(recipe, directory: directory)
+                let (document, kept) = try measure(recipe, directory: directory, &findings)
                 documents.append(document)
                 isKept = isKept && kept
             } catch let error as LostData {
@@ -73,17 +74,14 @@ struct RecoveryCommand: ParsableCommand {
                 throw ExitCode(3)
             }
         }
-        if common.json {
-            print(
-                JSONValue.object([
-                    ("machine", .array(machine.lines.map { .string($0) })), ("znodes", .integer(znodes)),
-                    ("servers", .array(documents)),
-                ]).text())
-        }
+        try common.publish(
+            "recovery", findings, machine, [("znodes", .integer(znodes)), ("servers", .array(documents))])
         if !isKept { throw ExitCode(2) }
     }
 
-    private func measure(_ recipe: ServerRecipe, directory: String) throws -> (JSONValue, Bool) {
+    private func measure(_ recipe: ServerRecipe, directory: String, _ findings: inout Findings) throws -> (
+        JSONValue, Bool
+    ) {
         var options = RecoveryMeasurement.Options()
         options.znodeCount = znodes
         options.valueByteCount = valueByteCount
@@ -110,6 +108,10 @@ struct RecoveryCommand: ParsableCommand {
                 Figures.rate(round.rateBeforeKill), memory(round.memoryBeforeKill), memory(round.memoryAfterRestart),
                 memory(round.memoryAfterReading), memory(round.memoryWhenIdle),
             ])
+            findings.add(
+                "\(znodes) znodes", recipe.name, "first read", .nanoseconds, [Double(round.firstReadNanoseconds)])
+            findings.add(
+                "\(znodes) znodes", recipe.name, "memory", .bytes, [Double(round.memoryAfterRestart.residentBytes)])
             documents.append(document(round))
         }
         let spread = Spread(times)

@@ -13,6 +13,10 @@ struct ServerChoice: ParsableArguments {
     var aviarydArguments: [String] = []
     @Option(help: "The version of TLS for the servers whose names end in -tls.")
     var tlsVersion = TLSVersion.v13
+    @Option(help: "The etcd to start.")
+    var etcd = "/usr/bin/etcd"
+    @Option(help: "Words before each server's command, of a program that becomes the server: 'taskset -c 1'.")
+    var wrapper: String?
 
     /// The recipes for a list of names, separated by commas, each of them for so many replicas; the floor has one.
     func recipes(_ list: String, replicaCount: Int, valueByteCount: Int) throws -> [ServerRecipe] {
@@ -36,10 +40,30 @@ struct ServerChoice: ParsableArguments {
         return recipes
     }
 
+    /// The same for a command that kills or configures its servers, and needs their sessions.
+    func ownTrees(_ list: String, replicaCount: Int = 1) throws -> [ServerRecipe] {
+        let recipes = try recipes(list, replicaCount: replicaCount, valueByteCount: 0)
+        for recipe in recipes where !recipe.isOwnTree {
+            throw BenchmarkError(
+                "\(recipe.name) cannot take part: only an aviaryd or a ZooKeeper that this tool starts")
+        }
+        return recipes
+    }
+
     /// The recipe for one name.
     func recipe(_ text: String) throws -> ServerRecipe {
+        var recipe = try bareRecipe(text)
+        recipe.wrapper = wrapper?.split(separator: " ").map(String.init) ?? []
+        return recipe
+    }
+
+    private func bareRecipe(_ text: String) throws -> ServerRecipe {
         if let equals = text.firstIndex(of: "=") {
             let (name, place) = (String(text[..<equals]), String(text[text.index(after: equals)...]))
+            // The name is also that of a directory, which is emptied.
+            guard !name.isEmpty, !name.hasPrefix("."), !name.contains("/"), !place.isEmpty else {
+                throw BenchmarkError("'\(text)' is not a server: write a plain name before =, and a place behind it")
+            }
             if place.contains("/") {
                 var recipe = ServerRecipe(name: name, program: .aviaryd(path: place, arguments: aviarydArguments))
                 if name.hasSuffix("-tls") { recipe.tls = tlsVersion }
@@ -58,13 +82,14 @@ struct ServerChoice: ParsableArguments {
             var secure = ServerRecipe(name: text, program: try recipe(String(text.dropLast("-tls".count))).program)
             secure.tls = tlsVersion
             return secure
+        case "etcd": return ServerRecipe(name: text, program: .etcd(path: etcd))
         case "floor": return ServerRecipe(name: text, program: .floor)
         case "aviaryd":
             let path = aviaryd ?? ScratchDirectory.sibling("aviaryd")
             return ServerRecipe(name: text, program: .aviaryd(path: path, arguments: aviarydArguments))
         default:
             throw BenchmarkError(
-                "'\(text)' is not a server: aviaryd, zookeeper, zookeeper-tuned, one of these with -tls, floor,"
+                "'\(text)' is not a server: aviaryd, zookeeper, zookeeper-tuned, one of these with -tls, etcd, floor,"
                     + " NAME=PATH or NAME=HOST:PORT")
         }
     }

@@ -5,7 +5,7 @@ import BenchmarkSupport
 struct ServerCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "server",
-        abstract: "Compares servers under load: aviaryd, Apache ZooKeeper, the bare floor, or any address.",
+        abstract: "Compares servers under load: aviaryd, Apache ZooKeeper, etcd, the bare floor, or any address.",
         discussion: """
             Servers, by name:
               aviaryd           the release build beside this tool
@@ -15,16 +15,16 @@ struct ServerCommand: ParsableCommand {
                                 the same over TLS, with certificates on both
                                 sides, one version and one cipher for all
               floor             a bare server; see help floor-server
+              etcd              Debian's etcd-server with its own defaults,
+                                for set, get, mixed and zipf; its reads are
+                                linearizable
               NAME=PATH         another aviaryd, such as one built from
                                 an earlier commit
               NAME=HOST:PORT[,HOST:PORT...]
                                 one that runs already; connections are
                                 dealt out to the addresses
 
-            A workload is KIND/CONNECTIONSxOUTSTANDING: set/16x8 keeps 8 sets in flight on each of 16 connections, and \
-            set/16x8/1024 does so with values of 1024 bytes. \
-            Kinds are set, get, mixed (nine gets to one set) and create (each connection under its own directory; \
-            what was created is deleted after the round, and must be there).
+            \(ComparisonHelp.workloads)
 
             Each server is warmed up for each workload until its rate is steady. Every reply is checked: in order, \
             no error, right length, zxids that do not go back, a set's Stat, a get's key; whole values on a sample.
@@ -54,22 +54,20 @@ struct ServerCommand: ParsableCommand {
     @Option(help: "The workloads, separated by commas.")
     var workloads = Workload.canonical.map(\.description).joined(separator: ",")
     @OptionGroup var options: ComparisonOptions
+    @OptionGroup var bounds: RequireOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
-        do { _ = try comparison() } catch let error as BenchmarkError { throw ValidationError(error.description) }
+        try validating(comparison)
     }
 
     private func comparison() throws -> ComparisonRun {
-        let workloads = try options.workloads(workloads)
         let recipes = try choice.recipes(servers, replicaCount: 1, valueByteCount: options.valueByteCount)
-        let isRead = workloads.contains { $0.valueByteCount != nil && $0.kind != .set && $0.kind != .create }
-        if isRead && recipes.contains(where: { $0.program == .floor }) {
-            throw BenchmarkError("the floor answers values of one size: give it by --value-bytes, not by a workload")
-        }
+        let workloads = try options.workloads(workloads, for: recipes)
         return ComparisonRun(
-            recipes: recipes, workloads: workloads, placement: nil, options: options, common: common, replicaCount: 1)
+            title: "server", recipes: recipes, workloads: workloads, placement: nil, options: options, bounds: bounds,
+            common: common, replicaCount: 1)
     }
 
     func run() throws { try comparison().run() }

@@ -27,6 +27,7 @@ struct RequestTemplateTests {
         case .create: body.append(createRequest: path, data: value)
         case .set: body.append(setDataRequest: path, data: value, version: -1)
         case .get, .exists: body.append(pathRequest: path, watch: false)
+        case .list, .multi: Issue.record("\(operation) is not for one key")
         case .delete: body.append(deleteRequest: path, version: -1)
         }
         let frame = ByteBuilder()
@@ -36,7 +37,9 @@ struct RequestTemplateTests {
         return frame.bytes.withUnsafeBytes { Array($0) }
     }
 
-    @Test("patched, they are what the house's own encoder makes", arguments: Operation.allCases)
+    @Test(
+        "patched, they are what the house's own encoder makes",
+        arguments: [Operation.create, .delete, .exists, .get, .set])
     func patching(operation: Operation) throws {
         for (depth, byteCount) in [(1, 100), (2, 8), (3, 100), (3, 7), (3, 0), (5, 1024)] {
             let space = try KeySpace(keyCount: 99_999_000, depth: depth)
@@ -58,7 +61,7 @@ struct RequestTemplateTests {
 
     @Test("requests that are sent once are the same")
     func onceOnly() {
-        for operation in Operation.allCases {
+        for operation in [Operation.create, .delete, .exists, .get, .set] {
             let got = SessionFrames.request(operation, xid: 3, path: "/a/b", value: [1, 2])
             #expect(got == expected(operation, xid: 3, path: "/a/b", value: [1, 2]))
         }

@@ -8,11 +8,7 @@ package struct ComparisonReport {
     package init(_ recipes: [ServerRecipe]) {
         self.recipes = recipes
         names = recipes.map(\.name)
-        primary =
-            recipes.firstIndex {
-                if case .aviaryd = $0.program { return true }
-                return false
-            } ?? 0
+        primary = recipes.firstIndex(where: \.isAviary) ?? 0
     }
 
     /// Whose figures are divided by whose: the primary's by all others', and so those of the first server with TLS.
@@ -65,23 +61,32 @@ package struct ComparisonReport {
             }
             lines.append("  \(names[server]) / \(names[index]): \(parts.joined(separator: ", "))")
         }
+        return lines + notes(outcome).map { "  note: \($0)" }
+    }
+
+    /// What speaks against trusting the figures.
+    func notes(_ outcome: ServerComparison.Outcome) -> [String] {
+        var lines: [String] = []
+        for (name, rounds) in zip(names, outcome.rounds) where rounds.contains(where: { $0.result.unsent.count > 0 }) {
+            lines.append("\(name) did not keep up with the rate: its latencies are at least those shown")
+        }
         for (index, count) in outcome.repeatCounts.enumerated() where count > 0 {
-            lines.append("  note: \(count) disturbed rounds of \(names[index]) were made again")
+            lines.append("\(count) disturbed rounds of \(names[index]) were made again")
         }
         for (index, count) in outcome.stallCounts.enumerated() where count > 0 {
-            lines.append("  note: \(names[index]) gave no more replies \(count) times; those runs were made again")
+            lines.append("\(names[index]) gave no more replies \(count) times; those runs were made again")
         }
         for (index, rounds) in outcome.rounds.enumerated() {
             let others = Spread(rounds.map { $0.value(.othersCPU) + $0.value(.stolenCPU) }).median
             if others > ServerComparison.Options().othersMax {
                 lines.append(
-                    "  note: others used \(Figures.decimal(others, 2)) processors during the rounds of \(names[index]):"
+                    "others used \(Figures.decimal(others, 2)) processors during the rounds of \(names[index]):"
                         + " measure again on a quiet machine")
             }
         }
         for (index, warmUp) in outcome.warmUps.enumerated() where !warmUp.isSteady {
             lines.append(
-                "  note: \(names[index]) was not steady after \(Figures.decimal(warmUp.seconds, 0)) s of warm-up")
+                "\(names[index]) was not steady after \(Figures.decimal(warmUp.seconds, 0)) s of warm-up")
         }
         return lines
     }
@@ -136,6 +141,7 @@ package struct ComparisonReport {
         }
         members += [
             ("completed", .integer(round.result.completedCount)),
+            ("unsent", .integer(round.result.unsent.count)),
             ("sampled", .integer(round.result.sampledCount)),
             ("readP50", .integer(round.result.reads.percentile(0.5))),
             ("readP99", .integer(round.result.reads.percentile(0.99))),
@@ -185,8 +191,8 @@ extension ComparisonReport {
 
     /// The table of costs, for the servers whose processes are known.
     func costLines(_ outcome: ServerComparison.Outcome) -> [String] {
-        let request = outcome.workload.kind == .get ? "read" : "write"
-        let others = outcome.workload.kind == .mixed ? " and its nine reads" : ""
+        let request = outcome.workload.kind.writes ? "write" : "read"
+        let others = [.mixed, .zipf].contains(outcome.workload.kind) ? " and its nine reads" : ""
         let costs = RoundFigures.Metric.costs
         var table = TextTable(
             ["per \(request)\(others)"] + costs.map { Self.titles[$0] ?? $0.rawValue } + ["\(request)s per log sync"])

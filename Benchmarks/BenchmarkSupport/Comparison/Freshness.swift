@@ -15,36 +15,51 @@ package struct Freshness: Sendable {
 
     /// Sets and reads through every pair of replicas, both ways.
     mutating func measure(_ server: MeasuredServer, readsPerPair: Int) throws {
+        guard server.addresses.count > 1 else { return }
         let path = "/bench-freshness"
-        let clients = try server.addresses.map { try SimpleClient($0) }
-        guard let first = clients.first, clients.count > 1 else { return }
-        try first.ensure(path)
-        for client in clients { while try client.request(.exists, path: path).0 == ErrorNumber.noNode {} }
-        for writer in clients.indices {
-            for reader in clients.indices where reader != writer {
-                for _ in 0..<readsPerPair { try measure(path, from: clients[writer], to: clients[reader]) }
+        if server.recipe.isEtcd {
+            var key: [UInt8] = []
+            ProtobufMessage.append(field: 1, path.utf8, to: &key)
+            return try measure(server.addresses.map { try EtcdConnection($0) }, readsPerPair) { writer, value in
+                var message = key
+                ProtobufMessage.append(field: 2, value, to: &message)
+                _ = try writer.call(EtcdMessages.put, message)
+            } read: { reader in
+                try reader.call(EtcdMessages.range, key).part(2).part(5).bytes
             }
+        }
+        let clients = try server.place(nil).map { try SimpleClient($0) }
+        // Who has been answered for a create has the znode.
+        for client in clients { try client.ensure(path) }
+        try measure(clients, readsPerPair) { writer, value in
+            try writer.perform(.set, path: path, value: value)
+        } read: { reader in
+            if server.recipe.syncsBeforeReads { try reader.sync() }
+            return try reader.perform(.get, path: path).dropFirst(4).dropLast(ReplyLayout.statByteCount)
         }
         for client in clients { try client.close() }
     }
 
-    private mutating func measure(_ path: String, from writer: SimpleClient, to reader: SimpleClient) throws {
-        readCount += 1
-        let value = Array("\(readCount)-\(monotonicNanoseconds())".utf8)
-        let (code, _) = try writer.request(.set, path: path, value: value)
-        guard code == 0 else { throw BenchmarkError("set \(path): the server answered error \(code)") }
-        let start = monotonicNanoseconds()
-        var isNew = try Self.reads(value, path, reader)
-        if isNew { return }
-        while !isNew { isNew = try Self.reads(value, path, reader) }
-        delays.append(Double(monotonicNanoseconds() - start))
-    }
-
-    /// Whether a znode has a value: its bytes stand behind their count.
-    private static func reads(_ value: [UInt8], _ path: String, _ reader: SimpleClient) throws -> Bool {
-        let (code, body) = try reader.request(.get, path: path)
-        guard code == 0 else { throw BenchmarkError("get \(path): the server answered error \(code)") }
-        return body.dropFirst(4).starts(with: value)
+    private mutating func measure<Client: AnyObject>(
+        _ clients: [Client], _ readsPerPair: Int, write: (Client, [UInt8]) throws -> Void,
+        read: (Client) throws -> ArraySlice<UInt8>
+    ) throws {
+        let pairs = clients.flatMap { writer in clients.filter { $0 !== writer }.map { (writer, $0) } }
+        for (writer, reader) in pairs {
+            for _ in 0..<readsPerPair {
+                readCount += 1
+                let value = Array("\(readCount)-\(monotonicNanoseconds())".utf8)
+                try write(writer, value)
+                let start = monotonicNanoseconds()
+                if try read(reader) == value[...] { continue }
+                while try read(reader) != value[...] {
+                    guard monotonicNanoseconds() - start < 30_000_000_000 else {
+                        throw BenchmarkError("a set was not seen at another address within 30 s: is it one cluster?")
+                    }
+                }
+                delays.append(Double(monotonicNanoseconds() - start))
+            }
+        }
     }
 
     package var text: String {

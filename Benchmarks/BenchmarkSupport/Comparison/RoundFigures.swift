@@ -56,13 +56,15 @@ package struct RoundFigures: Sendable {
         Double(max(1, result.writes.count > 0 ? result.writes.count : result.reads.count))
     }
 
-    /// How often the replicas made their logs durable, as they count it: `aviaryd` its groups, ZooKeeper its syncs.
-    package var syncCount: Double { counters["zk_log_group_count"] ?? counters["zk_cnt_fsynctime"] ?? 0 }
+    /// How often the replicas made their logs durable, as they count it: `aviaryd` its groups, the others their syncs.
+    package var syncCount: Double {
+        counters["zk_log_group_count"] ?? counters["zk_cnt_fsynctime"] ?? counters[MeasuredServer.etcdSyncCounter] ?? 0
+    }
 
     /// Rates in requests a second, latencies in nanoseconds, processor use in processors, costs in nanoseconds, calls
     /// and bytes; costs that are not known are zero.
     package func value(_ metric: Metric) -> Double {
-        let all = result.latencies
+        var all: LatencyHistogram { result.latencies }
         let elapsed = Double(max(1, result.elapsedNanoseconds))
         return switch metric {
         case .rate: result.rate
@@ -71,7 +73,8 @@ package struct RoundFigures: Sendable {
         case .p999: Double(all.percentile(0.999))
         case .max: Double(all.maximum)
         case .slowest: result.slowestTenthRate
-        case .readRate: result.rate * Double(result.reads.count) / Double(max(1, all.count))
+        case .readRate:
+            result.rate * Double(result.reads.count) / Double(max(1, result.reads.count + result.writes.count))
         case .readP50: Double(result.reads.percentile(0.5))
         case .readP99: Double(result.reads.percentile(0.99))
         case .serverCPU: Double(server?.processorNanoseconds ?? 0) / elapsed

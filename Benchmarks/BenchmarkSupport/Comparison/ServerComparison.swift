@@ -21,6 +21,8 @@ package final class ServerComparison {
         package var repeatCountMax = 2
         package var othersMax = 0.2
         package var seed: UInt64 = 1
+        /// Whether the floors of the machine are measured before each workload.
+        package var measuresFloors = false
 
         package init() {}
 
@@ -64,21 +66,20 @@ package final class ServerComparison {
     package private(set) var servers: [MeasuredServer] = []
     package private(set) var floors = FloorFigures()
     private let directory: String
-    /// The keys, by the size of their values: a get of one size must not find a value of another.
-    private let keySpaces: [Int: KeySpace]
     private let disk: MachineDescription
 
     /// - Parameter directory: an absolute path on a real disk; the servers' data and the floors' files lie in it.
-    package init(_ options: Options, directory: String) throws {
+    package init(_ options: Options, directory: String) {
         self.options = options
         self.directory = directory
         disk = MachineDescription(directory: directory)
-        var keySpaces: [Int: KeySpace] = [:]
-        for size in options.valueByteCounts {
-            let root = size == options.valueByteCount ? "bench" : "bench-\(size)"
-            keySpaces[size] = try KeySpace(root: root, keyCount: options.keyCount, depth: options.depth)
-        }
-        self.keySpaces = keySpaces
+    }
+
+    /// Each size of value has keys of its own, since a get of one size must not find another; and so has each list.
+    private func keySpace(on server: MeasuredServer, valueByteCount size: Int, childCount: Int?) throws -> KeySpace {
+        if let childCount { return try KeySpace(root: "bench-list-\(childCount)", keyCount: childCount, depth: 2) }
+        let root = size == options.valueByteCount ? "bench" : "bench-\(size)"
+        return try KeySpace(root: root, keyCount: server.recipe.keyCount ?? options.keyCount, depth: options.depth)
     }
 
     deinit { stop() }
@@ -89,9 +90,13 @@ package final class ServerComparison {
             Progress.say("starting \(recipe.name)")
             let server = try MeasuredServer(recipe, directory: "\(directory)/\(recipe.name)")
             servers.append(server)
-            Progress.say("making \(options.keyCount) znodes on \(recipe.name) at \(server.addresses[0])")
-            for (size, keySpace) in keySpaces.sorted(by: { $0.key < $1.key }) {
-                try TreePreparation.fill(keySpace, on: server, valueByteCount: size)
+            stallCounts.append(0)
+            Progress.say(
+                "making \(recipe.keyCount ?? options.keyCount) znodes on \(recipe.name) at \(server.addresses[0])")
+            let lists: [(Int, Int?)] = Set(options.workloads.compactMap(\.childCount)).sorted().map { (0, $0) }
+            for (size, childCount) in options.valueByteCounts.map({ ($0, Int?.none) }) + lists {
+                let keys = try keySpace(on: server, valueByteCount: size, childCount: childCount)
+                try TreePreparation.fill(keys, on: server, valueByteCount: size)
             }
         }
     }
@@ -109,15 +114,13 @@ package final class ServerComparison {
             stallCounts: [])
         stallCounts = servers.map { _ in 0 }
         for server in servers { outcome.warmUps.append(try warmUp(server, workload)) }
-        sync()
-        try floors.measure(directory: directory, nanoseconds: 500_000_000)
-        let order = Array(servers.enumerated())
-        for round in 0..<options.roundCount {
-            // Each comes first as often as last: a round leaves the machine otherwise than it found it.
-            for (index, server) in round.isMultiple(of: 2) ? order : order.reversed() {
-                outcome.rounds[index].append(
-                    try undisturbed(server, workload, round: round, repeatCount: &outcome.repeatCounts[index]))
-            }
+        if options.measuresFloors {
+            sync()
+            try floors.measure(directory: directory, nanoseconds: min(500_000_000, options.roundNanoseconds / 4))
+        }
+        for (round, index) in turns(of: servers.count, roundCount: options.roundCount) {
+            outcome.rounds[index].append(
+                try undisturbed(servers[index], workload, round: round, repeatCount: &outcome.repeatCounts[index]))
         }
         outcome.stallCounts = stallCounts
         return outcome
@@ -132,8 +135,8 @@ package final class ServerComparison {
             for (index, server) in servers.enumerated() {
                 Progress.say("reading elsewhere what was written, \(server.name)")
                 let pairCount = max(1, server.addresses.count * (server.addresses.count - 1))
-                try found[index].measure(
-                    server, readsPerPair: max(1, readCount / options.roundCount / pairCount))
+                let readsPerPair = max(1, readCount / options.roundCount / pairCount)
+                try server.blamed { try found[index].measure(server, readsPerPair: readsPerPair) }
             }
         }
         return found
@@ -158,7 +161,7 @@ package final class ServerComparison {
     }
 
     /// One round, made again while others take the processors away.
-    private func undisturbed(
+    func undisturbed(
         _ server: MeasuredServer, _ workload: Workload, round: Int, repeatCount: inout Int
     ) throws -> RoundFigures {
         for attempt in 0... {
@@ -178,7 +181,10 @@ package final class ServerComparison {
         throw BenchmarkError("unreachable: the loop above has no end")
     }
 
-    private func warmUp(_ server: MeasuredServer, _ workload: Workload) throws -> (seconds: Double, isSteady: Bool) {
+    func warmUp(_ server: MeasuredServer, _ workload: Workload) throws -> (seconds: Double, isSteady: Bool) {
+        // The rate of an open loop is steady however cold the server is.
+        var workload = workload
+        workload.ratePerSecond = nil
         var steadiness = Steadiness(windowCount: server.recipe.needsLongWarmUp ? 5 : 3, tolerance: 0.1)
         let place = try server.place(options.placement)
         let startedAt = monotonicNanoseconds()
@@ -204,23 +210,21 @@ package final class ServerComparison {
         sync()
         if !server.waitUntilIdle() { Progress.say("\(server.name) was still busy when its round began") }
         let place = try server.place(options.placement)
-        let counters = server.counters()
-        let usage = server.usage()
-        let own = ProcessUsage.own
-        let machine = ProcessorUse.now
-        let written = disk.writtenBytes()
-        var writtenAfter = written
-        var usageAfter = usage
-        var ownAfter = own
-        var machineAfter = machine
+        var (counters, countersAfter): ([String: Double], [String: Double]) = ([:], [:])
+        func look() -> (ProcessUsage, ProcessUsage, ProcessorUse, UInt64?) {
+            (server.usage(), .own, .now, disk.writtenBytes())
+        }
+        var (usage, own, machine, written) = look()
+        var (usageAfter, ownAfter, machineAfter, writtenAfter) = (usage, own, machine, written)
         let result = try load(server, workload, at: place, nanoseconds: options.roundNanoseconds, seed: seed) {
-            usageAfter = server.usage()
-            ownAfter = ProcessUsage.own
-            machineAfter = ProcessorUse.now
-            writtenAfter = disk.writtenBytes()
+            counters = server.counters()
+            (usage, own, machine, written) = look()
+        } atEnd: {
+            (usageAfter, ownAfter, machineAfter, writtenAfter) = look()
+            countersAfter = server.counters()
         }
         var moved: [String: Double] = [:]
-        for (name, value) in server.counters() {
+        for (name, value) in countersAfter {
             if let before = counters[name], before != value { moved[name] = value - before }
         }
         if try server.place(options.placement) != place {
@@ -238,28 +242,40 @@ package final class ServerComparison {
             diskBytes: writtenAfter.flatMap { after in written.map { after - $0 } }, counters: moved)
     }
 
-    /// One run of the generator; `atEnd` is called when the last reply is there, before anything is cleaned up.
-    private func load(
-        _ server: MeasuredServer, _ workload: Workload, at place: [ServerAddress], nanoseconds: UInt64, seed: UInt64,
-        atEnd: () -> Void = {}
-    ) throws -> LoadResult {
+    /// The generator's plan for one round.
+    func plan(_ server: MeasuredServer, _ workload: Workload, at place: [ServerAddress]) throws -> LoadPlan {
         let size = workload.valueByteCount ?? options.valueByteCount
-        guard let keySpace = keySpaces[size] else { throw BenchmarkError("\(workload) was not prepared for") }
-        var plan = try workload.plan(addresses: place, keySpace: keySpace)
+        let keys = try keySpace(on: server, valueByteCount: size, childCount: workload.childCount)
+        var plan = try workload.plan(addresses: place, keySpace: keys)
         plan.valueByteCount = size
         plan.threadCount = options.threadCount
-        plan.durationNanoseconds = nanoseconds
+        plan.durationNanoseconds = options.roundNanoseconds
         plan.checksContent = server.recipe.checksContent
-        plan.seed = seed
+        plan.seed = options.seed
         plan.syncsBeforeReads = server.recipe.syncsBeforeReads
         if server.recipe.mayStall { plan.stallSeconds = Self.stallSeconds }
-        if workload.kind == .create {
-            try TreePreparation.makeDirectories(plan.keySpace, count: workload.connectionCount, on: server)
-        }
+        return plan
+    }
+
+    /// One run of the generator; `atStart` and `atEnd` are called around what is measured of it.
+    private func load(
+        _ server: MeasuredServer, _ workload: Workload, at place: [ServerAddress], nanoseconds: UInt64, seed: UInt64,
+        atStart: () -> Void = {}, atEnd: () -> Void = {}
+    ) throws -> LoadResult {
+        var plan = try plan(server, workload, at: place)
+        plan.durationNanoseconds = nanoseconds
+        plan.seed = seed
         do {
-            let result = try server.run(plan)
-            atEnd()
-            if workload.kind == .create { try TreePreparation.sweep(result, of: plan) }
+            if workload.kind.grows {
+                try TreePreparation.makeDirectories(plan.keySpace, count: workload.connectionCount, on: server)
+            }
+            if workload.kind == .delete {
+                return try TreePreparation.sweep(server.run(plan), of: plan) {
+                    try server.run($0, atStart: atStart, atEnd: atEnd)
+                }
+            }
+            let result = try server.run(plan, atStart: atStart, atEnd: atEnd)
+            if workload.kind.grows { _ = try TreePreparation.sweep(result, of: plan, run: LoadRun.run) }
             return result
         } catch let error as BenchmarkError {
             throw BenchmarkError("\(workload) on \(server.name): \(error)")

@@ -29,14 +29,22 @@ package enum TreePreparation {
     }
 
     /// Deletes what a growing workload made: each delete must succeed, so each acknowledged create is there.
-    static func sweep(_ result: LoadResult, of plan: LoadPlan) throws {
+    static func sweep(_ result: LoadResult, of plan: LoadPlan, run: (LoadPlan) throws -> LoadResult) throws
+        -> LoadResult
+    {
         var cleanup = plan
         cleanup.choice = .sweep(.delete, counts: result.createdCounts)
         cleanup.durationNanoseconds = 0
-        let swept = try LoadRun.run(cleanup)
+        let swept = try run(cleanup)
         let expected = result.createdCounts.reduce(0, +)
         guard Int(swept.completedCount) == expected else {
             throw BenchmarkError("\(expected) znodes were created, and \(swept.completedCount) of them deleted again")
         }
+        let client = try SimpleClient(plan.addresses[0])
+        for path in (plan.keySpace.ancestors + (0..<plan.connectionCount).map(plan.keySpace.directoryPath)).reversed() {
+            try client.perform(.delete, path: path)
+        }
+        try client.close()
+        return swept
     }
 }

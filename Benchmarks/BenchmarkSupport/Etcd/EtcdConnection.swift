@@ -14,11 +14,17 @@ final class EtcdConnection {
     init(_ address: ServerAddress, replyMilliseconds: Int = 30_000) throws {
         socket = try Socket(connectingTo: address)
         socket.setTimeout(milliseconds: replyMilliseconds)
-        _ = try channel.call(EtcdMessages.status, [])
+        state = try EtcdMessages.state(call(EtcdMessages.status, []))
+    }
+
+    /// Makes one call and waits for its answer.
+    func call(_ method: String, _ message: [UInt8]) throws -> ProtobufMessage {
+        _ = try channel.call(method, message)
         try flush()
-        while state.isEmpty {
-            if let answer = try receive().answers.first { state = try EtcdMessages.state(answer.message) }
+        while true {
+            let answer = try receive().answers.first
             try flush()
+            if let answer { return answer.message }
         }
     }
 

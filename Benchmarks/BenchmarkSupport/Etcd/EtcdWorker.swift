@@ -27,16 +27,18 @@ final class EtcdWorker {
     private var failure: (any Error)?
 
     /// Runs a plan to its end.
-    static func run(_ plan: LoadPlan) throws -> LoadResult {
+    static func run(_ plan: LoadPlan, atStart: () -> Void, atEnd: () -> Void) throws -> LoadResult {
         guard !plan.hasOwnDirectories else { throw BenchmarkError("etcd is measured with gets and sets alone") }
         let count = min(plan.threadCount, plan.connectionCount)
         let workers = try (0..<count).map { number in
             try EtcdWorker(plan, plan.connectionCount * number / count..<plan.connectionCount * (number + 1) / count)
         }
+        atStart()
         let threads = try workers.map { worker in
             try WorkerThread { do { try worker.loop() } catch { worker.failure = error } }
         }
         for thread in threads { thread.join() }
+        atEnd()
         var total = LoadResult()
         for worker in workers {
             if let failure = worker.failure { throw failure }
@@ -118,7 +120,7 @@ final class EtcdWorker {
         if plan.isUniform {
             let random = generator.next()
             return Request(
-                key: Int(((random >> 32) &* UInt64(plan.keySpace.keyCount)) >> 32),
+                key: Int(plan.key(random)),
                 isRead: UInt32(truncatingIfNeeded: random) < plan.readThreshold, knownRevision: revision)
         }
         guard nextKeys[index] < plan.keySpace.keyCount else { return nil }

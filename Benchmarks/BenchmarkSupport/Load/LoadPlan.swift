@@ -1,9 +1,13 @@
+import Glibc
+
 /// What a load generator does: which requests, over how many connections, for how long, and what it checks.
 package struct LoadPlan: Sendable {
     /// How requests are chosen.
     package enum Choice: Sendable {
-        /// Gets and sets of uniformly chosen keys; `readShare` is 0...1.
+        /// Gets and sets of random keys; `readShare` is 0...1.
         case uniform(readShare: Double)
+        /// One operation on random keys.
+        case random(Operation)
         /// Creates, each connection under a directory of its own, until time is up.
         case growing
         /// One operation on every key of the space once, the keys dealt out to the connections.
@@ -22,6 +26,12 @@ package struct LoadPlan: Sendable {
     package var threadCount = 1
     /// For choices that do not end by themselves.
     package var durationNanoseconds: UInt64 = 0
+    /// Requests become due at this rate whether or not earlier ones are answered: an open loop. nil for a closed one.
+    package var ratePerSecond: Int?
+    /// The n-th most popular key is chosen about 1/n as often as the first, instead of all alike.
+    package var isZipf = false
+    /// From when time is counted, for a run that goes on where another one broke off.
+    var originNanoseconds: UInt64?
     package var seed: UInt64 = 1
     /// Without any reply for so long the run fails with a `LoadStall`.
     package var stallSeconds: UInt64 = 30
@@ -53,17 +63,33 @@ extension LoadPlan {
         return false
     }
 
+    /// True for one operation on random keys.
+    var isRandom: Bool {
+        if case .random = choice { return true }
+        return false
+    }
+
+    /// The key for the upper half of a random number.
+    @inline(__always)
+    func key(_ random: UInt64) -> UInt32 {
+        let count = UInt64(keySpace.keyCount)
+        guard isZipf else { return UInt32(truncatingIfNeeded: ((random >> 32) &* count) >> 32) }
+        let rank = UInt64(pow(Double(count + 1), Double(random >> 32) / 0x1p32)) - 1
+        // A prime above any count scatters the ranks: popular keys must not share their pages.
+        return UInt32(rank &* 2_654_435_761 % count)
+    }
+
     /// A random 32-bit number below this asks for a get.
     var readThreshold: UInt32 {
         guard case .uniform(let share) = choice else { return 0 }
         return UInt32(min(max(share, 0), 1) * Double(UInt32.max))
     }
 
-    /// The only operation of a choice that is not random.
+    /// The only operation of a choice that has one.
     var passOperation: Operation {
         switch choice {
         case .uniform, .growing: .create
-        case .pass(let operation), .sweep(let operation, _): operation
+        case .random(let operation), .pass(let operation), .sweep(let operation, _): operation
         }
     }
 
@@ -76,7 +102,7 @@ extension LoadPlan {
     /// True when each connection works in a directory of its own.
     var hasOwnDirectories: Bool {
         switch choice {
-        case .uniform, .pass: false
+        case .uniform, .random, .pass: false
         case .growing, .sweep: true
         }
     }

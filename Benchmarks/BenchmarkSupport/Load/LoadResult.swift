@@ -7,6 +7,12 @@ package struct LoadResult: Sendable {
     /// Latencies of all requests, those answered after the window included: a slow one must not vanish.
     package var reads = LatencyHistogram()
     package var writes = LatencyHistogram()
+    /// In an open loop: how long the requests had waited that were due and never sent, because the server was behind.
+    package var unsent = LatencyHistogram()
+    /// The first and the last reply within the window, in nanoseconds since its start.
+    private(set) var replySpan: (first: UInt64, last: UInt64)?
+    /// The longest time between two replies.
+    private(set) var pauseNanosecondsMax: UInt64 = 0
     /// Replies in each tenth of a second.
     package var tenths: [UInt64] = []
     /// Replies whose whole content was compared.
@@ -23,6 +29,7 @@ package struct LoadResult: Sendable {
     package var latencies: LatencyHistogram {
         var all = reads
         all.merge(writes)
+        all.merge(unsent)
         return all
     }
 
@@ -39,12 +46,23 @@ package struct LoadResult: Sendable {
     /// Counts replies that came so many nanoseconds after the start.
     mutating func count(_ replyCount: Int, after nanoseconds: UInt64) {
         completedCount &+= UInt64(replyCount)
+        extendSpan(nanoseconds, nanoseconds)
         let tenth = Int(nanoseconds / 100_000_000)
         while tenths.count <= tenth { tenths.append(0) }
         tenths[tenth] &+= UInt64(replyCount)
     }
 
+    private mutating func extendSpan(_ first: UInt64, _ last: UInt64) {
+        let span = replySpan ?? (first: first, last: last)
+        if first > span.last { pauseNanosecondsMax = max(pauseNanosecondsMax, first - span.last) }
+        replySpan = (min(first, span.first), max(last, span.last))
+    }
+
+    /// Takes in what was seen beside this, or after it.
     mutating func merge(_ other: LoadResult) {
+        if let span = other.replySpan { extendSpan(span.first, span.last) }
+        pauseNanosecondsMax = max(pauseNanosecondsMax, other.pauseNanosecondsMax)
+        unsent.merge(other.unsent)
         completedCount += other.completedCount
         elapsedNanoseconds = max(elapsedNanoseconds, other.elapsedNanoseconds)
         reads.merge(other.reads)

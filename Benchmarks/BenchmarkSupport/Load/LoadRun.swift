@@ -1,3 +1,4 @@
+internal import CBenchmark
 import Glibc
 
 /// A load generator at work: sessions opened, threads running.
@@ -23,12 +24,15 @@ package final class LoadRun {
     ///
     /// - Parameter versions: for each key, the highest version acknowledged; must stay valid until `finish`.
     package static func start(
-        _ plan: LoadPlan, versions: UnsafeMutablePointer<Int32>? = nil, stop: StopFlag? = nil
+        _ plan: LoadPlan, versions: UnsafeMutablePointer<Int32>? = nil, stop: StopFlag? = nil,
+        atStart: () -> Void = {}
     ) throws -> LoadRun {
         guard plan.connectionCount >= 1, plan.outstandingCount >= 1, plan.threadCount >= 1, !plan.addresses.isEmpty
         else { throw BenchmarkError("a load needs a server, a connection, a request and a thread") }
         let run = LoadRun(plan)
+        _ = benchmark_raise_file_limit()
         try run.openSessions()
+        atStart()
         try run.startThreads(versions, stop)
         return run
     }
@@ -68,9 +72,10 @@ package final class LoadRun {
     }
 
     /// Waits for the threads, closes the sessions, and returns what all of them saw.
-    package func finish() throws -> LoadResult {
+    package func finish(atEnd: () -> Void = {}) throws -> LoadResult {
         for thread in threads { thread.join() }
         threads = []
+        atEnd()
         var total = LoadResult()
         for outcome in outcomes { total.merge(try outcome.result.get()) }
         if !total.wasDisconnected { try closeSessions() }

@@ -3,31 +3,30 @@ import CoreTypes
 import Glibc
 
 extension LoadWorker {
-    /// Turns until nothing is in flight any more.
-    mutating func loop() throws {
-        let events = UnsafeMutablePointer<benchmark_poll_event>.allocate(capacity: 256)
-        defer { events.deallocate() }
-        while openCount > 0 {
-            let count = benchmark_poll_wait(poll, events, 256, 1000)
-            if count < 0 && errno != EINTR { throw BenchmarkError.system("epoll_wait", "") }
-            if count <= 0 { try checkForStall() }
-            for index in 0..<max(0, Int(count)) {
-                let connection = connections + Int(events[index].token)
-                let flags = events[index].flags
-                if connection.pointee.isClosed { continue }
-                if flags & UInt32(BENCHMARK_POLL_WRITABLE) != 0 { try flush(connection) }
-                if flags & ~UInt32(BENCHMARK_POLL_WRITABLE) != 0 { while try receive(connection) {} }
-            }
-            if result.wasDisconnected { return }
+    /// Waits once, and serves the connections that are ready.
+    mutating func turn() throws {
+        let count = benchmark_poll_wait(poll, events, 256, 1000)
+        if count < 0 && errno != EINTR { throw BenchmarkError.system("epoll_wait", "") }
+        if count <= 0 { try checkForStall() }
+        for index in 0..<max(0, Int(count)) where events[index].token != Self.timerToken {
+            let connection = connections + Int(events[index].token)
+            let flags = events[index].flags
+            if connection.pointee.isClosed { continue }
+            if flags & UInt32(BENCHMARK_POLL_WRITABLE) != 0 { try flush(connection) }
+            if flags & ~UInt32(BENCHMARK_POLL_WRITABLE) != 0 { while try receive(connection) {} }
         }
     }
 
     private func checkForStall() throws {
         let silence = (monotonicNanoseconds() &- lastReplyAt) / 1_000_000_000
         guard silence >= plan.stallSeconds else { return }
-        var inFlight = 0
-        for index in 0..<connectionCount { inFlight += Int(connections[index].inFlightCount) }
-        throw LoadStall(seconds: silence, inFlightCount: inFlight)
+        throw LoadStall(seconds: silence, inFlightCount: inFlightCount)
+    }
+
+    var inFlightCount: Int {
+        var count = 0
+        for index in 0..<connectionCount { count += Int(connections[index].inFlightCount) }
+        return count
     }
 
     /// Takes what has arrived, checks it, and sends as many new requests as replies came.
@@ -75,10 +74,9 @@ extension LoadWorker {
         throws
     {
         lastReplyAt = now
-        if now < deadline {
-            result.count(replyCount, after: now &- startedAt)
-            if stop?.isRaised != true { try send(connection, replyCount) }
-        }
+        if now < deadline { result.count(replyCount, after: now &- startedAt) }
+        if let schedule { return try sendDue(schedule, connection, at: now) }
+        if now < deadline && stop?.isRaised != true { try send(connection, replyCount) }
         if connection.pointee.inFlightCount == 0 { openCount -= 1 }
     }
 
@@ -95,7 +93,8 @@ extension LoadWorker {
         let now = monotonicNanoseconds()
         var xid = firstXid
         while xid != connection.pointee.nextXid {
-            connection.pointee.ring[Int(xid & connection.pointee.ringMask)].sentAt = now
+            let dueAt = schedule?.dueAt(Int(xid - 1), connection: Int(connection.pointee.index))
+            connection.pointee.ring[Int(xid & connection.pointee.ringMask)].sentAt = dueAt ?? now
             xid &+= 1
         }
         if connection.pointee.unsentCount > 0 {
@@ -118,10 +117,10 @@ extension LoadWorker {
         var template = 0
         var key: UInt32
         var directory: UInt32
-        if plan.isUniform {
+        if plan.isUniform || plan.isRandom {
             let random = generator.next()
-            template = UInt32(truncatingIfNeeded: random) < plan.readThreshold ? 0 : 1
-            key = UInt32(truncatingIfNeeded: ((random >> 32) &* UInt64(plan.keySpace.keyCount)) >> 32)
+            if plan.isUniform && UInt32(truncatingIfNeeded: random) >= plan.readThreshold { template = 1 }
+            key = plan.key(random)
             directory = key / UInt32(KeySpace.directoryKeyCount)
         } else {
             let next = connection.pointee.nextKey
@@ -137,7 +136,18 @@ extension LoadWorker {
         let start = plan.syncsBeforeReads && isRead(template) ? composeSync(before: xid, at: target) : 0
         RequestTemplate.write(
             templates[template], xid: Int32(bitPattern: xid), directory: directory, key: key, to: target + start)
+        if templates[template].partByteCount > 0 { aimFurtherParts(of: templates[template], at: target) }
         return start + templates[template].byteCount
+    }
+
+    /// Gives each set of a multi a random key of its own.
+    private mutating func aimFurtherParts(of template: PreparedTemplate, at target: UnsafeMutableRawPointer) {
+        for part in 1..<RequestTemplate.multiPartCount {
+            let key = plan.key(generator.next())
+            RequestTemplate.aim(
+                template, directory: key / UInt32(KeySpace.directoryKeyCount), key: key,
+                at: target + part * template.partByteCount)
+        }
     }
 
     private func flush(_ connection: UnsafeMutablePointer<LoadConnection>) throws {

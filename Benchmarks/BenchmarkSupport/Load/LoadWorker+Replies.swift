@@ -78,6 +78,15 @@ extension LoadWorker {
             if let versions { note(ReplyLayout.int32(body, ReplyLayout.statVersion), request.key, versions) }
         case .create:
             if isSample { try comparePath(frame, byteCount, request, connection) }
+        case .list:
+            guard Int(ReplyLayout.int32(body, 0)) == plan.keySpace.keyCount else {
+                throw wrong(frame, request, connection, "has the wrong count of children")
+            }
+        case .multi:
+            let modified = ReplyLayout.int64(body + ReplyLayout.multiHeaderByteCount, ReplyLayout.statModifiedZxid)
+            guard modified == ReplyLayout.int64(frame, ReplyLayout.zxidOffset) else {
+                throw wrong(frame, request, connection, "has a Stat that does not show this multi")
+            }
         case .delete: break
         }
     }

@@ -14,6 +14,7 @@ struct LoadWorker: ~Copyable {
 
     let plan: LoadPlan
     let poll: Int32
+    let events = UnsafeMutablePointer<benchmark_poll_event>.allocate(capacity: 256)
     let connections: UnsafeMutablePointer<LoadConnection>
     let connectionCount: Int
     let templates: UnsafeMutableBufferPointer<PreparedTemplate>
@@ -32,6 +33,8 @@ struct LoadWorker: ~Copyable {
     var deadline: UInt64 = .max
     var lastReplyAt: UInt64 = 0
     var openCount: Int
+    /// Only in an open loop.
+    var schedule: Schedule?
 
     /// - Parameter transports: connected sockets with an open session each, numbered from `firstIndex`.
     init(
@@ -72,6 +75,7 @@ struct LoadWorker: ~Copyable {
         templates.deallocate()
         inbound.deallocate()
         outbound.deallocate()
+        events.deallocate()
         close(poll)
     }
 
@@ -79,12 +83,7 @@ struct LoadWorker: ~Copyable {
     private static func makeTemplates(
         _ plan: LoadPlan, value: [UInt8]
     ) -> UnsafeMutableBufferPointer<PreparedTemplate> {
-        let operations: [Operation] =
-            switch plan.choice {
-            case .uniform: [.get, .set]
-            case .growing: [.create]
-            case .pass(let operation), .sweep(let operation, _): [operation]
-            }
+        let operations: [Operation] = plan.isUniform ? [.get, .set] : [plan.passOperation]
         let made = UnsafeMutableBufferPointer<PreparedTemplate>.allocate(capacity: operations.count)
         for (index, operation) in operations.enumerated() {
             let template = RequestTemplate(operation, keySpace: plan.keySpace, value: value)
@@ -98,7 +97,7 @@ struct LoadWorker: ~Copyable {
         for index in 0..<connectionCount {
             let number = Int(connections[index].index)
             switch plan.choice {
-            case .uniform: connections[index].keyEnd = .max
+            case .uniform, .random: connections[index].keyEnd = .max
             case .growing: connections[index].keyEnd = KeySpace.keyCountMax
             case .pass:
                 connections[index].nextKey = number
@@ -111,11 +110,15 @@ struct LoadWorker: ~Copyable {
 
     /// Runs to the end of the window, waits for what is in flight, and returns what was seen.
     mutating func run() throws -> LoadResult {
-        startedAt = monotonicNanoseconds()
-        lastReplyAt = startedAt
+        lastReplyAt = monotonicNanoseconds()
+        startedAt = plan.originNanoseconds ?? lastReplyAt
         if plan.durationNanoseconds > 0 { deadline = startedAt + plan.durationNanoseconds }
-        for index in 0..<connectionCount { try send(connections + index, plan.outstandingCount) }
-        try loop()
+        if let rate = plan.ratePerSecond {
+            try openLoop(ratePerSecond: rate)
+        } else {
+            for index in 0..<connectionCount { try send(connections + index, plan.outstandingCount) }
+            while openCount > 0 && !result.wasDisconnected { try turn() }
+        }
         let end = deadline == .max || result.wasDisconnected ? lastReplyAt : deadline
         result.elapsedNanoseconds = end - startedAt
         if case .growing = plan.choice {

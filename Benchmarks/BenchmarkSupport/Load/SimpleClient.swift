@@ -4,6 +4,7 @@ import Glibc
 /// words of four letters. Nothing is measured with it.
 package final class SimpleClient {
     private let socket: Socket
+    private let replyMilliseconds: Int
     private var xid: Int32 = 0
     package let grant: SessionGrant
 
@@ -17,6 +18,7 @@ package final class SimpleClient {
         try socket.sendAll(SessionFrames.connect(timeoutMilliseconds: 30_000))
         grant = try SessionGrant(try socket.receiveFrame())
         self.socket = socket
+        self.replyMilliseconds = replyMilliseconds
     }
 
     /// The version and the cipher of TLS; nil in the clear.
@@ -26,7 +28,35 @@ package final class SimpleClient {
     package func request(_ operation: Operation, path: String, value: [UInt8] = []) throws -> (Int32, [UInt8]) {
         xid += 1
         try socket.sendAll(SessionFrames.request(operation, xid: xid, path: path, value: value))
-        let reply = try socket.receiveFrame()
+        return try reply(to: xid)
+    }
+
+    /// Waits until the server has all that was written before.
+    func sync() throws {
+        try socket.sendAll(SessionFrames.sync)
+        let (code, _) = try reply(to: 0)
+        guard code == 0 else { throw BenchmarkError("sync: the server answered error \(code)") }
+    }
+
+    /// Sends one request that must succeed, and returns its body.
+    @discardableResult
+    func perform(_ operation: Operation, path: String, value: [UInt8] = []) throws -> [UInt8] {
+        let (code, body) = try request(operation, path: path, value: value)
+        guard code == 0 else { throw BenchmarkError("\(operation) \(path): the server answered error \(code)") }
+        return body
+    }
+
+    /// ZooKeeper now and then leaves a lone request until the next one comes, which from its own clients is a ping.
+    private func pingIfUnanswered() throws {
+        guard replyMilliseconds > 1000 else { return }
+        var wanted = pollfd(fd: socket.descriptor, events: Int16(POLLIN), revents: 0)
+        if poll(&wanted, 1, 1000) == 0 { try socket.sendAll(SessionFrames.ping) }
+    }
+
+    private func reply(to xid: Int32) throws -> (Int32, [UInt8]) {
+        try pingIfUnanswered()
+        var reply = try socket.receiveFrame()
+        if reply.count == 16, ReplyLayout.int32(reply, 0) == SessionFrames.pingXid { reply = try socket.receiveFrame() }
         guard reply.count >= 16 else { throw BenchmarkError("a reply of \(reply.count) bytes has no header") }
         let (answered, code) = reply.withUnsafeBytes { bytes in
             (

@@ -82,6 +82,14 @@ package struct MachineDescription: Sendable {
             "\(processorCount) x \(processor)\(isVirtual ? " (virtual)" : ""), \(memoryBytes >> 30) GiB, Linux \(kernel),"
                 + " clock \(clockSource)",
             "disk: \(mount), write cache as the kernel sees it: \(writeCache)",
-        ]
+        ] + Self.buildWarnings
     }
+
+    #if DEBUG
+    private static let buildWarnings = [
+        "a debug build: generator, floor and embedded store are too slow for times to count"
+    ]
+    #else
+    private static let buildWarnings: [String] = []
+    #endif
 }

@@ -9,8 +9,10 @@ package struct ProcessUsage: Sendable {
     package var fileBytes: UInt64 = 0
     /// Bytes that the process made the block layer write.
     package var writtenBytes: UInt64 = 0
-    /// How often the living threads gave up the processor, by themselves or not: wake-ups, in effect.
+    /// How often the living threads gave up the processor, by themselves or not.
     package var switchCount: UInt64 = 0
+    /// Those of them in which a thread went to sleep: others on the machine change this count less.
+    package var wakeUpCount: UInt64 = 0
     /// System calls of the families of `read` and `write`, on files and sockets alike; `recv`, `send` and waiting are
     /// not among them.
     package var readCallCount: UInt64 = 0
@@ -32,9 +34,10 @@ package struct ProcessUsage: Sendable {
         readTransfers(TextFile.read("\(folder)/io") ?? "")
         for thread in Self.threads(of: folder) {
             let status = TextFile.read("\(folder)/task/\(thread)/status") ?? ""
-            switchCount += TextFile.number("voluntary_ctxt_switches", in: status) ?? 0
+            wakeUpCount += TextFile.number("voluntary_ctxt_switches", in: status) ?? 0
             switchCount += TextFile.number("nonvoluntary_ctxt_switches", in: status) ?? 0
         }
+        switchCount += wakeUpCount
     }
 
     /// Takes what /proc/PID/io tells; nothing where it may not be read.
@@ -60,6 +63,7 @@ package struct ProcessUsage: Sendable {
         fileBytes = combine(left.fileBytes, right.fileBytes)
         writtenBytes = combine(left.writtenBytes, right.writtenBytes)
         switchCount = combine(left.switchCount, right.switchCount)
+        wakeUpCount = combine(left.wakeUpCount, right.wakeUpCount)
         readCallCount = combine(left.readCallCount, right.readCallCount)
         writeCallCount = combine(left.writeCallCount, right.writeCallCount)
     }

@@ -17,8 +17,8 @@ enum TextFile {
         }
     }
 
-    static func write(_ text: String, to path: String) throws {
-        let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
+    static func write(_ text: String, to path: String, isAppended: Bool = false, mode: mode_t = 0o600) throws {
+        let file = open(path, O_WRONLY | O_CREAT | (isAppended ? O_APPEND : O_TRUNC) | O_CLOEXEC, mode)
         guard file >= 0 else { throw BenchmarkError.system("create", path) }
         defer { close(file) }
         let bytes = Array(text.utf8)

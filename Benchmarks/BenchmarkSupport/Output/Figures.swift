@@ -5,6 +5,7 @@ package enum Figures {
     /// A number with so many decimals.
     package static func decimal(_ value: Double, _ places: Int) -> String {
         guard value.isFinite else { return "-" }
+        guard abs(value) < 1e14 else { return "\(value)" }
         var scale = 1.0
         for _ in 0..<places { scale *= 10 }
         let scaled = Int64((abs(value) * scale).rounded())

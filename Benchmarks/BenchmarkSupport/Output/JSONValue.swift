@@ -7,6 +7,8 @@ package indirect enum JSONValue: Sendable {
     case string(String)
     case array([JSONValue])
     case object([(String, JSONValue)])
+    /// What an encoder made.
+    case encoded(String)
 
     package static func integer(_ value: UInt64) -> JSONValue { .integer(Int64(clamping: value)) }
     package static func integer(_ value: Int) -> JSONValue { .integer(Int64(value)) }
@@ -16,6 +18,7 @@ package indirect enum JSONValue: Sendable {
         let inner = String(repeating: "  ", count: indentation + 1)
         let outer = String(repeating: "  ", count: indentation)
         switch self {
+        case .encoded(let text): return text.split(separator: "\n").joined(separator: "\n" + outer)
         case .null: return "null"
         case .boolean(let value): return value ? "true" : "false"
         case .integer(let value): return String(value)

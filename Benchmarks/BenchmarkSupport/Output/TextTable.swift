@@ -1,9 +1,9 @@
 /// A table in plain text: the first column to the left, numbers to the right.
 package struct TextTable {
-    private var rows: [[String]] = []
-    private let header: [String]
+    private(set) var rows: [[String]] = []
+    let header: [String]
     /// Columns from 0 on that are aligned to the left.
-    private let leftCount: Int
+    let leftCount: Int
 
     package init(_ header: [String], leftCount: Int = 1) {
         self.header = header

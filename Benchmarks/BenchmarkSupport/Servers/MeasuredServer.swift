@@ -10,7 +10,7 @@ package final class MeasuredServer {
     private var secureAddresses: [UInt16: ServerAddress] = [:]
     private var children: [ChildProcess] = []
     private var commands: [(path: String, arguments: [String], log: String)] = []
-    private let directory: String
+    let directory: String
 
     package var name: String { recipe.name }
 
@@ -44,13 +44,13 @@ package final class MeasuredServer {
                 try TextFile.write(text, to: "\(own)/\(recipe.configurationName)")
                 let (path, arguments) = try recipe.command(
                     directory: own, port: clientPorts[replica - 1], tool: ScratchDirectory.ownProgram)
-                commands.append((path, arguments, "\(own)/output.log"))
+                let words = (recipe.wrapper.isEmpty ? [] : ["/usr/bin/env"] + recipe.wrapper) + [path] + arguments
+                commands.append((words[0], Array(words.dropFirst()), "\(own)/output.log"))
             }
             try launch()
         }
         try waitUntilReady(seconds: commands.isEmpty ? 3 : 120)
         try checkSettings()
-        for address in secureAddresses.values { try checkTLS(at: address) }
     }
 
     deinit { stop(removingData: false) }
@@ -77,13 +77,43 @@ package final class MeasuredServer {
                 guard monotonicNanoseconds() < end else {
                     throw BenchmarkError("\(name) does not serve TLS at \(address): \(error)\n\(lastWords)")
                 }
-                usleep(100_000)
+                usleep(5000)
             }
         }
     }
 
     /// Runs a load to its end, in the protocol of this server.
-    func run(_ plan: LoadPlan) throws -> LoadResult { try recipe.isEtcd ? EtcdWorker.run(plan) : LoadRun.run(plan) }
+    ///
+    /// `atStart` is called when all are connected, `atEnd` before the first leaves: handshakes are no cost of requests.
+    func run(_ plan: LoadPlan, atStart: () -> Void = {}, atEnd: () -> Void = {}) throws -> LoadResult {
+        let result =
+            try recipe.isEtcd
+            ? EtcdWorker.run(plan, atStart: atStart, atEnd: atEnd)
+            : LoadRun.start(plan, atStart: atStart).finish(atEnd: atEnd)
+        // A replica to which nobody is connected dies unnoticed, and leaves more of the machine to the others.
+        for child in children where !child.isRunning {
+            throw BenchmarkError("a process ended under load; its last words:\n\(child.lastWords)")
+        }
+        return result
+    }
+
+    /// Has the first replica of aviaryd make a checkpoint and a snapshot, by the aviaryctl beside it, and waits for them.
+    func takeSnapshot() throws {
+        guard case .aviaryd(let path, _) = recipe.program else { throw BenchmarkError("\(name) is no aviaryd") }
+        let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
+        try ChildProcess.run(
+            folder + "aviaryctl", ["snapshot", "\(directory)/1/data"], logPath: "\(directory)/aviaryctl.log")
+    }
+
+    /// Names this server in the errors of `body`.
+    func blamed<Value>(_ body: () throws -> Value) throws -> Value {
+        do { return try body() } catch { throw BenchmarkError("\(name): \(error)") }
+    }
+
+    func killLeader() throws {
+        let leader = try plainPlace(.leader)
+        for (address, child) in zip(addresses, children) where leader.contains(address) { child.kill() }
+    }
 
     /// Starts the processes, without waiting for them.
     package func launch() throws {
@@ -97,8 +127,9 @@ package final class MeasuredServer {
     package func waitUntilReady(seconds: Double = 120) throws {
         let end = monotonicNanoseconds() + UInt64(seconds * 1e9)
         for address in addresses {
-            var patience = 100
+            var patience = 50
             while true {
+                let triedAt = monotonicNanoseconds()
                 do {
                     if recipe.isEtcd {
                         _ = try EtcdConnection(address, replyMilliseconds: patience)
@@ -115,11 +146,15 @@ package final class MeasuredServer {
                         throw BenchmarkError(
                             "\(name) at \(address) is not ready after \(seconds) s: \(error)\n\(words)")
                     }
-                    patience = min(patience * 2, 5000)
+                    // Refusals earn no patience: ZooKeeper may never answer its first connection, and starts are timed.
+                    if (monotonicNanoseconds() - triedAt) / 1_000_000 >= patience / 2 {
+                        patience = min(patience * 2, 5000)
+                    }
                     usleep(5000)
                 }
             }
         }
+        for address in secureAddresses.values { try checkTLS(at: address) }
     }
 
     /// The processes, none for a server that was not started here.
@@ -131,7 +166,11 @@ package final class MeasuredServer {
     /// The counters that the replicas report by `mntr`, those of several added up; none from a server that does not
     /// know the word.
     package func counters() -> [String: Double] {
-        guard recipe.program != .floor, !recipe.isEtcd else { return [:] }
+        guard recipe.program != .floor else { return [:] }
+        if recipe.isEtcd {
+            let pages = addresses.compactMap { try? SimpleClient.ask($0, word: "GET /metrics HTTP/1.0\r\n\r\n") }
+            return Self.sum(pages.map { Self.parseCounters($0).filter { $0.key == Self.etcdSyncCounter } })
+        }
         let replicas = addresses.compactMap { try? SimpleClient.ask($0, word: "mntr") }.map(Self.parseCounters)
         return replicas.count == 1 ? replicas[0] : Self.sum(replicas)
     }
@@ -146,6 +185,8 @@ package final class MeasuredServer {
         }
         return total
     }
+
+    static let etcdSyncCounter = "etcd_disk_wal_fsync_duration_seconds_count"
 
     private static let statisticPrefixes = [
         "zk_avg_", "zk_min_", "zk_max_", "zk_p50_", "zk_p95_", "zk_p99_", "zk_p999_",
@@ -179,7 +220,7 @@ package final class MeasuredServer {
     static func parseCounters(_ text: String) -> [String: Double] {
         var counters: [String: Double] = [:]
         for line in text.split(separator: "\n") {
-            let parts = line.split(separator: "\t")
+            let parts = line.split { $0 == "\t" || $0 == " " }
             if parts.count == 2, let number = Double(parts[1]) { counters[String(parts[0])] = number }
         }
         return counters
@@ -202,16 +243,19 @@ package final class MeasuredServer {
     /// False once a process that was started here has ended.
     package var isRunning: Bool { children.allSatisfy(\.isRunning) }
 
+    /// How many of its processes have ended.
+    var endedCount: Int { children.count { !$0.isRunning } }
+
     /// The end of what the first process printed.
     package var lastWords: String { children.first?.lastWords ?? "" }
 
     /// Kills all processes at once, as a power cut would end them.
     package func kill() { for child in children { child.kill() } }
 
-    /// Ends the processes in good order; the data goes too, unless it is asked for.
+    /// Ends the processes, in good order if their data is to stay.
     package func stop(removingData: Bool = true) {
         // A leader of etcd waits for seconds to hand its office to members that are gone.
-        if recipe.isEtcd { kill() }
+        if recipe.isEtcd || removingData { kill() }
         for child in children { child.terminate() }
         let hadChildren = !commands.isEmpty
         children = []

@@ -11,12 +11,11 @@ package enum ScratchDirectory {
         }
     }
 
-    /// Removes a directory and everything in it; what cannot be removed stays.
-    package static func remove(_ path: String) {
-        guard let directory = opendir(path) else {
-            unlink(path)
-            return
-        }
+    /// What a directory holds; nothing for a file or a link.
+    private static func names(in path: String) -> [String] {
+        var information = stat()
+        guard lstat(path, &information) == 0, information.st_mode & S_IFMT == S_IFDIR, let directory = opendir(path)
+        else { return [] }
         var names: [String] = []
         while let entry = readdir(directory) {
             let name = withUnsafePointer(to: entry.pointee.d_name) { pointer in
@@ -25,16 +24,20 @@ package enum ScratchDirectory {
             if name != "." && name != ".." { names.append(name) }
         }
         closedir(directory)
-        for name in names {
-            var information = stat()
-            let child = "\(path)/\(name)"
-            if lstat(child, &information) == 0, information.st_mode & S_IFMT == S_IFDIR {
-                remove(child)
-            } else {
-                unlink(child)
-            }
-        }
-        rmdir(path)
+        return names
+    }
+
+    /// Removes a directory and everything in it; what cannot be removed stays.
+    package static func remove(_ path: String) {
+        for name in names(in: path) { remove("\(path)/\(name)") }
+        if rmdir(path) != 0 { unlink(path) }
+    }
+
+    /// What a directory takes of the disk; holes in files take nothing.
+    static func byteCount(_ path: String) -> Int {
+        var information = stat()
+        guard lstat(path, &information) == 0 else { return 0 }
+        return names(in: path).reduce(information.st_blocks * 512) { $0 + byteCount("\(path)/\($1)") }
     }
 
     /// The absolute path of a directory that exists.

@@ -26,6 +26,12 @@ package struct ServerRecipe: Sendable {
     package var syncsBeforeReads = false
     /// With which its clients connect; nil in the clear.
     package var tls: TLSVersion?
+    /// What `env` is given before the server's own command: variables, and a program that becomes the server.
+    package var wrapper: [String] = []
+    /// How many znodes it is given, if not as many as the others.
+    package var keyCount: Int?
+    /// How long each group of the floor waits for more.
+    var waitMicroseconds = 0
 
     package init(name: String, program: Program) {
         self.name = name
@@ -35,7 +41,15 @@ package struct ServerRecipe: Sendable {
     /// The floor answers constants, so only order, length and errors of its replies are checked.
     package var checksContent: Bool { program != .floor }
 
-    var isEtcd: Bool {
+    package var isAviary: Bool {
+        if case .aviaryd = program { return true }
+        return false
+    }
+
+    /// True for aviaryd and ZooKeeper, when this tool starts them: they have sessions, and can be killed.
+    package var isOwnTree: Bool { isAviary || needsLongWarmUp }
+
+    package var isEtcd: Bool {
         if case .etcd = program { return true }
         return false
     }
@@ -104,7 +118,10 @@ extension ServerRecipe {
         case .floor:
             return (
                 tool,
-                ["floor-server", "--directory", directory, "--port", "\(port)", "--value-bytes", "\(valueByteCount)"]
+                [
+                    "floor-server", "--directory", directory, "--port", "\(port)", "--value-bytes", "\(valueByteCount)",
+                    "--wait-microseconds", "\(waitMicroseconds)",
+                ]
             )
         case .running: throw BenchmarkError("\(name) is not started by this tool")
         }

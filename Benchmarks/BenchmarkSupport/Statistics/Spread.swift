@@ -1,5 +1,5 @@
 /// The median of a few rounds, with the lowest and the highest of them: what a figure is and how far it can be trusted.
-package struct Spread: Sendable, Equatable {
+package struct Spread: Codable, Sendable, Equatable {
     package var median: Double
     package var lowest: Double
     package var highest: Double

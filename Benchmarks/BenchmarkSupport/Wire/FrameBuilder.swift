@@ -29,6 +29,13 @@ struct FrameBuilder {
         append(buffer: Array("anyone".utf8))
     }
 
+    /// What stands before each part of a multi, or with nil behind the last.
+    mutating func appendMultiHeader(_ operation: Operation?) {
+        append(operation?.rawValue ?? -1)
+        append((operation == nil ? 1 : 0) as UInt8)
+        append(-1 as Int32)
+    }
+
     /// The frame with its length in front.
     consuming func finished() -> [UInt8] {
         let length = UInt32(bytes.count - 4)
@@ -44,9 +51,11 @@ package enum Operation: Int32, Sendable, CaseIterable {
     case exists = 3
     case get = 4
     case set = 5
+    case list = 8
+    case multi = 14
 
     /// True for those that change the tree and so must be durable before they are answered.
-    package var isWrite: Bool { self == .create || self == .delete || self == .set }
+    package var isWrite: Bool { self == .create || self == .delete || self == .set || self == .multi }
 }
 
 /// Where things stand in a reply frame: length, xid, zxid, error, body.
@@ -57,6 +66,7 @@ enum ReplyLayout {
     static let errorOffset = 16
     static let bodyOffset = 20
 
+    static let multiHeaderByteCount = 9
     static let statByteCount = 68
     /// Offsets within a Stat.
     static let statModifiedZxid = 8

@@ -14,6 +14,8 @@ package struct KeySpace: Sendable {
     package var keyCount: Int
     /// How many components a path has: 1 is `/bench-k00000000`, 2 is `/bench/k00000000`.
     package var depth: Int
+    /// The server numbers the keys, with ten digits.
+    var isSequential = false
 
     package init(root: String = "bench", keyCount: Int, depth: Int = 3) throws {
         guard keyCount >= 1, keyCount <= Self.keyCountMax else {
@@ -52,7 +54,7 @@ package struct KeySpace: Sendable {
     /// The path of a key; `directory` overrides the one it would lie in.
     package func path(_ key: Int, directory: Int? = nil) -> String {
         let digits = String(key)
-        let name = "k" + String(repeating: "0", count: max(0, 8 - digits.count)) + digits
+        let name = (isSequential ? "k00" : "k") + String(repeating: "0", count: max(0, 8 - digits.count)) + digits
         if depth == 1 { return "/\(root)-\(name)" }
         if depth == 2 { return "/\(root)/\(name)" }
         return "\(directoryPath(directory ?? key / Self.directoryKeyCount))/\(name)"

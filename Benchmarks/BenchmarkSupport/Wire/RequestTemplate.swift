@@ -3,37 +3,61 @@
 /// Frames are ZooKeeper's: a length, the header (xid, operation) and the body, all integers big-endian.
 struct RequestTemplate: Sendable {
     static let xidOffset = 4
+    /// How many sets a multi has.
+    static let multiPartCount = 4
 
     let operation: Operation
     let bytes: [UInt8]
     /// Where the five digits of the directory begin, or nil when the path has none.
     let directoryOffset: Int?
-    /// Where the eight digits of the key begin.
-    let keyOffset: Int
+    /// Where the eight digits of the key begin, or nil when the path has none.
+    let keyOffset: Int?
     /// Where the eight digits of the key begin again, at the start of the value; nil when there is no room for them.
     let valueOffset: Int?
     /// How long the whole reply frame is when the request succeeds.
     let replyByteCount: Int
+    /// How far the parts of a multi are apart; 0 for other requests.
+    private(set) var partByteCount = 0
 
     /// - Parameter value: what create and set write, and what get must return.
     init(_ operation: Operation, keySpace: KeySpace, value: [UInt8]) {
         let path = Array(keySpace.path(0).utf8)
         var frame = FrameBuilder(operation: operation.rawValue)
-        frame.append(buffer: path)
-        let pathStart = frame.bytes.count - path.count
+        let partStart = frame.bytes.count
+        if operation == .multi { frame.appendMultiHeader(.set) }
+        // A list is that of the keys' parent, and a sequential create leaves the digits to the server.
+        let isSequential = operation == .create && keySpace.isSequential
+        let nameByteCount = path.reversed().prefix { $0 != UInt8(ascii: "/") }.count
+        let droppedCount = operation == .list ? nameByteCount + 1 : isSequential ? 10 : 0
+        frame.append(buffer: Array(path.dropLast(droppedCount)))
+        let pathEnd = frame.bytes.count + droppedCount
         var valueStart: Int?
         switch operation {
         case .create:
             frame.append(buffer: value)
             valueStart = frame.bytes.count - value.count
             frame.appendOpenAccessList()
-            frame.append(0 as Int32)
+            frame.append((isSequential ? 2 : 0) as Int32)
             replyByteCount = ReplyLayout.bodyOffset + 4 + path.count
         case .set:
             frame.append(buffer: value)
             valueStart = frame.bytes.count - value.count
             frame.append(-1 as Int32)
             replyByteCount = ReplyLayout.bodyOffset + ReplyLayout.statByteCount
+        case .multi:
+            frame.append(buffer: value)
+            valueStart = frame.bytes.count - value.count
+            frame.append(-1 as Int32)
+            let part = Array(frame.bytes[partStart...])
+            for _ in 1..<Self.multiPartCount { for byte in part { frame.append(byte) } }
+            frame.appendMultiHeader(nil)
+            partByteCount = part.count
+            let header = ReplyLayout.multiHeaderByteCount
+            replyByteCount =
+                ReplyLayout.bodyOffset + Self.multiPartCount * (header + ReplyLayout.statByteCount) + header
+        case .list:
+            frame.append(0 as UInt8)
+            replyByteCount = ReplyLayout.bodyOffset + 4 + keySpace.keyCount * (4 + nameByteCount)
         case .get:
             frame.append(0 as UInt8)
             replyByteCount = ReplyLayout.bodyOffset + 4 + value.count + ReplyLayout.statByteCount
@@ -46,8 +70,8 @@ struct RequestTemplate: Sendable {
         }
         self.operation = operation
         bytes = frame.finished()
-        keyOffset = pathStart + path.count - 8
-        directoryOffset = keySpace.hasDirectories ? keyOffset - 7 : nil
+        keyOffset = droppedCount == 0 ? pathEnd - 8 : nil
+        directoryOffset = keySpace.hasDirectories ? pathEnd - nameByteCount - 6 : nil
         valueOffset = value.count >= 8 ? valueStart : nil
     }
 
@@ -59,8 +83,18 @@ struct RequestTemplate: Sendable {
     ) {
         target.copyMemory(from: template.start, byteCount: template.byteCount)
         target.storeBytes(of: xid.bigEndian, toByteOffset: xidOffset, as: Int32.self)
+        aim(template, directory: directory, key: key, at: target)
+    }
+
+    /// Puts the digits of a key into a request that was written.
+    @inline(__always)
+    static func aim(
+        _ template: borrowing PreparedTemplate, directory: UInt32, key: UInt32, at target: UnsafeMutableRawPointer
+    ) {
         let digits = DecimalDigits.eight(key)
-        target.storeBytes(of: digits.littleEndian, toByteOffset: template.keyOffset, as: UInt64.self)
+        if template.keyOffset >= 0 {
+            target.storeBytes(of: digits.littleEndian, toByteOffset: template.keyOffset, as: UInt64.self)
+        }
         if template.directoryOffset >= 0 {
             DecimalDigits.storeFive(directory, to: target + template.directoryOffset)
         }
@@ -74,6 +108,8 @@ struct RequestTemplate: Sendable {
 struct PreparedTemplate {
     let start: UnsafeMutableRawPointer
     let byteCount: Int
+    let partByteCount: Int
+    /// -1 when there is none.
     let keyOffset: Int
     /// -1 when there is none.
     let directoryOffset: Int
@@ -86,7 +122,8 @@ struct PreparedTemplate {
         copy.copyBytes(from: template.bytes)
         start = copy.baseAddress ?? UnsafeMutableRawPointer.allocate(byteCount: 1, alignment: 16)
         byteCount = template.bytes.count
-        keyOffset = template.keyOffset
+        keyOffset = template.keyOffset ?? -1
+        partByteCount = template.partByteCount
         directoryOffset = template.directoryOffset ?? -1
         valueOffset = template.valueOffset ?? -1
         replyByteCount = template.replyByteCount

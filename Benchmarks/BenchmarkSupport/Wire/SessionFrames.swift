@@ -2,15 +2,18 @@
 enum SessionFrames {
     static let closeOperation: Int32 = -11
     static let syncOperation: Int32 = 9
+    static let pingXid: Int32 = -2
 
-    /// A request for a new session.
-    static func connect(timeoutMilliseconds: Int32) -> [UInt8] {
+    static var ping: [UInt8] { FrameBuilder(operation: 11, xid: pingXid).finished() }
+
+    /// A request for a new session, or for one that was granted before.
+    static func connect(timeoutMilliseconds: Int32, resuming grant: SessionGrant? = nil) -> [UInt8] {
         var frame = FrameBuilder()
         frame.append(0 as Int32)
         frame.append(0 as Int64)
         frame.append(timeoutMilliseconds)
-        frame.append(0 as Int64)
-        frame.append(buffer: [UInt8](repeating: 0, count: 16))
+        frame.append(grant?.session ?? 0)
+        frame.append(buffer: grant?.password ?? [UInt8](repeating: 0, count: 16))
         frame.append(0 as UInt8)
         return frame.finished()
     }
@@ -27,18 +30,22 @@ enum SessionFrames {
     }
 
     /// A request that is sent once and not preformatted.
-    static func request(_ operation: Operation, xid: Int32, path: String, value: [UInt8] = []) -> [UInt8] {
+    static func request(_ operation: Operation, xid: Int32, path: String, value: [UInt8] = [], watches: Bool = false)
+        -> [UInt8]
+    {
         var frame = FrameBuilder(operation: operation.rawValue, xid: xid)
+        if operation == .multi { frame.appendMultiHeader(.set) }
         frame.append(buffer: Array(path.utf8))
         switch operation {
         case .create:
             frame.append(buffer: value)
             frame.appendOpenAccessList()
             frame.append(0 as Int32)
-        case .set:
+        case .set, .multi:
             frame.append(buffer: value)
             frame.append(-1 as Int32)
-        case .get, .exists: frame.append(0 as UInt8)
+            if operation == .multi { frame.appendMultiHeader(nil) }
+        case .get, .exists, .list: frame.append((watches ? 1 : 0) as UInt8)
         case .delete: frame.append(-1 as Int32)
         }
         return frame.finished()
@@ -49,6 +56,7 @@ enum SessionFrames {
 package struct SessionGrant: Sendable, Equatable {
     package var timeoutMilliseconds: Int32
     package var session: Int64
+    var password: [UInt8]
 
     /// Decodes the body (without its length) of the answer.
     package init(_ body: [UInt8]) throws {
@@ -64,5 +72,6 @@ package struct SessionGrant: Sendable, Equatable {
         guard timeout > 0, session != 0 else { throw BenchmarkError("the server refused to open a session") }
         timeoutMilliseconds = timeout
         self.session = session
+        password = Array(body[20..<36])
     }
 }

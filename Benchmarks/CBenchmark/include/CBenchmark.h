@@ -36,6 +36,15 @@ int benchmark_open_file(const char *path, int isDirect, int isSynchronous);
 /// A new eventfd, which counts up what is written and is read back to zero.
 int benchmark_wake_create(int isNonblocking);
 
+/// A new timerfd, or -1 with errno set: epoll's own timeout counts whole milliseconds.
+int benchmark_timer_create(void);
+
+/// Makes a timer readable from this moment of the monotonic clock on, and not before; never, for 0.
+void benchmark_timer_set(int timer, uint64_t nanoseconds);
+
+/// Lets this process open as many files as it may ask for, and returns how many.
+uint64_t benchmark_raise_file_limit(void);
+
 /// Starts a program in a process group of its own that is killed when this process dies; its standard output and
 /// error both go to `output`. Returns its id, or -1 with errno set.
 ///

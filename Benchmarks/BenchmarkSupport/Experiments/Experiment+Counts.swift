@@ -1,0 +1,76 @@
+/// What one request makes aviaryd do, in counts that do not depend on the speed of the machine: a fixed number of
+/// requests, one at a time, so that time decides nothing about which of them share a write.
+extension Experiment {
+    private static let countedOperations: [Operation] = [.create, .set, .get, .exists, .delete]
+    private static let countNames = ["syncs", "log-bytes", "wake-ups", "allocations", "system-calls"]
+
+    /// Reads lines such as `set:syncs <= 1.1`; a comment begins with `#`.
+    package static func countLimits(at path: String) throws -> [Bound] {
+        guard let text = TextFile.read(path) else { throw BenchmarkError.system("read", path) }
+        let names = countedOperations.flatMap { operation in countNames.map { "\(operation):\($0)" } }
+        let lines = text.split(whereSeparator: \.isNewline).map { $0.prefix { $0 != "#" } }.filter {
+            !$0.allSatisfy(\.isWhitespace)
+        }
+        guard !lines.isEmpty else { throw BenchmarkError("\(path) has no limit") }
+        return try lines.map { try Bound(parsing: String($0), names: names) }
+    }
+
+    package func counts(requestCount: Int, limits: [Bound]) throws -> Findings {
+        let interposer = try Interposer.allocations(directory: directory)
+        defer { interposer.remove() }
+        var findings = try count(on: interposer.loaded(into: recipes[0]), requestCount) { server in
+            let counters = server.counters()
+            guard let syncs = counters["zk_log_group_count"], let bytes = counters["zk_log_written_bytes"] else {
+                throw BenchmarkError("mntr does not tell of the log")
+            }
+            return [
+                ("syncs", syncs), ("log-bytes", bytes), ("wake-ups", Double(server.usage().wakeUpCount)),
+                ("allocations", Double(try interposer.count(of: server))),
+            ]
+        }
+        // Another process, since one that is traced is woken for each call. With -D it stays the child of this one.
+        var traced = recipes[0]
+        let tracePath = "\(directory)/\(traced.name)/trace"
+        traced.wrapper += [
+            try ChildProcess.find("strace", package: "strace"), "-Dfqq", "-e", "raw=all", "-o", tracePath,
+        ]
+        findings.add(
+            try count(on: traced, requestCount) { _ in
+                // With raw arguments each call has one opening parenthesis right behind its name.
+                let trace = (TextFile.read(tracePath) ?? "").utf8
+                let count = zip(trace, trace.dropFirst()).count { $1 == UInt8(ascii: "(") && $0 != UInt8(ascii: " ") }
+                guard count > 0 else { throw BenchmarkError("strace sees no system calls: may it trace here?") }
+                return [("system-calls", Double(count))]
+            })
+        findings.goals = limits.map { limit in
+            let figure = findings.figures.first { "\($0.subject):\($0.name)" == limit.name }
+            return Goal(limit.name, figure?.spread, limit.isMinimum ? .atLeast(limit.value) : .atMost(limit.value))
+        }
+        return findings
+    }
+
+    /// - Parameter look: the counts so far, by name.
+    private func count(
+        on recipe: ServerRecipe, _ requestCount: Int, look: (MeasuredServer) throws -> [(String, Double)]
+    ) throws -> Findings {
+        try Experiment([recipe], options, directory: directory).withServers(for: []) { comparison, findings in
+            let server = comparison.servers[0]
+            let keys = try KeySpace(root: "count", keyCount: requestCount)
+            try TreePreparation.makeDirectories(keys, count: keys.directoryCount, on: server)
+            _ = server.waitUntilIdle()
+            var before = try look(server)
+            for operation in repeatElement(Self.countedOperations, count: options.roundCount).joined() {
+                _ = try server.blamed {
+                    try server.run(LoadPlan(addresses: server.addresses, keySpace: keys, choice: .pass(operation)))
+                }
+                let after = try look(server)
+                for ((name, old), (_, new)) in zip(before, after) {
+                    findings.add(
+                        "\(operation)", server.name, name, name == "log-bytes" ? .bytes : .count,
+                        [(new - old) / Double(requestCount)])
+                }
+                before = after
+            }
+        }
+    }
+}

@@ -1,0 +1,58 @@
+extension Experiment {
+    /// Times, until the last of many clients is served: new sessions, a change that all watch, the way back after a kill.
+    package func crowd(counts: [Int]) throws -> Findings {
+        try configured(Crowd.settings).withServers(for: []) { comparison, findings in
+            let places = counts.map { (subject: "\($0) connections", x: $0) }
+            // Restarts come last, since they make a Java machine cold again.
+            for (measure, warmUpCount) in [(stormAndFanOut, 2), (restart, 0)] {
+                for (subject, count) in places {
+                    for (round, index) in turns(of: recipes.count, roundCount: warmUpCount + options.roundCount) {
+                        let server = comparison.servers[index]
+                        _ = server.waitUntilIdle()
+                        for (name, nanoseconds) in try server.blamed({ try measure(server, count) })
+                        where round >= warmUpCount {
+                            Progress.say("\(subject), \(name), \(server.name): \(Figures.time(Double(nanoseconds)))")
+                            findings.add(subject, server.name, name, .nanoseconds, [Double(nanoseconds)])
+                        }
+                    }
+                }
+            }
+            for name in ["storm", "fan-out", "re-attach"] where counts.count > 1 {
+                findings.plot(
+                    name, title: "\(name): until the last is served",
+                    over: Chart.Axis("connections", .count, isLogarithmic: true), places)
+            }
+        }
+    }
+
+    private func stormAndFanOut(_ server: MeasuredServer, count: Int) throws -> [(String, UInt64)] {
+        let (address, path) = (try server.place(nil)[0], "/bench-watched")
+        let startedAt = monotonicNanoseconds()
+        let crowd = try Crowd(count, at: address)
+        let storm = monotonicNanoseconds() - startedAt
+        let writer = try SimpleClient(address)
+        try writer.ensure(path)
+        try crowd.watch([path], areThere: true)
+        let changedAt = monotonicNanoseconds()
+        try writer.perform(.set, path: path)
+        try crowd.awaitChange(of: path)
+        let fanOut = monotonicNanoseconds() - changedAt
+        try writer.close()
+        try crowd.close()
+        return [("storm", storm), ("fan-out", fanOut)]
+    }
+
+    private func restart(_ server: MeasuredServer, count: Int) throws -> [(String, UInt64)] {
+        let crowd = try Crowd(count, at: server.place(nil)[0])
+        server.kill()
+        crowd.disconnect()
+        let startedAt = monotonicNanoseconds()
+        try server.launch()
+        try server.waitUntilReady()
+        let start = monotonicNanoseconds() - startedAt
+        try crowd.reattach()
+        let all = monotonicNanoseconds() - startedAt
+        try crowd.close()
+        return [("re-attach", all), ("of it, the start", start)]
+    }
+}

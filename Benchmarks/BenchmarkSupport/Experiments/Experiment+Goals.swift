@@ -1,0 +1,91 @@
+/// The project's goals of speed, each with the measurement that it is judged by. The first recipe is aviaryd.
+extension Experiment {
+    private typealias Row = (workload: Workload, figure: String, references: [ServerRecipe], limit: Goal.Limit)
+
+    private var zooKeepers: [ServerRecipe] { Array(recipes.dropFirst()) }
+
+    package func goalsOfOneServer() throws -> Findings {
+        let floor = [ServerRecipe(name: "floor", program: .floor)]
+        return try Experiment(recipes + floor, options, directory: directory).judge(
+            "one server",
+            [
+                (Workload(.set, 1, 1), "p50", floor, .atMost(1.1)),
+                (Workload(.set, 1, 1), "p99", floor, .atMost(1.5)),
+                (Workload(.set, 16, 8), "rate", floor, .atLeast(0.85)),
+                (Workload(.get, 16, 8), "rate", floor, .atLeast(0.8)),
+                (Workload(.mixed, 16, 8), "rate", floor, .atLeast(0.8)),
+                (Workload(.set, 64, 32), "rate", floor, .atLeast(0.65)),
+                (Workload(.set, 64, 32), "written each", zooKeepers, .atMost(0.5)),
+            ])
+    }
+
+    package func goalsOfCluster() throws -> Findings {
+        var cluster = self
+        for index in recipes.indices { cluster.recipes[index].replicaCount = 3 }
+        cluster.options.placement = .spread
+        var findings = try cluster.judge(
+            "three servers",
+            [
+                (Workload(.set, 1, 1), "p50", zooKeepers, .atMost(0.5)),
+                (Workload(.set, 16, 8), "rate", zooKeepers, .atLeast(6)),
+                (Workload(.set, 16, 8), "p99", zooKeepers, .atMost(0.25)),
+                (Workload(.mixed, 16, 8), "rate", zooKeepers, .atLeast(5)),
+            ])
+        let percents = recipes.map {
+            Spread(findings.rounds(Findings.freshnessSubject, $0.name, "old values").map { $0 * 100 })
+        }
+        findings.goals.append(
+            Goal(
+                "three servers: % of old values, at most zookeeper's", percents[0],
+                .atMost(percents.dropFirst().map(\.median).min() ?? 0)))
+        return findings
+    }
+
+    package func goalOfSnapshots(znodeCount: Int) throws -> Findings {
+        var alone = Experiment([recipes[0]], options, directory: directory)
+        alone.options.keyCount = znodeCount
+        var findings = try alone.snapshots()
+        let tails = ["with", "without"].map { findings.rounds("\($0) snapshots", recipes[0].name, "p99.9") }
+        findings.judge(
+            "\(znodeCount) znodes: p99.9 of sets with snapshots / without", of: tails[0], to: tails[1], .atMost(2))
+        return findings
+    }
+
+    /// Both sizes run at once and take turns, which those of `scale` do not.
+    package func goalOfSize(znodeCount: Int) throws -> Findings {
+        let sized = [("large", znodeCount), ("small", 10_000)].map { name, count in
+            var recipe = recipes[0]
+            (recipe.name, recipe.keyCount) = (name, count)
+            return recipe
+        }
+        return try Experiment(sized, options, directory: directory).judge(
+            "\(znodeCount) and 10000 znodes", [(Workload(.mixed, 16, 8), "rate", [sized[1]], .atLeast(0.8))])
+    }
+
+    package func goalOfReattaching(connectionCount: Int) throws -> Findings {
+        var findings = try crowd(counts: [connectionCount])
+        judge(&findings, "\(connectionCount) connections", "re-attach", zooKeepers, .atMost(1.0 / 3))
+        return findings
+    }
+
+    private func judge(_ title: String, _ rows: [Row]) throws -> Findings {
+        let workloads = rows.reduce(into: [Workload]()) { if !$0.contains($1.workload) { $0.append($1.workload) } }
+        var findings = try compare(workloads, title: title)
+        for row in rows { judge(&findings, "\(title), \(row.workload)", row.figure, row.references, row.limit) }
+        return findings
+    }
+
+    /// Of several references the one that looks best counts.
+    private func judge(
+        _ findings: inout Findings, _ subject: String, _ figure: String, _ references: [ServerRecipe],
+        _ limit: Goal.Limit
+    ) {
+        let rising = references.map { findings.rounds(subject, $0.name, figure) }.sorted {
+            Spread($0).median < Spread($1).median
+        }
+        let best = if case .atLeast = limit { rising.last } else { rising.first }
+        findings.judge(
+            "\(subject): \(figure) / \(references[0].name)", of: findings.rounds(subject, recipes[0].name, figure),
+            to: best ?? [], limit)
+    }
+}

@@ -1,0 +1,39 @@
+extension Experiment {
+    /// Sets on a disk that is made slow, beside the floor with several fixed waits before each durable write.
+    ///
+    /// aviaryd has no fixed policy to be switched to. The floor does less work besides, so the comparison is a strict one.
+    ///
+    /// - Parameter waitPercents: the waits, as shares of the delay.
+    package func slowDisk(delaysMicroseconds: [Int], writerCounts: [Int], waitPercents: [Int]) throws -> Findings {
+        var all = Findings()
+        for delay in delaysMicroseconds {
+            let interposer = try Interposer.slowDisk(microseconds: delay, directory: directory)
+            defer { interposer.remove() }
+            let fixed = waitPercents.map { percent in
+                var recipe = ServerRecipe(name: "floor-wait-\(percent)%", program: .floor)
+                recipe.waitMicroseconds = delay * percent / 100
+                return recipe
+            }
+            let slow = Experiment((recipes + fixed).map(interposer.loaded), options, directory: directory)
+            let disk = "disk +\(Double(delay) / 1000) ms"
+            let places = writerCounts.map { (subject: "\(disk), \(Workload(.set, $0, 1))", x: $0) }
+            let found = try slow.withServers(for: []) { comparison, findings in
+                for server in comparison.servers { _ = try interposer.count(of: server) }
+                for (subject, count) in places {
+                    findings.add(try comparison.run(Workload(.set, count, 1)), of: slow.recipes, as: subject)
+                    let best = fixed.map { findings.rounds(subject, $0.name, "rate") }.max {
+                        Spread($0).median < Spread($1).median
+                    }
+                    findings.judge(
+                        "\(subject): rate / best fixed wait", of: findings.rounds(subject, recipes[0].name, "rate"),
+                        to: best ?? [], .atLeast(0.95))
+                }
+                findings.plot(
+                    "rate", title: "\(disk): sets against writers",
+                    over: Chart.Axis("writers", .count, isLogarithmic: true), places)
+            }
+            all.add(found)
+        }
+        return all
+    }
+}

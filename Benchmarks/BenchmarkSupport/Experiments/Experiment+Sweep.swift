@@ -1,0 +1,58 @@
+extension Experiment {
+    /// Finds each server's highest rate of an open loop at which the median p99 keeps a bound.
+    package func sweep(_ workload: Workload, p99Nanoseconds: Double, stepCount: Int, halvingCount: Int) throws
+        -> Findings
+    {
+        try withServers(for: [workload]) { comparison, findings in
+            let closed = try comparison.run(workload)
+            findings.add(closed, of: recipes, as: "\(workload)")
+            var searches = closed.rounds.map {
+                RateSearch(capacityPerSecond: Int(ComparisonReport.median(.rate, $0)), stepCount: stepCount)
+            }
+            var points: [[Int: [RoundFigures]]] = recipes.map { _ in [:] }
+            var repeatCount = 0
+            for _ in 0..<stepCount + halvingCount {
+                for (round, index) in turns(of: recipes.count, roundCount: options.roundCount) {
+                    guard let rate = searches[index].next else { continue }
+                    points[index][rate, default: []].append(
+                        try comparison.undisturbed(
+                            comparison.servers[index], workload.at(rate), round: round, repeatCount: &repeatCount))
+                }
+                for index in searches.indices {
+                    guard let rate = searches[index].next, let rounds = points[index][rate] else { continue }
+                    // Under a generous bound a short round would hide a queue that grows for ever.
+                    let keepsUp = ComparisonReport.median(.rate, rounds) >= 0.98 * Double(rate)
+                    searches[index].tried.append(
+                        (rate, keepsUp && ComparisonReport.median(.p99, rounds) <= p99Nanoseconds))
+                }
+            }
+            let subject = "\(workload), p99 within \(Figures.time(p99Nanoseconds))"
+            for (index, recipe) in recipes.enumerated() {
+                for (rate, rounds) in points[index].sorted(by: { $0.key < $1.key }) {
+                    findings.add("\(workload.at(rate))", recipe.name, rounds)
+                }
+                if let rate = searches[index].highestKept {
+                    findings.add(subject, recipe.name, "highest rate", .perSecond, [Double(rate)])
+                } else {
+                    findings.notes.append("\(subject): \(recipe.name) kept that at no rate that was tried")
+                }
+            }
+            findings.charts += [.p50, .p99].map { curve($0, workload, points) }
+            try findings.addFreshness(comparison)
+        }
+    }
+
+    private func curve(_ metric: RoundFigures.Metric, _ workload: Workload, _ points: [[Int: [RoundFigures]]]) -> Chart
+    {
+        var chart = Chart(
+            title: "\(workload): \(metric.rawValue) against throughput",
+            x: Chart.Axis("requests due", .perSecond, isLogarithmic: true),
+            y: Chart.Axis(metric.rawValue, .nanoseconds, isLogarithmic: true))
+        for (recipe, own) in zip(recipes, points) {
+            for (rate, rounds) in own.sorted(by: { $0.key < $1.key }) {
+                chart.add(recipe.name, x: Double(rate), y: ComparisonReport.median(metric, rounds))
+            }
+        }
+        return chart
+    }
+}

@@ -1,0 +1,78 @@
+import Glibc
+
+extension Experiment {
+    /// Throughput over time, with an event after a third of it: a cluster loses its leader, one aviaryd takes a snapshot.
+    ///
+    /// Each round has new servers, and the last one is drawn.
+    package func timeline(_ workload: Workload) throws -> Findings {
+        var all = Findings()
+        for (round, index) in turns(of: recipes.count, roundCount: options.roundCount) {
+            var alone = Experiment([recipes[index]], options, directory: directory)
+            alone.options.roundCount = 1
+            let found = try alone.withServers(for: [workload]) { comparison, findings in
+                let server = comparison.servers[0]
+                let warmUp = try comparison.warmUp(server, workload)
+                if !warmUp.isSteady {
+                    all.notes.append("\(server.name) was not steady before round \(round + 1)")
+                }
+                try findings.addFreshness(comparison)
+                let place = try server.place(server.addresses.count > 1 ? .followers : nil)
+                var chart = Chart(
+                    title: "\(workload), \(server.name): throughput over time", x: Chart.Axis("time", .nanoseconds),
+                    y: Chart.Axis("replies", .perSecond))
+                let result = try server.blamed {
+                    try observe(server, comparison.plan(server, workload, at: place), &chart.marks)
+                }
+                for tenth in 0..<Int(options.roundNanoseconds / 100_000_000) {
+                    let count = tenth < result.tenths.count ? result.tenths[tenth] : 0
+                    chart.add(server.name, x: (Double(tenth) + 0.5) * 1e8, y: Double(count) * 10)
+                }
+                findings.charts = [chart]
+                findings.add("\(workload)", server.name, "rate", .perSecond, [result.rate])
+                findings.add(
+                    "\(workload)", server.name, "longest pause", .nanoseconds, [Double(result.pauseNanosecondsMax)])
+            }
+            for figure in found.figures {
+                all.add(figure.subject, figure.server, figure.name, figure.unit, figure.rounds)
+            }
+            if round == options.roundCount - 1 { all.charts += found.charts }
+        }
+        return all
+    }
+
+    private func observe(_ server: MeasuredServer, _ plan: LoadPlan, _ marks: inout [Chart.Mark]) throws -> LoadResult {
+        let isCluster = server.addresses.count > 1
+        let load = try PersistentLoad(plan, reconnects: isCluster)
+        defer { load.abandon() }
+        var elapsed: UInt64 { monotonicNanoseconds() - load.startedAt }
+        var checkpointCount: Double?
+        func watch(until end: UInt64) {
+            while elapsed < end && load.isRunning {
+                usleep(100_000)
+                guard server.recipe.isAviary, let count = server.counters()["zk_checkpoint_count"] else { continue }
+                if count > checkpointCount ?? count {
+                    marks.append(Chart.Mark(name: "checkpoint done", x: Double(min(elapsed, end)), isMinor: true))
+                }
+                checkpointCount = count
+            }
+        }
+        watch(until: plan.durationNanoseconds / 3)
+        if isCluster {
+            try server.killLeader()
+            marks.append(Chart.Mark(name: "leader killed", x: Double(elapsed)))
+        } else if server.recipe.isAviary {
+            marks.append(Chart.Mark(name: "snapshot, from and to", x: Double(elapsed)))
+            try server.takeSnapshot()
+            marks.append(Chart.Mark(name: "snapshot, from and to", x: Double(elapsed)))
+        }
+        // Replies that were on their way at the kill do not show that the cluster is back.
+        let settled = isCluster ? elapsed + 200_000_000 : 0
+        watch(until: plan.durationNanoseconds)
+        let result = try load.finish()
+        guard server.endedCount == (isCluster ? 1 : 0) else { throw BenchmarkError("a process ended by itself") }
+        guard let span = result.replySpan, span.last > settled else {
+            throw BenchmarkError("it did not serve again before the time was over: give more --seconds")
+        }
+        return result
+    }
+}

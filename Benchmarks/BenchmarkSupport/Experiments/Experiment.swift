@@ -1,0 +1,47 @@
+/// Whom a measurement is made of, in which rounds, and where. Each measurement is an extension that returns `Findings`.
+package struct Experiment {
+    package var recipes: [ServerRecipe]
+    package var options: ServerComparison.Options
+    /// An absolute path on a real disk.
+    package let directory: String
+
+    package init(_ recipes: [ServerRecipe], _ options: ServerComparison.Options, directory: String) {
+        self.recipes = recipes
+        self.options = options
+        self.directory = directory
+    }
+
+    /// Starts the servers with what the workloads need, and ends them when `body` is done.
+    func withServers(for workloads: [Workload], _ body: (ServerComparison, inout Findings) throws -> Void) throws
+        -> Findings
+    {
+        var options = options
+        options.workloads = workloads
+        let comparison = ServerComparison(options, directory: directory)
+        defer { comparison.stop() }
+        try comparison.prepare(recipes)
+        var findings = Findings()
+        findings.notes = comparison.servers.compactMap { server in server.tlsAgreement.map { "\(server.name): \($0)" } }
+        try body(comparison, &findings)
+        return findings
+    }
+
+    /// Runs workloads on all servers; their cases are called `TITLE, WORKLOAD`.
+    func compare(_ workloads: [Workload], title: String) throws -> Findings {
+        try withServers(for: workloads) { comparison, findings in
+            for workload in workloads {
+                let outcome = try comparison.run(workload)
+                findings.add(outcome, of: recipes, as: "\(title), \(workload)")
+                findings.plotPercentiles(outcome, of: recipes, as: "\(title), \(workload)")
+            }
+            try findings.addFreshness(comparison)
+        }
+    }
+
+    /// The same with servers that have further lines in their `zoo.cfg`.
+    func configured(_ settings: [(key: String, value: String)]) -> Experiment {
+        var changed = self
+        for index in recipes.indices { changed.recipes[index].settings += settings }
+        return changed
+    }
+}

@@ -1,0 +1,32 @@
+/// One quantity of one server in one case, as each round gave it.
+package struct Figure: Codable, Sendable {
+    package enum Unit: String, Codable, Sendable {
+        case perSecond, nanoseconds, bytes, count, share
+        /// Of a percentile: 2 is p99.
+        case nines
+
+        func text(_ value: Double) -> String {
+            switch self {
+            case .perSecond: Figures.rate(value)
+            case .nanoseconds: Figures.time(value)
+            case .bytes: Figures.bytes(value)
+            case .count: Figures.decimal(value, value == value.rounded() ? 0 : value < 0.1 ? 4 : 2)
+            case .share: "\(Figures.decimal(value * 100, 2)) %"
+            case .nines:
+                value < 1
+                    ? "p0"
+                    : value < 2
+                        ? "p90" : value < 3 ? "p99" : "p99." + String(repeating: "9", count: Int(min(value, 9)) - 2)
+            }
+        }
+    }
+
+    /// The case: a workload, a size.
+    package var subject: String
+    package var server: String
+    package var name: String
+    package var unit: Unit
+    package var rounds: [Double]
+
+    package var spread: Spread { Spread(rounds) }
+}

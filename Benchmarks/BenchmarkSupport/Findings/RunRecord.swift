@@ -1,0 +1,49 @@
+import FoundationEssentials
+
+/// One run of one command: a line of a history.
+package struct RunRecord: Codable, Sendable {
+    /// The command, and what tells its kinds of run apart: `scale znodes`.
+    package var title: String
+    package var label: String?
+    package var time = Date().ISO8601Format()
+    package var arguments = Array(CommandLine.arguments.dropFirst())
+    package var machine: [String]
+    package var findings: Findings
+
+    package init(title: String, label: String?, machine: [String], findings: Findings) {
+        self.title = title
+        self.label = label
+        self.machine = machine
+        self.findings = findings
+    }
+
+    /// The runs of a history, the oldest first.
+    package static func read(_ path: String) throws -> [RunRecord] {
+        guard let text = TextFile.read(path) else { throw BenchmarkError.system("read", path) }
+        let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        return try lines.enumerated().filter { !$1.isEmpty }.map { index, line in
+            guard let run = try? JSONDecoder().decode(RunRecord.self, from: Data(line.utf8)) else {
+                throw BenchmarkError("\(path), line \(index + 1): this is not a run as --history writes it")
+            }
+            return run
+        }
+    }
+
+    /// Makes sure that a file is a history, or new, and can be written: before an hour is spent on its next line.
+    package static func prepare(_ path: String) throws {
+        try TextFile.write("", to: path, isAppended: true, mode: 0o666)
+        _ = try read(path)
+    }
+
+    package func append(to path: String) throws {
+        try TextFile.write(JSONValue(encoding: self, isOneLine: true).text() + "\n", to: path, isAppended: true)
+    }
+}
+
+extension JSONValue {
+    package init(encoding value: some Encodable, isOneLine: Bool = false) throws {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes, isOneLine ? [] : .prettyPrinted]
+        self = .encoded(String(decoding: try encoder.encode(value), as: UTF8.self))
+    }
+}

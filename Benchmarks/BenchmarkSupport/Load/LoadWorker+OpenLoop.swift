@@ -1,0 +1,60 @@
+internal import CBenchmark
+import Glibc
+
+/// The open loop. A request is sent when it is due, or as soon after that as its connection has room, and its latency
+/// runs from when it was due: a server that pauses is charged with every request that had to wait.
+extension LoadWorker {
+    static let timerToken = UInt32.max
+    /// The timer wakes the thread no more often than this, which a latency may therefore include.
+    private static let tickNanosecondsMin: UInt64 = 50_000
+    /// How long behind the end of the window a server may catch up.
+    private static let graceNanoseconds: UInt64 = 1_000_000_000
+
+    mutating func openLoop(ratePerSecond: Int) throws {
+        let schedule = Schedule(
+            startedAt: startedAt, ratePerSecond: ratePerSecond, connectionCount: plan.connectionCount)
+        self.schedule = schedule
+        let timer = benchmark_timer_create()
+        guard timer >= 0 else { throw BenchmarkError.system("timerfd_create", "") }
+        defer { close(timer) }
+        _ = benchmark_poll_watch(poll, timer, Self.timerToken, UInt32(BENCHMARK_POLL_READABLE), 1)
+        var tickAt: UInt64 = 0
+        while !result.wasDisconnected {
+            let now = monotonicNanoseconds()
+            if now >= tickAt {
+                if stop?.isRaised == true { deadline = min(deadline, now) }
+                var next = deadline
+                for index in 0..<connectionCount {
+                    try sendDue(schedule, connections + index, at: now)
+                    let number = Int(connections[index].index)
+                    next = min(next, schedule.dueAt(schedule.dueCount(connection: number, at: now), connection: number))
+                }
+                tickAt = now < deadline ? max(next, now + Self.tickNanosecondsMin) : .max
+                benchmark_timer_set(timer, tickAt == .max ? 0 : tickAt)
+            }
+            if tickAt == .max && inFlightCount == 0 { return countUnsent(schedule, at: now) }
+            try turn()
+        }
+    }
+
+    mutating func sendDue(_ schedule: Schedule, _ connection: UnsafeMutablePointer<LoadConnection>, at now: UInt64)
+        throws
+    {
+        guard now < deadline || now - deadline < Self.graceNanoseconds else { return }
+        let dueCount = schedule.dueCount(connection: Int(connection.pointee.index), at: min(now, deadline - 1))
+        let room = plan.outstandingCount - Int(connection.pointee.inFlightCount)
+        let wanted = min(room, dueCount - Int(connection.pointee.nextXid - 1))
+        if wanted > 0 { try send(connection, wanted) }
+    }
+
+    /// What was never sent has waited until now, at least, and must not vanish from the percentiles.
+    private mutating func countUnsent(_ schedule: Schedule, at now: UInt64) {
+        for index in 0..<connectionCount {
+            let connection = Int(connections[index].index)
+            let end = schedule.dueCount(connection: connection, at: deadline - 1)
+            for number in stride(from: Int(connections[index].nextXid - 1), to: end, by: 1) {
+                result.unsent.record(now - schedule.dueAt(number, connection: connection))
+            }
+        }
+    }
+}

@@ -1,0 +1,48 @@
+import Glibc
+
+/// Where values lie on an axis that begins and ends at round numbers; one that is not logarithmic begins at 0.
+struct AxisScale {
+    /// Two at least, rising.
+    let ticks: [Double]
+    private let axis: Chart.Axis
+
+    init(_ axis: Chart.Axis, values: [Double]) {
+        self.axis = axis
+        let positive = values.filter { $0 > 0 }
+        let (lowest, highest) = (positive.min() ?? 1, positive.max() ?? 1)
+        if axis.isLogarithmic {
+            let first = floor(log10(lowest))
+            ticks = stride(from: first, through: max(first + 1, ceil(log10(highest))), by: 1).map { pow(10, $0) }
+        } else {
+            let base = axis.unit == .bytes ? 2.0 : 10
+            let power = pow(base, floor(log(highest / 5) / log(base)))
+            let factor = [1.0, 2, 5].first { $0 * power * 6 >= highest } ?? 10
+            let step = axis.unit == .nines ? 1 : factor * power
+            ticks = stride(from: 0, through: ceil(highest / step), by: 1).map { $0 * step }
+        }
+    }
+
+    /// From 0 to 1.
+    func place(_ value: Double) -> Double {
+        let (first, last) = (ticks[0], ticks[ticks.count - 1])
+        return axis.isLogarithmic ? log(max(value, first) / first) / log(last / first) : value / last
+    }
+
+    /// A tick is round, and needs no zeros behind the point.
+    func label(_ tick: Double) -> String {
+        let suffixes: [String] =
+            switch axis.unit {
+            case .perSecond: ["/s", " k/s", " M/s"]
+            case .nanoseconds: [" ns", " µs", " ms", " s"]
+            case .bytes: [" B", " KiB", " MiB", " GiB"]
+            case .count: ["", " k", " M"]
+            case .share, .nines: []
+            }
+        guard !suffixes.isEmpty else { return axis.unit.text(tick) }
+        let base = axis.unit == .bytes ? 1024.0 : 1000
+        let index = suffixes.indices.last { pow(base, Double($0)) <= tick } ?? 0
+        var digits = Figures.decimal(tick / pow(base, Double(index)), 3)
+        while digits.contains("."), digits.last == "0" || digits.last == "." { digits.removeLast() }
+        return tick == 0 ? "0" : digits + suffixes[index]
+    }
+}

@@ -1,0 +1,41 @@
+/// Lines over two axes, one for each server.
+package struct Chart: Codable, Sendable {
+    struct Axis: Codable {
+        var title: String
+        var unit: Figure.Unit
+        var isLogarithmic: Bool
+
+        init(_ title: String, _ unit: Figure.Unit, isLogarithmic: Bool = false) {
+            self.title = title
+            self.unit = unit
+            self.isLogarithmic = isLogarithmic
+        }
+    }
+
+    struct Line: Codable {
+        var name: String
+        var x: [Double] = []
+        var y: [Double] = []
+    }
+
+    /// Something that happened at a place of the horizontal axis.
+    struct Mark: Codable {
+        var name: String
+        var x: Double
+        /// One of many, which must not hide the lines.
+        var isMinor = false
+    }
+
+    var title: String
+    var x: Axis
+    var y: Axis
+    var lines: [Line] = []
+    var marks: [Mark] = []
+
+    mutating func add(_ name: String, x: Double, y: Double) {
+        let index = lines.firstIndex { $0.name == name } ?? lines.count
+        if index == lines.count { lines.append(Line(name: name)) }
+        lines[index].x.append(x)
+        lines[index].y.append(y)
+    }
+}

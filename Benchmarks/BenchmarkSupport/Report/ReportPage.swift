@@ -1,0 +1,103 @@
+/// One page of HTML that needs no other file, with the newest run of each title that was reported to its directory.
+package struct ReportPage {
+    package let path: String
+    private let runsPath: String
+
+    package init(directory: String) throws {
+        path = "\(directory)/index.html"
+        runsPath = "\(directory)/runs.jsonl"
+        try ScratchDirectory.make(directory)
+        try RunRecord.prepare(runsPath)
+    }
+
+    /// Writes the page anew, with one more run.
+    package func add(_ run: RunRecord) throws {
+        try run.append(to: runsPath)
+        let all = try RunRecord.read(runsPath)
+        let newest = all.map(\.title).distinct.compactMap { title in all.last { $0.title == title } }
+        try TextFile.write(Self.html(newest), to: path, mode: 0o666)
+    }
+
+    private static func html(_ runs: [RunRecord]) -> String {
+        // There are few colours: those who are drawn most often have the first choice.
+        let drawn = runs.flatMap(\.findings.charts).flatMap(\.lines).map(\.name)
+        let servers = drawn.distinct.map { name in (name, drawn.count { $0 == name }) }.sorted { $0.1 > $1.1 }.map(\.0)
+        let machine = runs.first?.machine ?? []
+        let links = runs.enumerated().map { "<a href='#run\($0)'>\($1.title.escaped)</a>" }
+        let sections = runs.enumerated().map { "<section id='run\($0)'>\(section($1, servers, machine))</section>" }
+        return """
+            <!doctype html>
+            <html lang='en'><head><meta charset='utf-8'><meta name='viewport' content='width=device-width, initial-scale=1'>
+            <title>Aviary benchmarks</title><style>\(style)</style></head><body>
+            <h1>Aviary benchmarks</h1>
+            \(aside(machine))
+            <p>Tables show the medians of the rounds. <code>set/16x8</code> means 16 connections with 8 sets in flight on
+            each. A cost “each” is that of one write, or of one read where nothing is written.</p>
+            <nav>\(links.joined())</nav>
+            \(sections.joined(separator: "\n"))
+            </body></html>
+
+            """
+    }
+
+    private static func section(_ run: RunRecord, _ servers: [String], _ machine: [String]) -> String {
+        let findings = run.findings
+        let origin = [[run.label, run.time].compactMap { $0 }.joined(separator: ", ")]
+        let notes = findings.notes.map { "<li>\($0.escaped)</li>" }
+        return """
+            <h2>\(run.title.escaped)</h2>
+            \(aside(origin + (run.machine == machine ? [] : run.machine)))
+            <p class='aside'><code>aviary-bench \(run.arguments.joined(separator: " ").escaped)</code></p>
+            \(findings.goals.isEmpty ? "" : html(Goal.table(findings.goals)))
+            <ul class='aside'>\(notes.joined())</ul>
+            <div class='charts'>\(findings.charts.map { ChartDrawing($0, servers: servers).html }.joined())</div>
+            \(findings.tables.map(html).joined())
+            """
+    }
+
+    private static func aside(_ lines: [String]) -> String {
+        "<p class='aside'>\(lines.map(\.escaped).joined(separator: "<br>"))</p>"
+    }
+
+    private static func html(_ table: TextTable) -> String {
+        func row(_ cells: [String], _ tag: String) -> String {
+            let marked = cells.enumerated().map { column, cell in
+                let kind = column < table.leftCount ? " class='name'" : cell == "NOT KEPT" ? " class='missed'" : ""
+                return "<\(tag)\(kind)>\((cell.hasSuffix(" us") ? cell.dropLast(2) + "µs" : cell).escaped)</\(tag)>"
+            }
+            return "<tr\(cells.first == "" ? "" : " class='first'")>\(marked.joined())</tr>\n"
+        }
+        return
+            "<div class='table'><table>\(row(table.header, "th"))\(table.rows.map { row($0, "td") }.joined())</table></div>"
+    }
+
+    private static let style = """
+        :root { color-scheme: light dark }
+        body { font: 15px/1.5 system-ui, sans-serif; max-width: 1120px; margin: 2em auto; padding: 0 1em }
+        h2 { margin: 2em 0 .4em; border-bottom: 2px solid #8886 }
+        nav, .legend { display: flex; flex-wrap: wrap; gap: .2em 1.4em }
+        .legend { justify-content: center; font-size: 13px }
+        .aside { opacity: .75; font-size: 13px; margin: .3em 0; overflow-wrap: anywhere }
+        .charts { display: grid; grid-template-columns: repeat(auto-fill, minmax(min(420px, 100%), 1fr)); gap: 0 2em }
+        figure { margin: 1em 0; break-inside: avoid }
+        figcaption { font-weight: 600 }
+        text { font-size: 12px; fill: currentColor }
+        polyline { fill: none; stroke-linejoin: round }
+        circle { fill: Canvas; stroke-dasharray: none }
+        .grid { stroke: #8884 }
+        .table { overflow-x: auto; margin: 1.2em 0 }
+        table { border-collapse: collapse; font-size: 13px; font-variant-numeric: tabular-nums }
+        th, td { padding: .2em .7em; text-align: right; white-space: nowrap }
+        th { background: #8882 }
+        .first { border-top: 1px solid #8884 }
+        .name { text-align: left }
+        .missed { color: #d55e00; font-weight: 600 }
+        """
+}
+
+extension String {
+    /// As text or as an attribute of HTML.
+    var escaped: String {
+        unicodeScalars.map { "&<>'\"".unicodeScalars.contains($0) ? "&#\($0.value);" : String($0) }.joined()
+    }
+}

@@ -1,0 +1,102 @@
+import Glibc
+
+/// A small library that stands between a server and the C library, by `LD_PRELOAD`, and counts what it sees in a file.
+///
+/// It is compiled when it is needed: so the server is the very program that users run, and the tool stays one file.
+struct Interposer {
+    private let directory: String
+
+    /// Counts allocations.
+    static func allocations(directory: String) throws -> Interposer {
+        try Interposer(
+            directory,
+            """
+            void *__libc_malloc(size_t), *__libc_calloc(size_t, size_t);
+            void *__libc_realloc(void *, size_t), *__libc_memalign(size_t, size_t);
+            void *malloc(size_t size) { count(); return __libc_malloc(size); }
+            void *calloc(size_t times, size_t size) { count(); return __libc_calloc(times, size); }
+            void *realloc(void *old, size_t size) { count(); return __libc_realloc(old, size); }
+            void *aligned_alloc(size_t alignment, size_t size) { count(); return __libc_memalign(alignment, size); }
+            int posix_memalign(void **made, size_t alignment, size_t size) {
+                return (*made = aligned_alloc(alignment, size)) ? 0 : ENOMEM;
+            }
+            """)
+    }
+
+    /// Delays and counts what makes bytes durable: syncs, and `pwrite` to a file that is open with `O_DSYNC`.
+    static func slowDisk(microseconds: Int, directory: String) throws -> Interposer {
+        try Interposer(
+            directory,
+            """
+            static void delay(void) {
+                count();
+                // A sleep is otherwise 50 microseconds longer than it was asked to be.
+                int slack = prctl(PR_GET_TIMERSLACK);
+                prctl(PR_SET_TIMERSLACK, 1L);
+                usleep(\(microseconds));
+                prctl(PR_SET_TIMERSLACK, (long)slack);
+            }
+            int fsync(int file) { delay(); return syscall(SYS_fsync, file); }
+            int fdatasync(int file) { delay(); return syscall(SYS_fdatasync, file); }
+            ssize_t pwrite(int file, const void *bytes, size_t size, off_t offset) {
+                if (fcntl(file, F_GETFL) & O_DSYNC) delay();
+                return syscall(SYS_pwrite64, file, bytes, size, offset);
+            }
+            ssize_t pwrite64(int, const void *, size_t, off_t) __attribute__((alias("pwrite")));
+            """)
+    }
+
+    private static let counter = """
+        #include <errno.h>
+        #include <fcntl.h>
+        #include <stdlib.h>
+        #include <sys/mman.h>
+        #include <sys/prctl.h>
+        #include <sys/syscall.h>
+        #include <unistd.h>
+        static unsigned long early, *counter = &early;
+        static void count(void) { __atomic_fetch_add(counter, 1, __ATOMIC_RELAXED); }
+        __attribute__((constructor)) static void begin(void) {
+            int file = open(getenv("AVIARY_BENCH_COUNTER"), O_RDWR | O_CREAT, 0600);
+            if (file < 0 || ftruncate(file, sizeof early) != 0) abort();
+            counter = mmap(NULL, sizeof early, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+            if (counter == MAP_FAILED) abort();
+            close(file);
+        }
+
+        """
+
+    private init(_ parent: String, _ source: String) throws {
+        directory = "\(parent)/.interposer"
+        ScratchDirectory.remove(directory)
+        try ScratchDirectory.make(directory)
+        try TextFile.write(Self.counter + source + "\n", to: "\(directory)/library.c")
+        try ChildProcess.run(
+            ChildProcess.find("cc", package: "gcc libc6-dev"),
+            ["-O2", "-shared", "-fPIC", "-o", "\(directory)/library.so", "\(directory)/library.c"],
+            logPath: "\(directory)/cc.log")
+    }
+
+    func remove() { ScratchDirectory.remove(directory) }
+
+    /// The same server with this library in it.
+    func loaded(into recipe: ServerRecipe) -> ServerRecipe {
+        var changed = recipe
+        changed.wrapper += [
+            "env", "LD_PRELOAD=\(directory)/library.so", "AVIARY_BENCH_COUNTER=\(directory)/\(recipe.name).count",
+        ]
+        return changed
+    }
+
+    /// How many calls of a server it has seen; none is an error, since the server then goes around it.
+    func count(of server: MeasuredServer) throws -> UInt64 {
+        var count: UInt64 = 0
+        let file = open("\(directory)/\(server.name).count", O_RDONLY | O_CLOEXEC)
+        defer { close(file) }
+        guard read(file, &count, 8) == 8, count > 0 else {
+            throw BenchmarkError(
+                "LD_PRELOAD has no effect on \(server.name): is it static, or has --directory a space in it?")
+        }
+        return count
+    }
+}

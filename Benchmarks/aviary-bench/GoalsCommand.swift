@@ -1,0 +1,93 @@
+import ArgumentParser
+import BenchmarkSupport
+
+/// Measures every goal of speed.
+struct GoalsCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "goals",
+        abstract: "Measures the project's goals of speed, and prints each figure beside its goal.",
+        discussion: """
+            Parts:
+              server      one server beside the floor; its bytes beside ZooKeeper
+              cluster     three servers beside ZooKeeper, and their old values
+              snapshot    5000 sets a second during checkpoints and snapshots
+              size        a large tree beside one of 10,000 znodes
+              re-attach   see help crowd
+              embedded    see help embedded
+              slow-disk   see help slow-disk
+
+            The goals are meant for the defaults and two processors. That takes more than an hour, half of it for \
+            slow disks.
+
+            Example:
+              aviary-bench goals server cluster --seconds 2 --report report
+            """)
+
+    enum Part: String, CaseIterable, ExpressibleByArgument {
+        case server, cluster, snapshot, size
+        case reattach = "re-attach"
+        case embedded
+        case slowDisk = "slow-disk"
+    }
+
+    @Argument(help: "Which goals; all when none is named.")
+    var parts: [Part] = []
+    @Option(help: "The size of the large tree; snapshots are of a tenth of it, the embedded store has a hundredth.")
+    var znodes = 10_000_000
+    @Option(help: "How many clients re-attach.")
+    var connections = 1000
+    @Flag(inversion: .prefixedNo, help: "Whether a tuned ZooKeeper takes part too; the better one counts.")
+    var tuned = true
+    @Flag(help: "Exit with 2 when a goal is not kept.")
+    var requireAll = false
+    @OptionGroup var disks: SlowDiskOptions
+    @OptionGroup var rounds: RoundOptions
+    @OptionGroup var choice: ServerChoice
+    @OptionGroup var common: CommonOptions
+
+    func validate() throws {
+        try check(znodes, in: 10_000...KeySpace.keyCountMax, "--znodes")
+        try check(connections, in: 1...25_000, "--connections")
+    }
+
+    func run() async throws {
+        let recipes = try choice.ownTrees("aviaryd,zookeeper" + (tuned ? ",zookeeper-tuned" : ""))
+        let experiment = Experiment(recipes, rounds.options, directory: try common.prepareDirectory())
+        var findings = Findings()
+        for part in Part.allCases where parts.isEmpty || parts.contains(part) {
+            findings.add(try await measure(part, experiment))
+        }
+        if rounds.count < 5 { findings.notes.append("fewer than five rounds prove no goal") }
+        try common.show((["goals"] + parts.map(\.rawValue)).joined(separator: " "), findings)
+        if requireAll && !findings.goals.allSatisfy(\.holds) { throw ExitCode(2) }
+    }
+
+    /// Nothing is awaited while a server runs, since that ends with the thread that started it.
+    private func measure(_ part: Part, _ experiment: Experiment) async throws -> Findings {
+        switch part {
+        case .server: try experiment.goalsOfOneServer()
+        case .cluster: try experiment.goalsOfCluster()
+        case .snapshot: try experiment.goalOfSnapshots(znodeCount: znodes / 10)
+        case .size: try experiment.goalOfSize(znodeCount: znodes)
+        case .reattach: try experiment.goalOfReattaching(connectionCount: connections)
+        case .embedded: try await embedded(in: experiment.directory)
+        case .slowDisk:
+            try disks.measure(Experiment([experiment.recipes[0]], experiment.options, directory: experiment.directory))
+        }
+    }
+
+    private func embedded(in directory: String) async throws -> Findings {
+        var command = try EmbeddedCommand.parse([])
+        command.keys = max(1000, znodes / 100)
+        command.deltaKeyCount = command.keys / 10
+        command.rounds = rounds.count
+        command.seconds = rounds.seconds
+        let figures = try await command.measure(in: directory)
+        var findings = figures.findings(writerCount: command.writers)
+        findings.goals = [
+            Goal("embedded, 1 writer: p50 / floor", figures.spread("write1"), .atMost(1.1)),
+            Goal("embedded, 64 writers: rate / floor", figures.spread("write64"), .atLeast(0.85)),
+        ]
+        return findings
+    }
+}

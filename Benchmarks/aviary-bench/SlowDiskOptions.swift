@@ -1,0 +1,24 @@
+import ArgumentParser
+import BenchmarkSupport
+
+/// The cases of slow disks.
+struct SlowDiskOptions: ParsableArguments {
+    @Option(help: "What slow disks add to a durable write, separated by commas.")
+    var delayMicroseconds = NumberList(100, 1000, 10_000)
+    @Option(help: "How many write to a slow disk at once, separated by commas.")
+    var writers = NumberList(1, 8, 64, 512)
+    @Option(help: "The fixed waits of the floor, as shares of the delay, separated by commas.")
+    var waitPercents = NumberList(0, 5, 20, 50)
+
+    func validate() throws {
+        for delay in delayMicroseconds.values { try check(delay, in: 1...500_000, "--delay-microseconds") }
+        for count in writers.values { try check(count, in: 1...10_000, "--writers") }
+        for percent in waitPercents.values { try check(percent, in: 0...1000, "--wait-percents") }
+    }
+
+    func measure(_ experiment: Experiment) throws -> Findings {
+        try experiment.slowDisk(
+            delaysMicroseconds: delayMicroseconds.values, writerCounts: writers.values,
+            waitPercents: waitPercents.values)
+    }
+}
