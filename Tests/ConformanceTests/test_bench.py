@@ -1,0 +1,167 @@
+"""Every command of `aviary-bench` at a tiny size. What is reported is checked; of the figures, only counts are judged."""
+
+import json
+import pathlib
+import re
+import shutil
+import subprocess
+import xml.etree.ElementTree
+
+import pytest
+
+from support.server import Aviary
+
+pytestmark = pytest.mark.slow
+
+BRIEF = "--rounds 1 --seconds 0.2 --warm-up-seconds 0 --repeats 0"
+LIMITS = pathlib.Path(__file__).parents[2] / "Benchmarks" / "count-limits.txt"
+
+
+@pytest.fixture
+def bench(tmp_path):
+    """Runs a command, which must leave no data behind, and returns its JSON."""
+
+    def run(line, *more, status=0):
+        words = [Aviary.executable.parent / "aviary-bench", *line.split(), *more, "--json"]
+        if "etcd" in line:
+            words += ["--etcd", shutil.which("etcd") or "etcd"]
+        done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=300)
+        assert done.returncode == status, done.stderr + done.stdout
+        assert not list(tmp_path.glob(".aviary-bench/*"))
+        return json.loads(done.stdout)
+
+    return run
+
+
+def figures(document, name):
+    """The first round of a figure, by case and server."""
+    found = document["findings"]["figures"]
+    return {(figure["subject"], figure["server"]): figure["rounds"][0] for figure in found if figure["name"] == name}
+
+
+def test_every_kind_of_workload_is_answered_rightly(bench):
+    workloads = [f"{kind}/2x4" for kind in ["zipf", "exists", "multi", "create", "sequential", "delete"]]
+    workloads += ["list/1x2/100", "list/1x1/100000", "mixed/2x2/1000000", "set/3x8/16@500"]
+    document = bench(f"server --servers aviaryd --workloads {','.join(workloads)} {BRIEF}")
+    assert [row["workload"] for row in document["workloads"]] == workloads
+    rounds = [row["servers"][0]["rounds"][0] for row in document["workloads"]]
+    assert all(0 < one["p50"] <= one["p99"] <= one["max"] for one in rounds)
+    assert rounds[-1]["completed"] <= 100
+
+
+@pytest.mark.parametrize("version, cipher", [
+    ("1.3", "TLS_AES_128_GCM_SHA256"), ("1.2", "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"),
+])
+@pytest.mark.parametrize("name", ["aviaryd-tls", "zookeeper-tls"])
+def test_tls_has_one_version_and_one_cipher(bench, name, version, cipher):
+    document = bench(f"server --servers aviaryd,{name} --tls-version {version} --workloads mixed/2x8/70000 {BRIEF}")
+    assert document["tls"] == {name: f"TLSv{version} {cipher}"}
+    ratios = {(ratio["of"], ratio["to"]): ratio["p50"]["median"] for ratio in document["workloads"][0]["ratios"]}
+    assert ratios[name, "aviaryd"] > 0
+
+
+def test_clusters_have_costs_and_a_share_of_old_values(bench):
+    document = bench(f"cluster --servers aviaryd,etcd --workloads set/3x2 --fresh-reads 60 {BRIEF}")
+    for name in ["syncs each", "memory"]:
+        assert all(figures(document, name)["set/3x2", server] > 0 for server in ["aviaryd", "etcd"])
+    old = {row["name"]: row["figures"] for row in document["oldAnswers"]}
+    assert (old["aviaryd"]["reads"], old["etcd"]["reads"], old["etcd"]["stale"]) == (60, 60, 0)
+
+
+def test_a_sweep_names_no_rate_for_a_bound_that_cannot_be_kept(bench):
+    document = bench(f"sweep --servers aviaryd --workload get/2x4 --steps 2 --halvings 1 --p99-milliseconds 0.001 {BRIEF}")
+    assert not figures(document, "highest rate")
+    assert any("at no rate" in note for note in document["findings"]["notes"])
+    rates = document["findings"]["charts"][1]["lines"][0]["x"]
+    assert rates and all(figures(document, "p99")[f"get/2x4@{rate}", "aviaryd"] > 1000 for rate in rates)
+
+
+@pytest.mark.parametrize("growth", ["znodes", "children", "sessions", "watches", "bytes"])
+def test_scale_has_a_point_for_each_size(bench, growth):
+    document = bench(f"scale {growth} --servers aviaryd --sizes 16,600 {BRIEF}")
+    lines = {chart["y"]["title"]: chart["lines"][0] for chart in document["findings"]["charts"]}
+    assert all(line["x"] == [16, 600] for line in lines.values())
+    assert all(min(lines[name]["y"]) > 0 for name in ["p99", "memory", "disk"])
+
+
+def test_a_crowd_goes_into_history_and_report(bench, tmp_path):
+    kept = "--report report --history runs.jsonl"
+    document = bench(f"crowd --servers <b>={Aviary.executable} --connections 5,50 --rounds 1 --label first {kept}")
+    for name in ["storm", "fan-out", "re-attach"]:
+        assert all(figures(document, name)[f"{count} connections", "<b>"] > 0 for count in [5, 50])
+    assert len(bench(f"lmdb --keys 1000 --seconds 0.01 {kept}")["figures"]) == 12
+    runs = [json.loads(line) for line in (tmp_path / "runs.jsonl").read_text().splitlines()]
+    assert [(run["title"], run.get("label")) for run in runs] == [("crowd", "first"), ("lmdb", None)]
+    page = (tmp_path / "report" / "index.html").read_text()
+    assert re.findall("<h2>(.*?)</h2>", page) == ["crowd", "lmdb"]
+    assert document["machine"][0] in page
+    assert not re.search(r"<b>|src=|url\(|href='[^#]", page)
+    charts = [xml.etree.ElementTree.fromstring(chart) for chart in re.findall("<figure>.*?</figure>", page, re.DOTALL)]
+    assert [len(chart.findall(".//circle")) for chart in charts] == [2, 2, 2]
+
+    assert {change["verdict"] for change in bench("compare runs.jsonl runs.jsonl --require-no-worse")["changes"]} == {"same"}
+    for run in runs:
+        run["findings"]["figures"][0]["rounds"][0] *= 2
+    (tmp_path / "doubled.jsonl").write_text("\n".join(map(json.dumps, runs)))
+    changes = bench("compare runs.jsonl doubled.jsonl --require-no-worse", status=2)["changes"]
+    assert [(change["after"]["name"], change["percent"], change["verdict"]) for change in changes if change["percent"]] == [
+        ("storm", 100, "worse"), ("rate", 100, "better"),
+    ]
+
+
+@pytest.mark.parametrize("replicas, seconds, event", [(3, 6, "leader killed"), (1, 2, "snapshot, from and to")])
+def test_a_timeline_shows_its_event(bench, replicas, seconds, event):
+    document = bench(f"timeline --servers aviaryd --replicas {replicas} --workload set/2x1 {BRIEF} --seconds {seconds}")
+    (chart,) = document["findings"]["charts"]
+    assert event in [mark["name"] for mark in chart["marks"]]
+    assert len(chart["lines"][0]["y"]) == 10 * seconds
+    assert figures(document, "longest pause")["set/2x1", "aviaryd"] > 0
+    assert bool(figures(document, "old values")) == (replicas > 1)
+
+
+def test_no_write_is_quicker_than_the_slow_disk(bench):
+    p50 = figures(bench(f"slow-disk --delay-microseconds 20000 --writers 1 --wait-percents 50 {BRIEF}"), "p50")
+    assert p50["disk +20.0 ms, set/1x1", "aviaryd"] >= 20e6
+    assert p50["disk +20.0 ms, set/1x1", "floor-wait-50%"] >= 30e6
+
+
+def test_counts_keep_their_limits(bench):
+    findings = bench("counts --limits", LIMITS)["findings"]
+    assert {goal["name"] for goal in findings["goals"]} == {f"{one['subject']}:{one['name']}" for one in findings["figures"]}
+
+
+def test_a_count_beyond_its_limit_fails(bench, tmp_path):
+    (tmp_path / "limits").write_text("set:syncs <= 0.9\nset:system-calls >= 3 # read, write, answer\n")
+    goals = bench("counts --requests 20 --rounds 1 --limits limits", status=2)["findings"]["goals"]
+    assert [goal["holds"] for goal in goals] == [False, True]
+
+
+def test_every_goal_is_printed_with_its_bound(bench):
+    sizes = "--znodes 20000 --connections 20 --delay-microseconds 1000 --writers 4 --wait-percents 0"
+    goals = bench(f"goals --no-tuned {sizes} {BRIEF}")["findings"]["goals"]
+    assert [round(goal["bound"], 2) for goal in goals if "old values" not in goal["name"]] == [
+        1.1, 1.5, 0.85, 0.8, 0.8, 0.65, 0.5, 0.5, 6, 0.25, 5, 2, 0.8, 0.33, 1.1, 0.85, 0.95,
+    ]
+    for goal in goals:
+        if "measured" in goal:
+            median = goal["measured"]["median"]
+            assert goal["holds"] == (median >= goal["bound"] if goal["isMinimum"] else median <= goal["bound"])
+        else:
+            # One short round may pass without a reply, and not every disk counts its bytes.
+            assert re.search("rate|written", goal["name"]) and not goal["holds"]
+
+
+def test_embedded_has_its_ratios(bench):
+    document = bench("embedded --keys 1000 --delta-keys 100 --rounds 1 --seconds 0.1 --require get-lmdb-rate<=0", status=2)
+    assert len(document["ratios"]) == 7 and document["ratios"]["get-lmdb-rate"] > 0
+    assert [one["holds"] for one in document["requirements"]] == [False]
+
+
+def test_recovery_looks_at_every_znode(bench):
+    (one,) = bench("recovery --znodes 1000 --rounds 1 --seconds 0.2")["servers"][0]["rounds"]
+    assert one["verified"] == 1000 and one["firstReadNanoseconds"] > 0
+
+
+def test_disk_has_every_mode(bench):
+    writes = bench("disk --sizes 4096 --seconds 0.05")["writes"]
+    assert len(writes) == 6 and all(0 < row["p50"] <= row["max"] for row in writes)

@@ -1,0 +1,105 @@
+"""What `aviary-bench` cannot measure gives an error in words and an exit code, and no figure."""
+
+import contextlib
+import re
+import socket
+import subprocess
+
+import pytest
+
+from support.server import Aviary, four_letter_word, wait_until
+
+BRIEF = "--rounds 1 --warm-up-seconds 0 --history runs.jsonl"
+
+
+@contextlib.contextmanager
+def started(folder, line):
+    words = [Aviary.executable.parent / "aviary-bench", *line.split()]
+    with subprocess.Popen(words, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def failure(folder, line, status=1, meanwhile=lambda process: None):
+    with started(folder, line + " --json") as process:
+        meanwhile(process)
+        output, errors = process.communicate(timeout=120)
+    assert (process.returncode, output) == (status, ""), errors
+    assert not any(history.read_text() for history in folder.glob("runs.jsonl"))
+    return errors
+
+
+@pytest.mark.parametrize("line, words", [
+    ("server --seconds inf", "--seconds is"),
+    ("server --servers nobody", "is not a server"),
+    ("server --servers mine=", "is not a server"),
+    ("server --servers =./aviaryd", "a plain name"),
+    ("server --tls-version 1.1", "--tls-version"),
+    ("server --workloads set/1x1@0", "is not a workload"),
+    ("server --workloads multi/1x1", "the floor does not answer"),
+    ("cluster --servers etcd --workloads list/1x1", "etcd is sent"),
+    ("reads --workloads set/1x1", "workloads that read"),
+    ("sweep --workload create/1x1", "neither creates"),
+    ("scale --sizes 10,many", "--sizes"),
+    ("scale watches --servers etcd", "cannot take part"),
+    ("crowd --connections 0", "--connections is"),
+    ("timeline --replicas 2", "--replicas is"),
+    ("slow-disk --writers 0", "--writers is"),
+    ("counts --requests 0", "--requests is"),
+    ("goals everything", "everything"),
+    ("recovery --servers floor", "cannot take part"),
+    ("embedded --seconds nan", "--seconds is"),
+    ("disk --sizes 100", "multiples of 512"),
+    ("lmdb --keys 0", "keys"),
+])
+def test_bad_arguments(tmp_path, line, words):
+    assert words in failure(tmp_path, line, status=64)
+
+
+@pytest.mark.parametrize("line, words", [
+    ("compare missing text", "read missing"),
+    ("compare text text", "text, line 1"),
+    ("compare empty empty", "no figure in common"),
+    ("counts --limits text", "is not a bound"),
+    ("counts --limits empty", "has no limit"),
+    ("disk --history text", "text, line 1"),
+    ("disk --report text", "Not a directory"),
+    ("crowd --aviaryd missing", "there is no aviaryd"),
+    ("crowd --wrapper false", "ended while starting"),
+])
+def test_files_that_will_not_do(tmp_path, line, words):
+    (tmp_path / "text").write_text("something else\n")
+    (tmp_path / "empty").touch()
+    assert words in failure(tmp_path, line)
+
+
+def test_a_server_that_cannot_be_reached(tmp_path):
+    with socket.socket() as deaf:
+        deaf.bind(("127.0.0.1", 0))
+        assert "refused" in failure(tmp_path, f"server --servers mine={deaf.getsockname()[1]} {BRIEF}")
+
+
+def test_a_server_that_answers_wrongly(tmp_path):
+    """The bare server, taken for a real one, has the same value for every key."""
+    with started(tmp_path, "floor-server --directory floor") as floor:
+        address = floor.stdout.readline().split()[-1]
+        assert "the value of another key" in failure(tmp_path, f"sweep --servers mine={address} --workload get/1x1 {BRIEF}")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("workload", ["set/2x2", "set/2x2@1000"])
+def test_a_server_that_dies_under_load(tmp_path, workload):
+    with Aviary(tmp_path) as server:
+        server.start()
+
+        def is_loaded():
+            return int(re.search(rb"zk_packets_received\t(\d+)", four_letter_word(server.port, b"mntr"))[1]) > 700
+
+        def kill(_):
+            wait_until(is_loaded, 60, "the load", pause=0.1)
+            server.kill()
+
+        line = f"server --servers mine={server.hosts} --workloads {workload} --seconds 100 {BRIEF}"
+        assert f"{workload} on mine: connection" in failure(tmp_path, line, meanwhile=kill)
