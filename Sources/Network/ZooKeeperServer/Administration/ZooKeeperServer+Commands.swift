@@ -1,7 +1,9 @@
 import Consensus
 import CoreTypes
+import Login
 import NIOCore
 import ReplicaEngine
+import TLS
 import ZnodeTree
 
 /// The commands of ZooKeeper's admin server, with objects of the same shape.
