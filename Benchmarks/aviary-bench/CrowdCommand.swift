@@ -8,7 +8,7 @@ struct CrowdCommand: ParsableCommand {
         abstract: "Times connection storms, the fan-out of a watch, and re-attaching after a restart.",
         discussion: """
             Each time ends when the last client is served:
-              storm       all connect and ask for a new session
+              storm       all connect and ask for a new session, 2000 at a time
               fan-out     all watch one znode; from the set to the last event
               re-attach   the server is killed; from the start of its new process
                           until all have their old sessions again

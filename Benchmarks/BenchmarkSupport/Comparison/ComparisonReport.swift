@@ -225,9 +225,10 @@ extension ComparisonReport {
     package func summary(_ outcomes: [ServerComparison.Outcome]) -> String? {
         let references = names.indices.filter { $0 != primary && names[$0].hasPrefix("zookeeper") }
         guard !references.isEmpty else { return nil }
+        let title = references.count == 1 ? names[references[0]] : "zookeeper"
         let metrics: [RoundFigures.Metric] = [.rate, .p50, .p99]
         var table = TextTable(
-            ["workload"] + metrics.flatMap { ["\(names[primary]) \($0.rawValue)", "zookeeper", "ratio"] })
+            ["workload"] + metrics.flatMap { ["\(names[primary]) \($0.rawValue)", title, "ratio"] })
         for outcome in outcomes {
             let cells = metrics.flatMap { metric in
                 let own = Self.median(metric, outcome.rounds[primary])

@@ -33,8 +33,14 @@ extension Experiment {
                 }
                 if let rate = searches[index].highestKept {
                     findings.add(subject, recipe.name, "highest rate", .perSecond, [Double(rate)])
+                    if rate == points[index].keys.max() {
+                        findings.notes.append(
+                            "\(subject): \(recipe.name) was tried at no higher rate; give more --halvings")
+                    }
                 } else {
-                    findings.notes.append("\(subject): \(recipe.name) kept that at no rate that was tried")
+                    findings.notes.append(
+                        "\(subject): \(recipe.name) kept that, with 98 % answered within the round, at no rate that was tried"
+                    )
                 }
             }
             findings.charts += [.p50, .p99].map { curve($0, workload, points) }

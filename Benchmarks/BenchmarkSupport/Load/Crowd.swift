@@ -9,6 +9,8 @@ final class Crowd {
         (key: "maxSessionTimeout", value: "\(timeoutMilliseconds)"), (key: "clientPortListenBacklog", value: "4096"),
     ]
     private static let timeoutMilliseconds: Int32 = 3_600_000
+    /// So many wait for their sessions at once, which that room holds.
+    private static let waitingCountMax = 2000
 
     private final class Member {
         let socket: Socket
@@ -30,8 +32,8 @@ final class Crowd {
     }
 
     private let address: ServerAddress
-    private let grants: [SessionGrant]
-    private var members: [Member]
+    private var grants: [SessionGrant] = []
+    private var members: [Member] = []
     private var xid: Int32 = 0
 
     /// Returns when all have their sessions.
@@ -40,8 +42,19 @@ final class Crowd {
             throw BenchmarkError("\(count) connections need more open files than ulimit -Hn allows")
         }
         self.address = address
-        members = try (0..<count).map { _ in try Member(address, resuming: nil) }
-        grants = try members.map { try SessionGrant($0.socket.receiveFrame()) }
+        grants = try connect(Array(repeating: nil, count: count))
+    }
+
+    private func connect(_ resumed: [SessionGrant?]) throws -> [SessionGrant] {
+        var given: [SessionGrant] = []
+        while given.count < resumed.count {
+            if members.count < min(resumed.count, given.count + Self.waitingCountMax) {
+                members.append(try Member(address, resuming: resumed[members.count]))
+            } else {
+                given.append(try SessionGrant(members[given.count].socket.receiveFrame()))
+            }
+        }
+        return given
     }
 
     /// Leaves the sessions open.
@@ -49,9 +62,8 @@ final class Crowd {
 
     /// Returns when all have their old sessions again.
     func reattach() throws {
-        members = try grants.map { try Member(address, resuming: $0) }
-        for (member, grant) in zip(members, grants)
-        where try SessionGrant(member.socket.receiveFrame()).session != grant.session {
+        disconnect()
+        for (given, grant) in zip(try connect(grants), grants) where given.session != grant.session {
             throw BenchmarkError("wrong reply: who asked for session \(grant.session) was given another one")
         }
     }

@@ -43,11 +43,12 @@ package struct ReportPage {
     private static func section(_ run: RunRecord, _ servers: [String], _ machine: [String]) -> String {
         let findings = run.findings
         let origin = [[run.label, run.time].compactMap { $0 }.joined(separator: ", ")]
+        let words = run.arguments.map { $0.contains(where: { " <>()".contains($0) }) ? "'\($0)'" : $0 }
         let notes = findings.notes.map { "<li>\($0.escaped)</li>" }
         return """
             <h2>\(run.title.escaped)</h2>
             \(aside(origin + (run.machine == machine ? [] : run.machine)))
-            <p class='aside'><code>aviary-bench \(run.arguments.joined(separator: " ").escaped)</code></p>
+            <p class='aside'><code>aviary-bench \(words.joined(separator: " ").escaped)</code></p>
             \(findings.goals.isEmpty ? "" : html(Goal.table(findings.goals)))
             <ul class='aside'>\(notes.joined())</ul>
             <div class='charts'>\(findings.charts.map { ChartDrawing($0, servers: servers).html }.joined())</div>
