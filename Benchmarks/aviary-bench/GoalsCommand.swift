@@ -10,7 +10,7 @@ struct GoalsCommand: AsyncParsableCommand {
             Parts:
               server      one server beside the floor; its bytes beside ZooKeeper
               cluster     three servers beside ZooKeeper, and their old values
-              snapshot    5000 sets a second during checkpoints and snapshots
+              snapshot    1000 sets a second during checkpoints and snapshots
               size        a large tree beside one of 10,000 znodes
               re-attach   see help crowd
               embedded    see help embedded

@@ -2,8 +2,9 @@ extension Experiment {
     /// The p99.9 of aviaryd's sets while checkpoints and snapshots follow each other, and right after the last of them.
     ///
     /// A closed loop has no time without a checkpoint. So the load is an open one, slow and short enough to need none.
+    /// At five times the rate a virtual disk was seen to pause by itself, which hid what snapshots cost.
     func snapshots() throws -> Findings {
-        let workload = Workload(.set, 16, 8).at(5000)
+        let workload = Workload(.set, 16, 8).at(1000)
         return try withServers(for: [workload]) { comparison, findings in
             let server = comparison.servers[0]
             _ = try comparison.warmUp(server, workload)
@@ -14,7 +15,7 @@ extension Experiment {
                 _ = server.waitUntilIdle()
                 let before = checkpointCount
                 var plan = try comparison.plan(server, workload, at: server.addresses)
-                plan.durationNanoseconds = min(options.roundNanoseconds, 2_000_000_000)
+                plan.durationNanoseconds = min(options.roundNanoseconds, 10_000_000_000)
                 let result = try server.blamed { try isBusy ? duringSnapshots(plan, server) : server.run(plan) }
                 _ = server.waitUntilIdle()
                 let tail = Double(result.latencies.percentile(0.999))
