@@ -5,33 +5,28 @@ import Testing
 
 @Suite("The group commit controller")
 struct GroupCommitControllerTests {
-    private func controller(sync: UInt64, turnaround: UInt64) -> GroupCommitController {
+    /// One that has seen writers come back once, and has just released them again, at the time 0.
+    private func controller(sync: UInt64, turnaround: UInt64, writers: Int = 64) -> GroupCommitController {
         var controller = GroupCommitController()
-        for _ in 0..<50 {
-            controller.noteSync(nanoseconds: sync)
-            controller.noteTurnaround(nanoseconds: turnaround)
-        }
+        controller.noteSync(nanoseconds: sync)
+        controller.released(writers, at: 0)
+        controller.arrived(writers) { turnaround }
+        controller.released(writers, at: 0)
         return controller
     }
 
-    private func wait(
-        _ controller: GroupCommitController, pending: Int = 10, bytes: Int = 1000, writers: Int = 64
-    ) -> UInt64 {
-        controller.waitNanoseconds(pendingCount: pending, pendingByteCount: bytes, writersInFlight: writers)
+    private func wait(_ controller: GroupCommitController, back: Int = 1, bytes: Int = 100, now: UInt64 = 0) -> UInt64 {
+        var controller = controller
+        controller.arrived(back) { now }
+        return controller.waitNanoseconds(pendingByteCount: bytes, now: now)
     }
 
-    @Test("it never waits with one writer")
-    func oneWriter() {
-        let slow = controller(sync: 10_000_000, turnaround: 300_000)
-        for pending in 0...3 { #expect(wait(slow, pending: pending, writers: 1) == 0) }
-        #expect(wait(slow, pending: 0, writers: 0) == 0)
-    }
-
-    @Test("it never waits on a fast disk")
-    func fastDisk() {
-        for sync in [UInt64(1_000), 50_000, 150_000, 399_000] {
-            #expect(wait(controller(sync: sync, turnaround: 1_000)) == 0)
-        }
+    @Test("it never waits with one writer, on a fast disk, for slow clients, or before it has measured")
+    func never() {
+        #expect(wait(controller(sync: 10_000_000, turnaround: 300_000, writers: 1)) == 0)
+        #expect(wait(controller(sync: 199_000, turnaround: 1_000)) == 0)
+        #expect(wait(controller(sync: 1_000_000, turnaround: 900_000)) == 0)
+        #expect(wait(GroupCommitController()) == 0)
     }
 
     @Test("it never waits past half a sync, whatever it measured")
@@ -39,96 +34,58 @@ struct GroupCommitControllerTests {
         var random = SplitMix64(seed: 7)
         for _ in 0..<2_000 {
             let sync = random.next() % 50_000_000 + 1
-            let controller = controller(sync: sync, turnaround: random.next() % 60_000_000 + 1)
-            let waited = wait(
-                controller, pending: Int(random.next() % 70), bytes: Int(random.next() % 300_000),
-                writers: Int(random.next() % 70))
-            #expect(waited <= sync / 2 + 1)
+            #expect(wait(controller(sync: sync, turnaround: random.next() % 60_000_000 + 1)) <= sync / 2)
         }
     }
 
-    @Test("it waits about a turnaround on a slow disk, until nine tenths of the writers are there")
+    @Test("on a slow disk it waits until nine tenths of the writers are back, and not for those of long ago")
     func slowDisk() {
         let slow = controller(sync: 10_000_000, turnaround: 300_000)
-        #expect((300_000...400_000).contains(wait(slow, pending: 32)))
-        #expect(wait(slow, pending: 57) > 0)
-        #expect(wait(slow, pending: 58) == 0)
+        #expect(wait(slow, back: 57, now: 100_000) == 500_000)
+        #expect(wait(slow, back: 58) == 0 && wait(slow, now: 1_000_000) == 0)
         #expect(wait(slow, bytes: GroupCommitController.fullByteCount) == 0)
-        #expect(wait(controller(sync: 1_000_000, turnaround: 900_000)) == 0)
     }
 
-    @Test("it does not wait before it has measured anything")
-    func unknown() {
-        #expect(wait(GroupCommitController()) == 0)
-        var controller = GroupCommitController()
-        controller.noteSync(nanoseconds: 5_000_000)
-        #expect(wait(controller) == 0)
-    }
-
-    /// Clients in a closed loop on a disk: each sends its next write a turnaround after its answer. Virtual time.
+    /// Clients on a disk: each sends its next write about a turnaround after its answer. Virtual time.
     ///
-    /// - Returns: writes a second.
-    private func throughput(sync: UInt64, turnaround: UInt64, clients: Int, isControlled: Bool) -> Double {
-        var controller = GroupCommitController()
-        var meter = TurnaroundMeter()
-        var random = SplitMix64(seed: 11)
-        var arrivals = (0..<clients).map { UInt64($0) * 1_000 }
-        var now: UInt64 = 0
-        var written = 0
-        while now < 2_000_000_000 {
-            arrivals.sort()
-            now = max(now, arrivals[0])
-            var pending = arrivals.prefix { $0 <= now }.count
-            if isControlled {
-                if let sample = meter.takeSample() { controller.noteTurnaround(nanoseconds: sample) }
-                let end =
-                    now
-                    + controller.waitNanoseconds(
-                        pendingCount: pending, pendingByteCount: pending * 100, writersInFlight: clients)
-                while now < end, pending * 10 < clients * 9, pending < clients {
-                    now = min(end, max(now, arrivals[pending]))
-                    pending = arrivals.prefix { $0 <= now }.count
-                }
+    /// - Returns: the mean time of a write.
+    private func latency(sync: UInt64, turnaround: UInt64, clients: Int, isControlled: Bool) -> Double {
+        var (controller, random) = (GroupCommitController(), SplitMix64(seed: 11))
+        var coming = (0..<clients).map { _ in random.next() % turnaround }.sorted()[...]
+        var (now, sum, count, pending): (UInt64, UInt64, Int, [UInt64]) = (0, 0, 0, [])
+        func pass(to time: UInt64) {
+            now = time
+            while let next = coming.first, next <= now {
+                pending.append(coming.removeFirst())
+                controller.arrived(1) { next }
             }
-            let took = sync * 7 / 10 + random.next() % (sync * 6 / 10 + 1)
-            // Arrivals during the sync are metered when they happen.
-            for arrival in arrivals.dropFirst(pending) where arrival <= now + took { meter.arrived(1) { arrival } }
-            now += took
+        }
+        for _ in 0..<300 {
+            if pending.isEmpty { pass(to: coming.first ?? now) }
+            while isControlled, case let wait = controller.waitNanoseconds(pendingByteCount: 100, now: now), wait > 0 {
+                pass(to: min(now + wait, coming.first ?? .max))
+            }
+            let (group, took) = (exchange(&pending, with: []), sync * 7 / 10 + random.next() % (sync * 6 / 10))
+            pass(to: now + took)
             controller.noteSync(nanoseconds: took)
-            meter.released(pending, at: now)
-            written += pending
-            for place in 0..<pending {
-                arrivals[place] = now + turnaround * 7 / 10 + random.next() % (turnaround * 6 / 10)
-            }
+            controller.released(group.count, at: now)
+            sum += group.reduce(0) { $0 + now - $1 }
+            count += group.count
+            coming += group.map { _ in now + turnaround * 7 / 10 + random.next() % (turnaround * 6 / 10) }
+            coming.sort()
         }
-        return Double(written) / (Double(now) / 1e9)
+        return Double(sum) / Double(count)
     }
 
-    @Test("in a closed loop it is as good as no wait on a fast disk, and better on a slow one")
+    @Test("it is better than no wait for busy clients of a slow disk, and as good for all others")
     func closedLoop() {
-        func gain(_ sync: UInt64, _ clients: Int) -> Double {
-            throughput(sync: sync, turnaround: 300_000, clients: clients, isControlled: true)
-                / throughput(sync: sync, turnaround: 300_000, clients: clients, isControlled: false)
+        func gain(_ sync: UInt64, _ clients: Int, turnaround: UInt64 = 300_000) -> Double {
+            latency(sync: sync, turnaround: turnaround, clients: clients, isControlled: false)
+                / latency(sync: sync, turnaround: turnaround, clients: clients, isControlled: true)
         }
-        #expect(gain(100_000, 64) > 0.99)
-        #expect(gain(100_000, 1) > 0.99)
-        #expect(gain(1_000_000, 64) > 1.15)
-        #expect(gain(10_000_000, 64) > 1.5)
-        #expect(gain(10_000_000, 1) > 0.99)
-    }
-
-    @Test("the meter tells when half of the released writers were back")
-    func meter() {
-        var meter = TurnaroundMeter()
-        meter.released(4, at: 100)
-        meter.arrived(1) { 150 }
-        #expect(meter.takeSample() == nil)
-        meter.arrived(1) { 180 }
-        #expect(meter.takeSample() == 80)
-        #expect(meter.takeSample() == nil)
-        meter.released(4, at: 200)
-        meter.released(1, at: 300)
-        #expect(meter.takeSample() == 100)
+        #expect(gain(1_000_000, 64) > 1.15 && gain(10_000_000, 64) > 1.5 && gain(10_000_000, 2) > 1.5)
+        #expect(gain(100_000, 64) > 0.99 && gain(100_000, 1) > 0.99 && gain(10_000_000, 1) > 0.99)
+        for clients in [30, 100, 500] { #expect(gain(10_000_000, clients, turnaround: 300_000_000) > 0.97) }
     }
 
     @Test("the histogram's quantiles are right to an eighth")

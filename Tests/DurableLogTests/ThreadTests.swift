@@ -35,7 +35,7 @@ struct ThreadTests {
         var last = LogSequence.none
         for slot in 1...600 as ClosedRange<UInt64> {
             last = try log.accept(slot)
-            if slot % 5 == 0 { log.submit(writersInFlight: 5) }
+            if slot % 5 == 0 { log.submit() }
             if slot % 100 == 0 { while log.durableSequence < last { wake.wait() } }
         }
         log.submit()

@@ -34,6 +34,7 @@ package struct JuteReader: ~Escapable {
     /// A 32-bit integer.
     @inlinable
     @_lifetime(self: copy self)
+    @inline(__always)
     package mutating func int32() throws(JuteError) -> Int32 { try integer(Int32.self) }
 
     /// A 64-bit integer.

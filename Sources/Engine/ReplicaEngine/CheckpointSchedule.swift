@@ -45,6 +45,22 @@ package struct CheckpointSchedule {
     /// When to try again after one of the directory's own that failed.
     private var snapshotRetryTick: Tick?
 
+    // MARK: The log on disk
+
+    /// Each group fills whole blocks, so lonely writes take twenty times their bytes. So much of that is let pile up at least.
+    private static let writtenByteCountPerSnapshotMin = 256 * 1_048_576
+    private var writtenSinceCheckpoint = 0
+    private var writtenSinceSnapshot = 0
+
+    /// The log has written so many more bytes.
+    mutating func noteWritten(byteCount: Int) {
+        writtenSinceCheckpoint += byteCount
+        writtenSinceSnapshot += byteCount
+        if writtenSinceSnapshot >= Self.writtenByteCountPerSnapshotMin {
+            logByteCountSinceSnapshot = max(logByteCountSinceSnapshot, writtenSinceSnapshot)
+        }
+    }
+
     /// A proposal was applied.
     ///
     /// - Parameter nanoseconds: how long that took; nil if its znodes had been looked up before, which a replay must do itself.
@@ -91,6 +107,8 @@ package struct CheckpointSchedule {
         return isRequested || deltaByteCount >= options.deltaByteCountCheckpoint
             || commandsSinceCheckpoint >= min(options.commandsPerCheckpointMax, commandCountDue)
             || activeReplayNanoseconds >= options.replayMillisecondsCheckpoint * 1_000_000
+            // A snapshot frees the log only up to a checkpoint.
+            || writtenSinceCheckpoint >= Self.writtenByteCountPerSnapshotMin / 2
             || now >= checkpointTick.adding(milliseconds: options.checkpointIntervalMilliseconds)
     }
 
@@ -133,6 +151,7 @@ package struct CheckpointSchedule {
         // This checkpoint lacks what came after the older delta, so another one follows at once.
         isRequested = !isNew
         if isNew {
+            writtenSinceCheckpoint = 0
             activeReplayNanoseconds = 0
             commandsSinceCheckpoint = 0
         }
@@ -187,6 +206,7 @@ package struct CheckpointSchedule {
         guard isOwn else { return }
         snapshotTick = now
         snapshotRetryTick = nil
+        writtenSinceSnapshot = 0
         logByteCountSinceSnapshot = 0
     }
 

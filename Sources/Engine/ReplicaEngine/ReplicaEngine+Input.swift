@@ -157,13 +157,12 @@ extension ReplicaEngine {
     @discardableResult
     func endTurn(writesLog: Bool = false) -> Bool {
         if stopReason == nil { tellPeers() }
-        let writersInFlight = max(pending.commandCount, 1)
         guard writesLog else {
-            log.submit(writersInFlight: writersInFlight)
+            log.submit()
             return false
         }
         return prefetching {
-            log.submitAndWrite(writersInFlight: writersInFlight, writerCountMax: isClustered ? 1 : .max)
+            log.submitAndWrite(writerCountMax: isClustered ? 1 : .max)
         }
     }
 

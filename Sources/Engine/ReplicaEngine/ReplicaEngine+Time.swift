@@ -1,5 +1,6 @@
 internal import Consensus
 package import CoreTypes
+internal import DurableLog
 
 extension ReplicaEngine {
     /// How often it is looked whether memory for reads is still of use.
@@ -43,6 +44,8 @@ extension ReplicaEngine {
             askForBarriers()
             releaseBarriers()
         }
+        let written = log.writtenByteCount
+        checkpoints.noteWritten(byteCount: Int(written - exchange(&notedLogByteCount, with: written)))
         scheduleMaintenance()
         if self.now >= idlenessTick.adding(milliseconds: Self.idlenessPeriodMilliseconds) {
             idlenessTick = self.now

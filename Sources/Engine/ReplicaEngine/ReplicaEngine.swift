@@ -120,6 +120,8 @@ package final class ReplicaEngine {
     var idlenessTick: Tick
 
     var checkpoints = CheckpointSchedule()
+    /// What the log had written when that was last told to `checkpoints`.
+    var notedLogByteCount: UInt64 = 0
     /// What the next checkpoint is made of, until the log has it.
     var frozen: FrozenDelta?
     package internal(set) var counters = EngineCounters()

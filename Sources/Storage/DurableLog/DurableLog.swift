@@ -175,17 +175,14 @@ package final class DurableLog: @unchecked Sendable {
     private func note(in group: GroupBuffer, _ writerCount: Int) -> LogSequence {
         shared.lastSequence = LogSequence(rawValue: shared.lastSequence.rawValue + 1)
         group.add(shared.lastSequence, writerCount: writerCount)
-        if writerCount > 0 { shared.turnaround.arrived(writerCount) { MonotonicClock.nanoseconds } }
+        if writerCount > 0 { shared.controller.arrived(writerCount) { MonotonicClock.nanoseconds } }
         return shared.lastSequence
     }
 
     /// Lets the writer write what was appended, and wakes it if it sleeps.
-    ///
-    /// - Parameter writersInFlight: clients that wait for an answer, for the group commit policy; 1 never waits.
-    package func submit(writersInFlight: Int = 1) {
+    package func submit() {
         let isDue = shared.locked {
             shared.submittedSequence = shared.lastSequence
-            shared.writersInFlight = writersInFlight
             return shared.isWorkDue
         }
         if isDue { shared.writerWake.signal() }
@@ -198,10 +195,9 @@ package final class DurableLog: @unchecked Sendable {
     /// - Parameter writerCountMax: what more clients than this wait for is left to the log's thread.
     /// - Returns: whether something was written.
     @discardableResult
-    package func submitAndWrite(writersInFlight: Int = 1, writerCountMax: Int = .max) -> Bool {
+    package func submitAndWrite(writerCountMax: Int = .max) -> Bool {
         let (isDue, isForFew) = shared.locked {
             shared.submittedSequence = shared.lastSequence
-            shared.writersInFlight = writersInFlight
             return (shared.isWorkDue, shared.pending.reduce(0) { $0 + $1.writerCount } <= writerCountMax)
         }
         guard isDue else { return false }
@@ -247,6 +243,9 @@ package final class DurableLog: @unchecked Sendable {
 
     /// Bytes that were appended and are not durable yet; any thread.
     package var waitingByteCount: Int { shared.locked { shared.pendingByteCount } }
+
+    /// Bytes that were written since the opening, with all that fills blocks up; any thread.
+    package var writtenByteCount: UInt64 { shared.locked { shared.counters.writtenByteCount } }
 
     /// Lets segments be recycled that nobody needs: those with no slot above the lower of the store's checkpoint and the
     /// newest verified snapshot, except for a tail for peers.

@@ -37,8 +37,6 @@ final class LogShared: @unchecked Sendable {
     var lastSequence = LogSequence.none
     /// Everything up to here may be written.
     var submittedSequence = LogSequence.none
-    var writersInFlight = 1
-    var turnaround = TurnaroundMeter()
 
     /// The acceptor's state as the next group will carry it.
     var promised: Ballot
@@ -70,7 +68,6 @@ final class LogShared: @unchecked Sendable {
     var isClosing = false
     var failure: LogFailure?
     var counters = LogCounters()
-    /// What the writer's controller believes, copied for status.
     var controller = GroupCommitController()
 
     init(

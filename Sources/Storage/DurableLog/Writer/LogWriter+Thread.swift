@@ -7,22 +7,16 @@ extension LogWriter {
     func run(_ shared: LogShared) {
         writeLock.lock()
         defer { writeLock.unlock() }
-        var deadline: UInt64?
         while !shared.hasFailed.load(ordering: .acquiring) {
             guard let wait = waitNanoseconds() else {
-                deadline = nil
                 if shared.locked({ shared.isClosing }) { break }
                 sleepUntilWork(shared)
                 continue
             }
-            let now = MonotonicClock.nanoseconds
-            let end = deadline ?? now + wait
-            if wait > 0, now < end {
-                deadline = end
-                sleep(shared, nanoseconds: end - now)
+            if wait > 0 {
+                sleep(shared, nanoseconds: wait)
                 continue
             }
-            deadline = nil
             switch writeGroup() {
             case .wrote: shared.onProgress()
             case .stalled: if !waitForSegment(shared) { return }

@@ -37,7 +37,6 @@ final class LogWriter: @unchecked Sendable {
 
     private let shared: LogShared
     private var mode: SyncMode
-    private(set) var controller = GroupCommitController()
     private var position: WriterPosition
     /// The segment at the position; nil until something is written to it, and after a write that failed.
     private var file: (any File)?
@@ -215,8 +214,8 @@ final class LogWriter: @unchecked Sendable {
         position.isMarked = flags.contains(.mark)
         chosenThroughWritten = header.chosenThrough
         let took = lastWriteNanoseconds - start
-        controller.noteSync(nanoseconds: took)
         shared.locked {
+            shared.controller.noteSync(nanoseconds: took)
             shared.counters.syncTime.add(nanoseconds: took)
             shared.activeByteCountLeft = position.byteCountLeft
             shared.durableGroup = position.groupOrdinal - 1
@@ -259,11 +258,10 @@ final class LogWriter: @unchecked Sendable {
             shared.counters.recordCount += UInt64(group.entries.count)
             shared.counters.payloadByteCount += UInt64(group.payloadByteCount)
             shared.counters.writtenByteCount += UInt64(group.byteCount)
-            shared.turnaround.released(group.writerCount, at: lastWriteNanoseconds)
+            shared.controller.released(group.writerCount, at: lastWriteNanoseconds)
             shared.durableSequence.store(group.lastSequence.rawValue, ordering: .releasing)
             shared.inFlight = nil
             shared.recycle(group)
-            shared.controller = controller
         }
     }
 
@@ -271,12 +269,10 @@ final class LogWriter: @unchecked Sendable {
     func waitNanoseconds() -> UInt64? {
         shared.locked { () throws(Never) -> UInt64? in
             guard shared.isWorkDue else { return nil }
-            if let sample = shared.turnaround.takeSample() { controller.noteTurnaround(nanoseconds: sample) }
             // A full group, or the end of the log, does not wait.
             guard shared.pending.count == 1, !shared.isClosing else { return 0 }
-            return controller.waitNanoseconds(
-                pendingCount: shared.pending[0].writerCount, pendingByteCount: shared.pending[0].byteCount,
-                writersInFlight: shared.writersInFlight)
+            return shared.controller.waitNanoseconds(
+                pendingByteCount: shared.pending[0].byteCount, now: MonotonicClock.nanoseconds)
         }
     }
 }
