@@ -125,6 +125,12 @@ def test_no_write_is_quicker_than_the_slow_disk(bench):
     assert p50["disk +20.0 ms, set/1x1", "floor-wait-50%"] >= 30e6
 
 
+def test_the_writers_of_a_slow_disk_share_one_sync(bench):
+    """In two cohorts, each waiting for the other's sync, eight writers take a quarter of a sync each."""
+    run = bench("slow-disk --delay-microseconds 40000 --writers 8 --wait-percents 0 --rounds 1 --seconds 2 --warm-up-seconds 1 --repeats 0")
+    assert figures(run, "syncs each")["disk +40.0 ms, set/8x1", "aviaryd"] < 0.2
+
+
 def test_counts_keep_their_limits(bench):
     findings = bench("counts --limits", LIMITS)["findings"]
     assert {goal["name"] for goal in findings["goals"]} == {f"{one['subject']}:{one['name']}" for one in findings["figures"]}

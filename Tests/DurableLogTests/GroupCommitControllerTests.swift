@@ -29,6 +29,16 @@ struct GroupCommitControllerTests {
         #expect(wait(GroupCommitController()) == 0)
     }
 
+    @Test("it does not wait for writers who are quick on average, and often not")
+    func unreliable() {
+        var controller = controller(sync: 10_000_000, turnaround: 4_000_000)
+        for round in 0..<20 {
+            controller.arrived(64) { round % 2 == 0 ? 1_000_000 : 7_000_000 }
+            controller.released(64, at: 0)
+        }
+        #expect(wait(controller) == 0)
+    }
+
     @Test("it never waits past half a sync, whatever it measured")
     func halfASync() {
         var random = SplitMix64(seed: 7)

@@ -24,6 +24,20 @@ struct CheckpointScheduleTests {
         #expect(!schedule.mustWait(options) && schedule.isCheckpointDue(now: tick(2), options: options))
     }
 
+    @Test("lonely writes count with the blocks that they fill, so that the log does not grow to gigabytes")
+    func blocksOnDisk() {
+        var (schedule, count) = (CheckpointSchedule(), 0)
+        while !schedule.isSnapshotDue(now: tick(1), storeByteCount: 0, options: options), count < 100_000 {
+            count += 1
+            schedule.noteApplied(commands: 1, bytes: 170, deltaByteCount: 1, nanoseconds: 1)
+            schedule.noteWritten(byteCount: 4_096)
+            guard schedule.isCheckpointDue(now: tick(1), options: options) else { continue }
+            schedule.checkpointBegan(now: tick(1), isNew: true)
+            schedule.checkpointEnded(slot: Slot(rawValue: UInt64(count)), deltaByteCount: 1)
+        }
+        #expect(count * 4_096 == options.logByteCountPerSnapshot && schedule.checkpointSlot.rawValue == count)
+    }
+
     @Test("what was looked up beforehand counts as others took that were not, and before those as nothing")
     func prefetched() {
         var schedule = CheckpointSchedule()

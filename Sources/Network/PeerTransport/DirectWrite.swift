@@ -9,6 +9,9 @@ package final class DirectWrite: ChannelOutboundHandler {
     package typealias OutboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 
+    /// Who writes more counts on the channel to say that it is behind, and then that it no longer is.
+    private static let byteCountMax = 1 << 15
+
     private let descriptor: SystemPackage.FileDescriptor
     private let channel: any Channel
     /// Writes that the channel has, and has not finished.
@@ -37,7 +40,7 @@ package final class DirectWrite: ChannelOutboundHandler {
     package func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         var bytes = unwrapOutboundIn(data)
         // The descriptor of a channel that has closed may be somebody else's by now.
-        if isEmpty, promise == nil, channel.isActive {
+        if isEmpty, promise == nil, bytes.readableBytes <= Self.byteCountMax, channel.isActive {
             // An error shows again when the channel writes, and ends it.
             bytes.readWithUnsafeReadableBytes { (try? descriptor.write($0)) ?? 0 }
             if bytes.readableBytes == 0 { return }

@@ -5,7 +5,8 @@
 /// for the other's sync; waiting for those whom the last sync released joins them again. So the controller
 ///
 /// 1. never waits when nine tenths of those are back, and so never with one writer;
-/// 2. never waits on a fast disk, nor when that usually takes most of a sync, as it does where clients come whenever they like;
+/// 2. never waits on a fast disk, nor unless they are reliably back in about half a sync: to wait for clients that come whenever
+///    they like only lengthens the tail;
 /// 3. never waits when the group is so large that more bytes would cost more time;
 /// 4. waits otherwise, until twice the usual time or half a sync has passed since the release.
 ///
@@ -22,6 +23,8 @@ package struct GroupCommitController: Sendable, Equatable {
     package private(set) var syncNanoseconds: UInt64 = 0
     /// The time from the end of a sync until nine tenths of the writers it released were back; 0 before it is known.
     package private(set) var turnaroundNanoseconds: UInt64 = 0
+    /// How far single times lie from that, on average.
+    private var deviationNanoseconds: UInt64 = 0
     private var releasedAt: UInt64 = 0
     /// Writers that must still arrive for that.
     private var missingCount = 0
@@ -49,7 +52,7 @@ package struct GroupCommitController: Sendable, Equatable {
     /// How long to wait from now on for more records; 0 means write.
     func waitNanoseconds(pendingByteCount: Int, now: UInt64) -> UInt64 {
         guard missingCount > 0, pendingByteCount < Self.fullByteCount, syncNanoseconds >= Self.fastSyncNanoseconds,
-            turnaroundNanoseconds * 10 < syncNanoseconds * 6
+            (turnaroundNanoseconds + 2 * deviationNanoseconds) * 10 < syncNanoseconds * 6
         else { return 0 }
         let end = releasedAt + min(syncNanoseconds / 2, 2 * turnaroundNanoseconds)
         return end - min(end, now)
@@ -58,6 +61,10 @@ package struct GroupCommitController: Sendable, Equatable {
     /// A pause of the clients must not be remembered for long.
     private mutating func noteTurnaround(at now: UInt64) {
         let time = min(now - min(now, releasedAt), 2 * syncNanoseconds)
+        if turnaroundNanoseconds > 0 {
+            deviationNanoseconds = Self.average(
+                deviationNanoseconds, max(time, turnaroundNanoseconds) - min(time, turnaroundNanoseconds))
+        }
         turnaroundNanoseconds = Self.average(turnaroundNanoseconds, max(time, 1))
     }
 
