@@ -7,7 +7,6 @@ import pytest
 from scenarios import access, multis, quotas, sessions, watches, znodes
 from scenarios.differences import DIFFERENCES
 from support.differential import compare, play
-from support.server import four_letter_word
 
 MODULES = [sessions, znodes, multis, access, watches, quotas]
 
@@ -19,24 +18,11 @@ def scenarios():
                 yield pytest.param(scenario, id=f"{module.__name__.removeprefix('scenarios.')}-{name}")
 
 
-def expired_session_count(server) -> int:
-    figures = dict(line.split("\t", 1) for line in four_letter_word(server.port, b"mntr").decode().splitlines())
-    return int(figures.get("zk_stale_sessions_expired", 0))
-
-
-def play_alone(scenario, server):
-    """Once more if a session that another test had left ended meanwhile: that takes a zxid."""
-    while True:
-        before = expired_session_count(server)
-        told = play(scenario, server)
-        if expired_session_count(server) == before:
-            return told
-
-
 @pytest.mark.parametrize("scenario", list(scenarios()))
-def test_same_answers(scenario, oracle, shared):
+def test_same_answers(scenario, oracle, server):
+    """With a server of its own: sessions, containers and timed znodes that other tests leave take a zxid when they end."""
     theirs = play(scenario, oracle)
-    ours = play_alone(scenario, shared)
+    ours = play(scenario, server.start())
     problems = compare(scenario.__name__, theirs, ours, DIFFERENCES)
     assert not problems, "\n".join([f"{scenario.__name__}: {scenario.__doc__}"] + problems)
 

@@ -36,15 +36,17 @@ struct ControlSocketTests {
     @Test("a question is answered, in a directory of any length, and after a process that was killed")
     func answers() async throws {
         try await withScratchDirectory { scratch in
-            let long = scratch + "/" + String(repeating: "d", count: 200)
-            try RealFileSystem().createDirectory(FilePath(long))
-            for directory in [scratch, long] {
+            // Every length around that which an address has room for.
+            for length in Array(1...110) + [200] {
+                let directory = scratch + "/" + String(repeating: "d", count: length)
+                try RealFileSystem().createDirectory(FilePath(directory))
                 // Not stopped in order: the file of the socket stays.
-                _ = try await echo(in: directory)
+                let first = try await echo(in: directory)
                 let second = try await echo(in: directory)
                 let answer = try await ControlClient.ask(ControlMessage(("command", "hello")), in: directory)
                 #expect(answer == ControlMessage(("heard", "hello")))
                 await second.stop()
+                await first.stop()
                 await #expect(throws: ControlClient.NoServer.self) {
                     try await ControlClient.ask(ControlMessage(("command", "hello")), in: directory)
                 }

@@ -66,12 +66,12 @@ package struct ControlMessage: Equatable, Sendable {
 /// Where the socket of a data directory lies: `control/socket` in it.
 ///
 /// The directory `control` is its owner's alone, whatever the data directory is, so that nobody else can connect. An address
-/// has room for 107 bytes; a longer path is reached through an open descriptor of its directory, as long as this lives.
+/// of swift-nio has 103 bytes; a longer path is reached through an open descriptor of its directory, as long as this lives.
 final class ControlAddress: Sendable {
     let socketPath: String
     private let descriptor: FileDescriptor?
 
-    private static let pathByteCountMax = 107
+    private static let pathByteCountMax = 103
 
     /// - Parameter isMade: the directory of the socket is made if it is missing.
     init(in dataDirectory: String, isMade: Bool) throws {

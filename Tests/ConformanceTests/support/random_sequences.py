@@ -307,7 +307,9 @@ class Generator:
             (Op.SET_WATCHES, "setWatches", [ONCE] * 3),
             (Op.SET_WATCHES_2, "setWatches2", [ONCE] * 3 + [PERSISTENT_WATCH, RECURSIVE_WATCH]),
         ))  # fmt: skip
-        lists = [[self.path() for _ in range(self.random.choice((0, 0, 1, 2)) * (kind in self.watches))] for kind in kinds]
+        # ZooKeeper tells what was missed even of a znode that may not be read; `test_access.py` sees that we do not.
+        wanted = [kind for kind in self.watches if kind != ONCE or not self.has_access_lists]
+        lists = [[self.path() for _ in range(self.random.choice((0, 0, 1, 2)) * (kind in wanted))] for kind in kinds]
         body = Writer()
         for paths in lists:
             body.strings(paths)
