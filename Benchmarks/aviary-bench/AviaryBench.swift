@@ -21,7 +21,8 @@ struct AviaryBench: AsyncParsableCommand {
         subcommands: [
             ServerCommand.self, ClusterCommand.self, ReadsCommand.self, EmbeddedCommand.self, RecoveryCommand.self,
             SweepCommand.self, ScaleCommand.self, CrowdCommand.self, TimelineCommand.self, SlowDiskCommand.self,
-            CountsCommand.self, GoalsCommand.self, CompareCommand.self, FloorServerCommand.self, DiskCommand.self,
+            CoresCommand.self, CountsCommand.self, GoalsCommand.self, CompareCommand.self, FloorServerCommand.self,
+            DiskCommand.self,
             LMDBCommand.self,
         ],
         defaultSubcommand: ServerCommand.self)

@@ -17,15 +17,12 @@ struct FloorServerCommand: ParsableCommand {
     var valueByteCount = 100
     @Option(help: "Where the log's file is made; a real disk.")
     var directory = ".aviary-bench"
-    @Option(help: "How long each group waits for more writes before it is written.")
-    var waitMicroseconds: UInt32 = 0
 
     func validate() throws { try check(valueByteCount, in: 0...Workload.valueByteCountMax, "--value-bytes") }
 
     func run() throws {
         var server = try FloorServer(
             directory: try ScratchDirectory.prepare(directory), port: port, valueByteCount: valueByteCount)
-        server.waitNanoseconds = UInt64(waitMicroseconds) * 1000
         print("listening on 127.0.0.1:\(server.port)")
         flushOutput()
         try server.run()

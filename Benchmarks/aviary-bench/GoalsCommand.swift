@@ -53,7 +53,7 @@ struct GoalsCommand: AsyncParsableCommand {
     func run() async throws {
         let recipes = try choice.ownTrees("aviaryd,zookeeper" + (tuned ? ",zookeeper-tuned" : ""))
         let experiment = Experiment(recipes, rounds.options, directory: try common.prepareDirectory())
-        var findings = Findings()
+        var findings = try experiment.floorOfTails()
         for part in Part.allCases where parts.isEmpty || parts.contains(part) {
             findings.add(try await measure(part, experiment))
         }

@@ -8,7 +8,7 @@ struct SlowDiskCommand: ParsableCommand {
         abstract: "Adds a delay to each durable write, and compares with fixed ways of grouping writes.",
         discussion: """
             The delay comes from a small library that is compiled with cc and loaded into each server. A writer is a \
-            connection with one set in flight. The fixed policies are the bare server's (see help floor-server): a \
+            connection with one set in flight. The fixed policies are aviaryd's with aviary.groupWaitMicroseconds: a \
             group that could be written waits a fixed time for more. The first server is compared with the best of \
             them, case by case.
             """)

@@ -7,7 +7,7 @@ struct SlowDiskOptions: ParsableArguments {
     var delayMicroseconds = NumberList(100, 1000, 10_000)
     @Option(help: "How many write to a slow disk at once, separated by commas.")
     var writers = NumberList(1, 8, 64, 512)
-    @Option(help: "The fixed waits of the floor, as shares of the delay, separated by commas.")
+    @Option(help: "The fixed waits, as shares of the delay, separated by commas.")
     var waitPercents = NumberList(0, 5, 20, 50)
 
     func validate() throws {

@@ -23,6 +23,7 @@ def pytest_addoption(parser):
     parser.addoption("--moments", type=int, default=10, help="how many moments of the past are brought back")
     parser.addoption("--sequences", type=int, default=4, help="how many random sequences are played to each server")
     parser.addoption("--seed", type=int, default=None, help="the seed of a workload, to play it again")
+    parser.addoption("--client-loops", type=int, help="aviary.clientLoops of every server that has settings")
     parser.addoption("--former", help="an aviaryd of an earlier version, for the test of an upgrade")
     parser.addoption("--zookeeper-jars", help="a folder with the jars of another version of ZooKeeper")
     parser.addoption(
@@ -34,6 +35,7 @@ def pytest_addoption(parser):
 def pytest_configure(config):
     if config.getoption("--aviaryd"):
         Aviary.executable = pathlib.Path(config.getoption("--aviaryd")).resolve()
+    Aviary.client_loops = config.getoption("--client-loops")
     if config.getoption("--zookeeper-jars"):
         ZooKeeper.classpath = f'{config.getoption("--zookeeper-jars")}/*'
 

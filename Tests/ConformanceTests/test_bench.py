@@ -122,13 +122,21 @@ def test_a_timeline_shows_its_event(bench, replicas, seconds, event):
 def test_no_write_is_quicker_than_the_slow_disk(bench):
     p50 = figures(bench(f"slow-disk --delay-microseconds 20000 --writers 1 --wait-percents 50 {BRIEF}"), "p50")
     assert p50["disk +20.0 ms, set/1x1", "aviaryd"] >= 20e6
-    assert p50["disk +20.0 ms, set/1x1", "floor-wait-50%"] >= 30e6
+    assert p50["disk +20.0 ms, set/1x1", "wait-50%"] >= 30e6
 
 
 def test_the_writers_of_a_slow_disk_share_one_sync(bench):
     """In two cohorts, each waiting for the other's sync, eight writers take a quarter of a sync each."""
     run = bench("slow-disk --delay-microseconds 40000 --writers 8 --wait-percents 0 --rounds 1 --seconds 2 --warm-up-seconds 1 --repeats 0")
     assert figures(run, "syncs each")["disk +40.0 ms, set/8x1", "aviaryd"] < 0.2
+
+
+def test_client_loops_take_the_sockets_off_the_engine(bench):
+    """With one loop a request costs it a read and a write; with more it only wakes them, once for many requests."""
+    run = bench(f"cores --loops 0,2 --workloads get/64x1 {BRIEF} --seconds 1")
+    calls, crossings = figures(run, "its reads and writes"), figures(run, "crossings each")
+    assert calls["get/64x1", "loops-0"] >= 1.9 and crossings["get/64x1", "loops-0"] == 0
+    assert calls["get/64x1", "loops-2"] < 1 and 0 < crossings["get/64x1", "loops-2"] < 1
 
 
 def test_counts_keep_their_limits(bench):
@@ -146,7 +154,7 @@ def test_every_goal_is_printed_with_its_bound(bench):
     sizes = "--znodes 20000 --connections 20 --delay-microseconds 1000 --writers 4 --wait-percents 0"
     goals = bench(f"goals --no-tuned {sizes} {BRIEF}")["findings"]["goals"]
     assert [round(goal["bound"], 2) for goal in goals if "old values" not in goal["name"]] == [
-        1.1, 1.5, 0.85, 0.8, 0.8, 0.65, 0.5, 0.5, 6, 0.25, 5, 2, 0.8, 0.33, 1.1, 0.85, 0.95,
+        0.85, 0.8, 0.8, 0.65, 0.5, 1.1, 1.5, 0.5, 6, 0.25, 5, 2, 0.8, 0.33, 1.1, 0.85, 0.95,
     ]
     for goal in goals:
         if "measured" in goal:

@@ -14,8 +14,10 @@ def resident_byte_count(server) -> int:
 
 
 @pytest.mark.slow
-def test_idle_connections(server, report):
-    """At most 6 KB each, with its session."""
+@pytest.mark.parametrize("loops, kibibytes", [(0, 6), (2, 8)])
+def test_idle_connections(server, report, loops, kibibytes):
+    """With its session."""
+    server.settings["aviary.clientLoops"] = loops
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 4_096)), hard))
     server.start()
@@ -32,7 +34,7 @@ def test_idle_connections(server, report):
         connect(count)
         each = (resident_byte_count(server) - before) / count
         report(f"an idle connection costs {each:.0f} bytes")
-        assert each <= 6 * 1024
+        assert each <= kibibytes * 1024
     finally:
         for wire in wires:
             wire.close()

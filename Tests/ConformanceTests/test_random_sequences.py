@@ -47,6 +47,8 @@ class Comparison:
 
     def problem(self, steps: list[Step]) -> str | None:
         """Plays a sequence to both, and gives the first line that differs with no reason written down, and those before it."""
+        if time.monotonic() - self.started > LIFE_SECONDS:
+            self.restart()
         players = [Player([self.oracle] * len(self.ours)), Player(self.ours)]
         plays = [self.pool.submit(player.play, steps) for player in players]
         concurrent.futures.wait(plays)
@@ -73,8 +75,6 @@ class Comparison:
         self.started = time.monotonic()
 
     def check(self, seed: int):
-        if time.monotonic() - self.started > LIFE_SECONDS:
-            self.restart()
         steps = Generator(seed, self.is_old).sequence(LENGTH)
         if not self.differs(steps):
             return

@@ -50,6 +50,7 @@ struct Settings {
         }
         if let megabytes = file?.snapshotMegabytes { engine.logByteCountPerSnapshot = megabytes * 1_048_576 }
         if let count = file?.commandsPerCheckpointMax { engine.commandsPerCheckpointMax = count }
+        engine.log.groupWaitMicroseconds = file?.groupWaitMicroseconds.map(UInt64.init)
         engine.log.archive = (place.archiveDir ?? file?.archiveDirectory).map { FilePath($0) }
         engine.log.spareCountMaxWithRoom += engine.logByteCountPerSnapshot / engine.log.segmentByteCount
         engine.enforcesQuotas = file?.enforcesQuotas ?? false

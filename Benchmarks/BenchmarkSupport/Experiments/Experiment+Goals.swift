@@ -1,21 +1,57 @@
+import Glibc
+
 /// The project's goals of speed, each with the measurement that it is judged by. The first recipe is aviaryd.
 extension Experiment {
     private typealias Row = (workload: Workload, figure: String, references: [ServerRecipe], limit: Goal.Limit)
 
     private var zooKeepers: [ServerRecipe] { Array(recipes.dropFirst()) }
 
+    /// Bare durable writes, while the processors are idle and while threads of the lowest priority keep all of them busy. A virtual
+    /// machine whose disk is served out of its own share of the host is stopped for milliseconds then: no busy server has a shorter tail.
+    package func floorOfTails() throws -> Findings {
+        var findings = Findings()
+        Progress.say("bare durable writes, with idle and with busy processors")
+        for (_, index) in turns(of: 2, roundCount: options.roundCount) {
+            let stop = StopFlag()
+            var threads: [WorkerThread] = []
+            defer {
+                stop.raise()
+                for thread in threads { thread.join() }
+            }
+            for _ in MachineDescription.allowedProcessors where index == 1 {
+                threads.append(
+                    try WorkerThread {
+                        // SCHED_IDLE: whoever wakes up has the processor at once.
+                        var none = sched_param()
+                        sched_setscheduler(0, 5, &none)
+                        while !stop.isRaised {}
+                    })
+            }
+            let times = try DiskFloor.measure(
+                .directSynchronous, byteCount: 4096, directory: directory,
+                nanoseconds: min(options.roundNanoseconds, 1_000_000_000))
+            for (name, share) in [("p50", 0.5), ("p99.9", 0.999), ("max", 1)] {
+                findings.add(
+                    "bare writes, processors \(index == 0 ? "idle" : "busy")", "floor", name, .nanoseconds,
+                    [Double(times.percentile(share))])
+            }
+        }
+        return findings
+    }
+
+    /// The lonely writer comes last, when the log has its full size, as the floor's has from the start.
     package func goalsOfOneServer() throws -> Findings {
         let floor = [ServerRecipe(name: "floor", program: .floor)]
         return try Experiment(recipes + floor, options, directory: directory).judge(
             "one server",
             [
-                (Workload(.set, 1, 1), "p50", floor, .atMost(1.1)),
-                (Workload(.set, 1, 1), "p99", floor, .atMost(1.5)),
                 (Workload(.set, 16, 8), "rate", floor, .atLeast(0.85)),
                 (Workload(.get, 16, 8), "rate", floor, .atLeast(0.8)),
                 (Workload(.mixed, 16, 8), "rate", floor, .atLeast(0.8)),
                 (Workload(.set, 64, 32), "rate", floor, .atLeast(0.65)),
                 (Workload(.set, 64, 32), "written each", zooKeepers, .atMost(0.5)),
+                (Workload(.set, 1, 1), "p50", floor, .atMost(1.1)),
+                (Workload(.set, 1, 1), "p99", floor, .atMost(1.5)),
             ])
     }
 

@@ -1,17 +1,17 @@
 extension Experiment {
-    /// Sets on a disk that is made slow, beside the floor with several fixed waits before each durable write.
-    ///
-    /// aviaryd has no fixed policy to be switched to. The floor does less work besides, so the comparison is a strict one.
+    /// Sets on a disk that is made slow, beside the first server, an aviaryd, with several fixed waits before each durable write.
     ///
     /// - Parameter waitPercents: the waits, as shares of the delay.
     package func slowDisk(delaysMicroseconds: [Int], writerCounts: [Int], waitPercents: [Int]) throws -> Findings {
+        guard recipes[0].isAviary else { throw BenchmarkError("the first server must be an aviaryd") }
         var all = Findings()
         for delay in delaysMicroseconds {
             let interposer = try Interposer.slowDisk(microseconds: delay, directory: directory)
             defer { interposer.remove() }
             let fixed = waitPercents.map { percent in
-                var recipe = ServerRecipe(name: "floor-wait-\(percent)%", program: .floor)
-                recipe.waitMicroseconds = delay * percent / 100
+                var recipe = recipes[0]
+                recipe.name = "wait-\(percent)%"
+                recipe.settings.append(("aviary.groupWaitMicroseconds", "\(delay * percent / 100)"))
                 return recipe
             }
             let slow = Experiment((recipes + fixed).map(interposer.loaded), options, directory: directory)

@@ -9,7 +9,6 @@ import Glibc
 package struct FloorServer: ~Copyable {
     private static let listenerToken = UInt32.max
     private static let logToken = UInt32.max - 1
-    private static let timerToken = UInt32.max - 2
     private static let inboundCapacity = 1 << 18
 
     private let listener: Int32
@@ -22,10 +21,6 @@ package struct FloorServer: ~Copyable {
     private var waiting: [UnsafeMutablePointer<FloorConnection>] = []
     /// The number of the group that is being filled; the one before it is with the log's thread, or durable.
     private var group: UInt64 = 1
-    private let timer = benchmark_timer_create()
-    private var isTimerSet = false
-    /// How long a group that could be written waits for more: a fixed policy, to compare one that adapts with.
-    package var waitNanoseconds: UInt64 = 0
     /// The port it listens on, of 127.0.0.1.
     package let port: UInt16
 
@@ -57,9 +52,7 @@ package struct FloorServer: ~Copyable {
             for connection in connections { drop(connection) }
             close(listener)
             close(poll)
-            close(timer)
         }
-        _ = benchmark_poll_watch(poll, timer, Self.timerToken, UInt32(BENCHMARK_POLL_READABLE), 1)
         let events = UnsafeMutablePointer<benchmark_poll_event>.allocate(capacity: 256)
         defer { events.deallocate() }
         while stop?.isRaised != true {
@@ -70,20 +63,11 @@ package struct FloorServer: ~Copyable {
                     acceptAll()
                 } else if token == Self.logToken {
                     try complete()
-                } else if token == Self.timerToken {
-                    benchmark_timer_set(timer, 0)
-                    isTimerSet = false
-                    handOver()
                 } else if connections[Int(token)].pointee.isClosing == false {
                     try receive(connections[Int(token)])
                 }
             }
-            if waitNanoseconds == 0 {
-                handOver()
-            } else if !isTimerSet, !log.isWriting, log.filledByteCount > 0 {
-                benchmark_timer_set(timer, monotonicNanoseconds() + waitNanoseconds)
-                isTimerSet = true
-            }
+            handOver()
         }
     }
 

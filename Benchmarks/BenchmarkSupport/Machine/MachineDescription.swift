@@ -93,3 +93,16 @@ package struct MachineDescription: Sendable {
     private static let buildWarnings: [String] = []
     #endif
 }
+
+extension MachineDescription {
+    /// The numbers of the processors that this process may run on.
+    static var allowedProcessors: [Int] {
+        let line = TextFile.read("/proc/self/status")?.split(separator: "\n").first {
+            $0.hasPrefix("Cpus_allowed_list")
+        }
+        return (line ?? "").drop { !$0.isNumber }.split(separator: ",").flatMap { range in
+            let ends = range.split(separator: "-").compactMap { Int($0) }
+            return stride(from: ends.first ?? 0, through: ends.last ?? -1, by: 1)
+        }
+    }
+}

@@ -89,7 +89,7 @@ package struct ProcessUsage: Sendable {
         return user + system
     }
 
-    private static func threads(of folder: String) -> [String] {
+    static func threads(of folder: String) -> [String] {
         guard let directory = opendir("\(folder)/task") else { return [] }
         defer { closedir(directory) }
         var names: [String] = []

@@ -30,8 +30,6 @@ package struct ServerRecipe: Sendable {
     package var wrapper: [String] = []
     /// How many znodes it is given, if not as many as the others.
     package var keyCount: Int?
-    /// How long each group of the floor waits for more.
-    var waitMicroseconds = 0
 
     package init(name: String, program: Program) {
         self.name = name
@@ -120,7 +118,6 @@ extension ServerRecipe {
                 tool,
                 [
                     "floor-server", "--directory", directory, "--port", "\(port)", "--value-bytes", "\(valueByteCount)",
-                    "--wait-microseconds", "\(waitMicroseconds)",
                 ]
             )
         case .running: throw BenchmarkError("\(name) is not started by this tool")

@@ -141,6 +141,15 @@
         if isAppended == nil { for byte in text.utf8 { append(littleEndian: byte) } }
     }
 
+    /// Appends so many bytes, all of which `fill` must write: one check for a whole record.
+    @inlinable
+    @inline(__always)
+    @unsafe package func append(byteCount: Int, _ fill: (UnsafeMutableRawPointer) -> Void) {
+        reserve(byteCount)
+        unsafe fill(storage + count)
+        count += byteCount
+    }
+
     /// Appends zeros.
     package func append(zeros added: Int) {
         reserve(added)

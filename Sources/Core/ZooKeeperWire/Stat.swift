@@ -55,17 +55,18 @@ package struct Stat: Equatable, Sendable {
     }
 
     package func encode(into builder: ByteBuilder) {
-        builder.reserve(Stat.byteCount)
-        builder.append(bigEndian: czxid)
-        builder.append(bigEndian: mzxid)
-        builder.append(bigEndian: ctime)
-        builder.append(bigEndian: mtime)
-        builder.append(bigEndian: version)
-        builder.append(bigEndian: cversion)
-        builder.append(bigEndian: aversion)
-        builder.append(bigEndian: ephemeralOwner)
-        builder.append(bigEndian: dataLength)
-        builder.append(bigEndian: numChildren)
-        builder.append(bigEndian: pzxid)
+        unsafe builder.append(byteCount: Stat.byteCount) { place in
+            unsafe place.storeBytes(of: czxid.bigEndian, toByteOffset: 0, as: Int64.self)
+            unsafe place.storeBytes(of: mzxid.bigEndian, toByteOffset: 8, as: Int64.self)
+            unsafe place.storeBytes(of: ctime.bigEndian, toByteOffset: 16, as: Int64.self)
+            unsafe place.storeBytes(of: mtime.bigEndian, toByteOffset: 24, as: Int64.self)
+            unsafe place.storeBytes(of: version.bigEndian, toByteOffset: 32, as: Int32.self)
+            unsafe place.storeBytes(of: cversion.bigEndian, toByteOffset: 36, as: Int32.self)
+            unsafe place.storeBytes(of: aversion.bigEndian, toByteOffset: 40, as: Int32.self)
+            unsafe place.storeBytes(of: ephemeralOwner.bigEndian, toByteOffset: 44, as: Int64.self)
+            unsafe place.storeBytes(of: dataLength.bigEndian, toByteOffset: 52, as: Int32.self)
+            unsafe place.storeBytes(of: numChildren.bigEndian, toByteOffset: 56, as: Int32.self)
+            unsafe place.storeBytes(of: pzxid.bigEndian, toByteOffset: 60, as: Int64.self)
+        }
     }
 }

@@ -16,6 +16,7 @@ package struct CheckpointSchedule {
     private(set) var activeReplayNanoseconds: UInt64 = 0
     /// How long a command took to apply, averaged over the last proposals.
     private var commandNanoseconds: UInt64 = 0
+    private var untimedCount = 0
     /// After this many commands the next checkpoint would copy as many pages as one should.
     private var commandCountDue = Int.max
     /// When the last one began.
@@ -61,11 +62,18 @@ package struct CheckpointSchedule {
         }
     }
 
+    /// Whether to measure the next apply. The thread's clock costs two system calls, more than a small proposal of quick commands:
+    /// of those a sample is enough.
+    func isWorthTiming(bytes: Int) -> Bool {
+        bytes >= 16_384 || untimedCount >= 16 || commandNanoseconds == 0 || commandNanoseconds >= 20_000
+    }
+
     /// A proposal was applied.
     ///
-    /// - Parameter nanoseconds: how long that took; nil if its znodes had been looked up before, which a replay must do itself.
+    /// - Parameter nanoseconds: how long that took; nil if it was not measured, or its znodes had been looked up before, which a replay must do itself.
     ///   Then the average of the last proposals counts.
     mutating func noteApplied(commands: Int, bytes: Int, deltaByteCount: Int, nanoseconds: UInt64?) {
+        untimedCount = nanoseconds == nil ? untimedCount + 1 : 0
         if let nanoseconds {
             let each = nanoseconds / UInt64(max(commands, 1))
             commandNanoseconds = commandNanoseconds == 0 ? each : (commandNanoseconds * 7 + each) / 8

@@ -435,7 +435,7 @@ extension ReplicaEngine {
         consensus.start(at: now, into: &effects)
         interpretEffects()
         log.submit()
-        while !consensus.isServing {
+        while !isProposing {
             if let failure = log.failure { throw EngineError(.directoryNotUsable, "\(failure)") }
             if options.log.runsOwnThreads { progress.wait() } else { log.stepWriter() }
             takeDurable()

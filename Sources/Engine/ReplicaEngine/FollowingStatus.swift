@@ -33,7 +33,7 @@ extension ReplicaEngine {
 
     /// How long ago the others were heard of, in milliseconds; known to a leader alone.
     package var silences: [ReplicaID: UInt64] {
-        guard let peers, consensus.isLeader else { return [:] }
+        guard let peers, isLeading else { return [:] }
         return peers.heardTicks.mapValues { now.rawValue - min($0.rawValue, now.rawValue) }
     }
 

@@ -66,7 +66,7 @@ extension ReplicaEngine {
     /// A leader tells the replicas that have clients what is chosen before its own clients get their answers: one of them may
     /// ask there, or have somebody ask there, at once (`Decisions/0009`). What waits for a slot goes along.
     private func tellOthersFirst() {
-        guard let peers, consensus.isServing, mayOthersHaveClients(peers) else { return }
+        guard let peers, isProposing, mayOthersHaveClients(peers) else { return }
         closeCurrent()
         sendOutstanding()
         proposeWaiting()
@@ -90,7 +90,7 @@ extension ReplicaEngine {
         if let installation = peers.installation, installation.isRepair || installation.phase != .receiving {
             return false
         }
-        return consensus.isLeader || !checkpoints.mustWait(options) && !checkpoints.isStuck(options)
+        return isLeading || !checkpoints.mustWait(options) && !checkpoints.isStuck(options)
     }
 
     private func apply(_ slot: Slot, _ batch: ProposalBatch?, _ sequence: LogSequence) {
@@ -99,9 +99,9 @@ extension ReplicaEngine {
         if let batch { releaseBarriers(before: batch) }
         let output = output
         output.removeAll()
-        output.keepsEvents = !watches.isEmpty || keepsAllEvents
-        let isPrefetched = batch?.hidesReplayTime ?? false
-        let start = isPrefetched ? 0 : options.applyClock()
+        output.keepsEvents = !inPlace(&watches) { $0.isEmpty } || keepsAllEvents
+        let isTimed = batch?.hidesReplayTime != true && checkpoints.isWorthTiming(bytes: bytes.count)
+        let start = isTimed ? options.applyClock() : 0
         let (newestFirstSlot, version): (Slot, UInt16)
         var serverChangeCount = 0
         do throws(StorageFault) {
@@ -114,7 +114,7 @@ extension ReplicaEngine {
             (newestFirstSlot, version) = (firstSlot, commandVersion)
             checkpoints.noteApplied(
                 commands: batch?.commandCount ?? 1, bytes: bytes.count, deltaByteCount: deltaByteCount,
-                nanoseconds: isPrefetched ? nil : options.applyClock() - start)
+                nanoseconds: isTimed ? options.applyClock() - start : nil)
         } catch {
             storeFailed("the store could not be read while slot \(slot.rawValue) was applied: \(error)")
             return
@@ -142,7 +142,7 @@ extension ReplicaEngine {
 
     /// Tells an operator that a subtree outgrows its quota: once a minute at most, and one replica alone.
     private func tell(_ excess: QuotaExcess) {
-        guard consensus.isServing else { return }
+        guard isProposing else { return }
         toldQuotas.removeAll { now >= $0.quietUntil }
         guard toldQuotas.count < Self.toldQuotaCountMax,
             !toldQuotas.contains(where: { $0.path == excess.path && $0.isRefused == excess.isRefused })
@@ -254,7 +254,7 @@ extension ReplicaEngine {
         switch event.kind {
         case .opened, .attached:
             // Only a leader watches over sessions; a new one begins with all that there are.
-            if !event.isHidden, !isClustered || consensus.isServing {
+            if !event.isHidden, !isClustered || isProposing {
                 tracker.add(event.session, timeoutMilliseconds: UInt64(event.timeoutMilliseconds), now: now)
             }
         case .closed:

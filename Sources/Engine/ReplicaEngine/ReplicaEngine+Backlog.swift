@@ -31,10 +31,10 @@ extension ReplicaEngine {
     /// know that it is chosen: one of them finds out by leading.
     func yieldIfStuck() {
         guard let peers else { return }
-        if records.isDiskBehind, consensus.isServing { return yieldToQuickerDisks(peers) }
+        if records.isDiskBehind, isProposing { return yieldToQuickerDisks(peers) }
         guard
             isWithoutRoom || cannotCatchUp || isCatchingUp
-                || consensus.isLeader && consensus.isDamaged(appliedSlot.next)
+                || isLeading && consensus.isDamaged(appliedSlot.next)
         else {
             peers.stuckTick = nil
             return
@@ -55,11 +55,11 @@ extension ReplicaEngine {
     }
 
     /// A new leader that lacks values and has no room for them.
-    private var cannotCatchUp: Bool { consensus.isLeader && !consensus.isServing && !hasRoomForValues }
+    private var cannotCatchUp: Bool { isLeading && !isProposing && !hasRoomForValues }
 
     /// A new leader that lacks values which others know to be chosen: nobody can write until it has them.
     private var isCatchingUp: Bool {
-        consensus.isLeader && !consensus.isServing && consensus.chosenThrough < consensus.announcedThrough
+        isLeading && !isProposing && consensus.chosenThrough < consensus.announcedThrough
     }
 
     /// A quorum of others has what waits for the disk of this leader (`Limits.undurableByteCountMax`).
@@ -71,7 +71,7 @@ extension ReplicaEngine {
     }
 
     private var isWithoutRoom: Bool {
-        guard consensus.isServing, let first = proposals.waiting.first else { return false }
+        guard isProposing, let first = proposals.waiting.first else { return false }
         return !hasRoom(for: first)
     }
 }

@@ -93,7 +93,7 @@ extension ReplicaEngine {
     /// Notes that a session was heard of: now as of the last tick, or at a later moment.
     package func touch(_ session: SessionID, at tick: Tick? = nil) {
         tracker.touch(session, now: max(now, tick ?? now))
-        if let peers, !consensus.isLeader { peers.touched.insert(session) }
+        if let peers, !isLeading { peers.touched.insert(session) }
     }
 
     /// The connection of an attachment is gone: its watches go, its session waits for its timeout or a new attachment.
@@ -277,7 +277,7 @@ extension ReplicaEngine {
     /// What this replica decided as the leader is proposed by it, or not at all: another leader decides for itself.
     private func closeDecisions(_ peers: PeerTraffic) {
         guard !peers.decisions.isEmpty else { return }
-        if consensus.isServing {
+        if isProposing {
             proposals.waiting.append(peers.decisions)
             peers.decisions = proposals.makeBatch()
         } else {

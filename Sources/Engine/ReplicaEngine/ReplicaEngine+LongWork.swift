@@ -30,7 +30,7 @@ extension ReplicaEngine {
         let milliseconds = min(max(now.rawValue - last.rawValue, 1), Self.stepMillisecondsMax)
         let stepCount = Int(milliseconds) * Self.stepCountPerMillisecond
         watches.clear(pathCount: stepCount)
-        guard !isClustered || consensus.isServing else { return }
+        guard !isClustered || isProposing else { return }
         findSessions(stepCount)
         expireSessions(stepCount)
         reap(stepCount)
@@ -94,7 +94,7 @@ extension ReplicaEngine {
     /// In the midst of work that cannot be divided, the end of a session with a million ephemerals above all, a leader goes on
     /// to say that it is there.
     func keepInTouch() {
-        guard consensus.isLeader, let outbox = peers?.outbox else { return }
+        guard isLeading, let outbox = peers?.outbox else { return }
         var effects = Effects()
         consensus.keepInTouch(at: options.clock(), into: &effects)
         guard !effects.send.isEmpty else { return }

@@ -156,7 +156,7 @@ extension ReplicaEngine {
     private func takeForwarded(
         _ commands: RawSpan, _ count: Int, from sender: ReplicaID, _ peers: PeerTraffic
     ) {
-        guard consensus.isLeader, commands.byteCount <= Limits.proposalByteCountMax, count > 0,
+        guard isLeading, commands.byteCount <= Limits.proposalByteCountMax, count > 0,
             proposals.waiting.count < Limits.waitingBatchCountMax
         else { return }
         let batch = proposals.makeBatch()
@@ -175,7 +175,7 @@ extension ReplicaEngine {
             offset += 8
             if number < Self.sessionNumberMin {
                 peers?.clocks.heard(WallClockTime(rawValue: Int64(number)), of: sender, own: wallClock(), now: now)
-            } else if consensus.isLeader {
+            } else if isLeading {
                 tracker.touch(SessionID(rawValue: number), now: now)
             }
         }
@@ -235,7 +235,7 @@ extension ReplicaEngine {
     /// Whether a peer need not take part in the command under way, which is alone, as long as it lasts: enough others are
     /// quicker, and no client is there who could wait for it or see that it comes late (`Decisions/0008`).
     private func isSpared(_ replica: ReplicaID, _ peers: PeerTraffic) -> Bool {
-        consensus.isServing && pending.slotCount <= 1 && pending.commandCount <= 1 && !peers.isAwaiting(replica)
+        isProposing && pending.slotCount <= 1 && pending.commandCount <= 1 && !peers.isAwaiting(replica)
             && peers.quickest.areQuicker(than: replica) && !mayHaveClients(replica, peers)
     }
 
@@ -349,7 +349,7 @@ extension ReplicaEngine {
     /// Sends the own batches that the present leader was not sent: into the own proposals, or in messages.
     func sendOutstanding() {
         guard let peers else { return }
-        if consensus.isLeader {
+        if isLeading {
             while let batch = peers.outstanding.nextUnsent() {
                 proposals.waiting.append(batch.isTaken ? batch.copy() : batch)
                 batch.isTaken = true
@@ -407,7 +407,7 @@ extension ReplicaEngine {
         } else {
             guard now >= peers.repeatTick else { return }
             peers.repeatMilliseconds = min(peers.repeatMilliseconds * 2, PeerTraffic.repeatMillisecondsMax)
-            if !consensus.isLeader { peers.outstanding.rewind() }
+            if !isLeading { peers.outstanding.rewind() }
         }
         // A long one needs longer on its way: this is what it takes at 4 MB a second.
         let patience = UInt64(peers.outstanding.firstByteCount / 4_000)
@@ -418,7 +418,7 @@ extension ReplicaEngine {
     func reportTouches() {
         guard let peers, now >= peers.touchTick else { return }
         peers.touchTick = now.adding(milliseconds: PeerTraffic.touchPeriodMilliseconds)
-        guard !peers.touched.isEmpty, !consensus.isLeader, peers.target != .none, let outbox = peers.outbox else {
+        guard !peers.touched.isEmpty, !isLeading, peers.target != .none, let outbox = peers.outbox else {
             peers.touched.removeAll(keepingCapacity: true)
             return
         }

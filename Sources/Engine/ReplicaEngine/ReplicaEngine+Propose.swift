@@ -7,7 +7,7 @@ internal import ZnodeTree
 extension ReplicaEngine {
     /// Gives slots to waiting batches, as far as window, log and delta have room.
     func proposeWaiting() {
-        while consensus.isServing, let batch = proposals.waiting.first, hasRoom(for: batch) {
+        while isProposing, let batch = proposals.waiting.first, hasRoom(for: batch) {
             guard propose(batch) else { break }
         }
         noteCongestion()

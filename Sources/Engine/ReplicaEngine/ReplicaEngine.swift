@@ -42,6 +42,9 @@ package final class ReplicaEngine {
     let wallClock: @Sendable () -> WallClockTime
 
     var consensus: ConsensusReplica
+    var isLeading: Bool { inPlace(&consensus) { $0.isLeader } }
+    /// It leads, and has recovered what its predecessors left.
+    var isProposing: Bool { inPlace(&consensus) { $0.isServing } }
     var effects = Effects()
     let output = ApplyOutput()
     let scratch = ByteBuilder(capacity: 256)

@@ -18,9 +18,14 @@ package enum TLSEvent: Sendable {
 extension ChannelPipeline.SynchronousOperations {
     /// Answers TLS on a channel that was accepted.
     ///
-    /// - Parameter fromServers: who connects shows a server's certificate, too.
-    package func acceptTLS(_ keys: WatchedFiles<TLSKeys>, allowsPlain: Bool, fromServers: Bool = false) throws {
-        try addHandler(FirstByte(keys, allowsPlain: allowsPlain, fromServers: fromServers))
+    /// - Parameters:
+    ///   - fromServers: who connects shows a server's certificate, too.
+    ///   - heard: if events are judged on another loop, completes once `beginning` was; the handshake waits for that.
+    package func acceptTLS(
+        _ keys: WatchedFiles<TLSKeys>, allowsPlain: Bool, fromServers: Bool = false,
+        heard: (() -> EventLoopFuture<Void>)? = nil
+    ) throws {
+        try addHandler(FirstByte(keys, allowsPlain: allowsPlain, fromServers: fromServers, heard: heard))
     }
 
     /// Speaks TLS on a channel that is being connected.
@@ -46,14 +51,19 @@ private final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
     private let keys: WatchedFiles<TLSKeys>
     private let allowsPlain: Bool
     private let fromServers: Bool
+    private let heard: (() -> EventLoopFuture<Void>)?
+    /// What came while that is waited for.
+    private var held: ByteBuffer?
 
-    init(_ keys: WatchedFiles<TLSKeys>, allowsPlain: Bool, fromServers: Bool) {
+    init(_ keys: WatchedFiles<TLSKeys>, allowsPlain: Bool, fromServers: Bool, heard: (() -> EventLoopFuture<Void>)?) {
+        self.heard = heard
         self.keys = keys
         self.allowsPlain = allowsPlain
         self.fromServers = fromServers
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard held?.writeImmutableBuffer(unwrapInboundIn(data)) == nil else { return }
         let isTLS = unwrapInboundIn(data).readableBytesView.first == Self.handshakeRecord
         guard isTLS || allowsPlain else {
             context.fireUserInboundEventTriggered(
@@ -61,6 +71,17 @@ private final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
             return context.close(promise: nil)
         }
         context.fireUserInboundEventTriggered(isTLS ? TLSEvent.beginning : .plain)
+        guard isTLS, let heard else { return leave(context, data, isTLS: isTLS) }
+        held = unwrapInboundIn(data)
+        heard().assumeIsolated().whenSuccess {
+            guard let held = self.held.take() else { return }
+            let pipeline = context.pipeline
+            self.leave(context, NIOAny(held), isTLS: true)
+            pipeline.fireChannelReadComplete()
+        }
+    }
+
+    private func leave(_ context: ChannelHandlerContext, _ data: NIOAny, isTLS: Bool) {
         guard context.channel.isActive else { return }
         let pipeline = context.pipeline.syncOperations
         if isTLS {

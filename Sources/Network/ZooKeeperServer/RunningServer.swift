@@ -82,9 +82,7 @@ package final class RunningServer: Sendable {
         } catch {
             for page in pages { await page.stop() }
             for listener in listeners { try? await listener.close().get() }
-            try? await eventLoop.flatSubmit {
-                opening.value.peers?.stop() ?? eventLoop.makeSucceededVoidFuture()
-            }.get()
+            try? await eventLoop.flatSubmit { opening.value.stop() }.get()
             throw error
         }
     }
@@ -136,7 +134,10 @@ package final class RunningServer: Sendable {
         _ configuration: ServerConfiguration,
         on eventLoop: any EventLoop
     ) async throws -> any Channel {
-        try await ServerBootstrap(group: eventLoop)
+        let (loops, accept) = try await eventLoop.submit {
+            (opening.value.clientLoops, opening.value.acceptor(atSecurePort: place.isSecure))
+        }.get()
+        return try await ServerBootstrap(group: eventLoop, childGroup: loops?.group ?? eventLoop)
             .serverChannelOption(.backlog, value: Int32(clamping: max(configuration.listenBacklog, 1)))
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { channel in
@@ -149,10 +150,8 @@ package final class RunningServer: Sendable {
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             // One read a turn: what came is taken at once, and no read is spent on finding that there is no more.
             .childChannelOption(.maxMessagesPerRead, value: 1)
-            .childChannelOption(.writeBufferWaterMark, value: .init(low: 256 * 1_024, high: 1_024 * 1_024))
-            .childChannelInitializer { channel in
-                eventLoop.makeCompletedFuture { try opening.value.accept(channel, atSecurePort: place.isSecure) }
-            }
+            .childChannelOption(.writeBufferWaterMark, value: ClientConnection.unreadMarks)
+            .childChannelInitializer(accept)
             .bind(host: place.address, port: place.port).get()
     }
 
@@ -171,9 +170,7 @@ package final class RunningServer: Sendable {
         timeout.cancel()
         try await eventLoop.flatSubmit { [server] in server.value.handOver() }.get()
         try await eventLoop.flatSubmit { [server] in server.value.awaitRelease() }.get()
-        try? await eventLoop.flatSubmit { [opening, eventLoop] in
-            opening.value.peers?.stop() ?? eventLoop.makeSucceededVoidFuture()
-        }.get()
+        try? await eventLoop.flatSubmit { [opening] in opening.value.stop() }.get()
         ticker.cancel()
         try await eventLoop.submit { [server, opening] in
             opening.value.forgetServer()

@@ -14,6 +14,7 @@ final class ServerOpening {
     private let eventLoop: any EventLoop
     let logger: Logger
     private let protection: Protection
+    let clientLoops: ClientLoops?
     private let waker: Waker
     private let openEngine: (ReplicationOptions?) throws -> ReplicaEngine
     private(set) var server: ZooKeeperServer?
@@ -42,6 +43,7 @@ final class ServerOpening {
                 state: state,
                 eventLoop: eventLoop, logger: logger, openEngine: open)
         }
+        clientLoops = ClientLoops(count: configuration.clientLoopCount, engine: eventLoop)
     }
 
     /// Opens the engine: at once, or when the cluster is formed.
@@ -61,20 +63,43 @@ final class ServerOpening {
     private func serve(_ engine: ReplicaEngine) -> NIOLoopBound<ZooKeeperServer> {
         let server = ZooKeeperServer(
             engine: engine, configuration: configuration, protection: protection, eventLoop: eventLoop, logger: logger)
+        server.clientLoops = clientLoops
         waker.connect(to: server)
         peers?.connect { [unowned server] in server.peersSpoke() }
         self.server = server
         return NIOLoopBound(server, eventLoop: eventLoop)
     }
 
-    /// Prepares the channel of a client that was accepted.
-    func accept(_ channel: any Channel, atSecurePort: Bool) throws {
-        if let keys = protection.clientKeys, atSecurePort || configuration.security.unifiesClientPort {
-            // Nobody looks at the files before there is a server.
-            if server == nil { keys.lookSoon(logger: logger) }
-            try channel.pipeline.syncOperations.acceptTLS(keys, allowsPlain: !atSecurePort)
+    /// What prepares the channels that are accepted at a port, each on its own loop.
+    func acceptor(atSecurePort: Bool) -> @Sendable (any Channel) -> EventLoopFuture<Void> {
+        let keys = atSecurePort || configuration.security.unifiesClientPort ? protection.clientKeys : nil
+        let opening = NIOLoopBound(self, eventLoop: eventLoop)
+        return { [clientLoops] channel in
+            func addTLS(heard: (() -> EventLoopFuture<Void>)?) throws {
+                guard let keys else { return }
+                try channel.pipeline.syncOperations.acceptTLS(keys, allowsPlain: !atSecurePort, heard: heard)
+            }
+            if let clientLoops { return clientLoops.relay(channel, tls: addTLS) { try opening.value.accept($0) } }
+            return channel.eventLoop.makeCompletedFuture {
+                try addTLS(heard: nil)
+                try opening.value.accept(channel)
+            }
         }
+    }
+
+    /// Ends what was begun here but the server.
+    func stop() -> EventLoopFuture<Void> {
+        let peers = peers?.stop() ?? eventLoop.makeSucceededVoidFuture()
+        return eventLoop.makeFutureWithTask { [clientLoops] in
+            await clientLoops?.stop()
+            try await peers.get()
+        }
+    }
+
+    private func accept(_ channel: any Channel) throws {
         guard let server else {
+            // Nobody looks at the files before there is a server.
+            protection.clientKeys?.lookSoon(logger: logger)
             guard earlyCount < configuration.security.strangersPerAddressMax else {
                 throw ChannelError.operationUnsupported
             }

@@ -18,6 +18,8 @@ package final class ZooKeeperServer {
     let configuration: ServerConfiguration
     let logger: Logger
     let eventLoop: any EventLoop
+    /// Where the sockets lie, if not on that loop.
+    var clientLoops: ClientLoops?
     let authenticator: Authenticator
     let doorkeeper: Doorkeeper
     /// Nil unless the root is to be closed, and is not known to be.
@@ -192,6 +194,7 @@ package final class ZooKeeperServer {
             index += 1
         }
         marked.removeAll(keepingCapacity: true)
+        clientLoops?.flush()
     }
 
     /// Writes to those whose channels have nothing to do but write a little; the others stay marked.
@@ -340,10 +343,7 @@ package final class ZooKeeperServer {
         noteTime()
         let address = channel.remoteAddress
         // The system gives the lowest number that is free, so all below it are in use.
-        let descriptor = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
-            of: NIOBSDSocket.Handle.self
-        ) { Int($0) }
-        let descriptorCount = descriptor ?? 0
+        let descriptorCount = channel.socketNumber
         let descriptorCountMax = DescriptorLimit.countMax
         let reason: String
         if isStopping || stopReason != nil {

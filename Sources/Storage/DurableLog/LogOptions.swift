@@ -25,6 +25,8 @@ package struct LogOptions: Sendable {
     package var archive: FilePath?
     /// Idleness after which the last group gets a mark behind it.
     package var markDelayMilliseconds: UInt64 = 50
+    /// How long each group waits for more, in place of `GroupCommitController`'s own choice: to compare that with.
+    package var groupWaitMicroseconds: UInt64?
     /// Bytes at which a group is closed; a longer record has a group of its own.
     package var groupByteCountMax = Limits.groupByteCountSoftMax
     /// Whether the log has threads of its own; if not, `stepWriter` and `stepPreparer` do their work.

@@ -51,6 +51,7 @@ DIFFERENCES: list[Difference] = [
 #: - In a multi, a time to live that is too long or too short: ZooKeeper ends, and does not start again.
 #: - A createTTL with the flags of a plain create and a time to live of -1: for ZooKeeper a plain create, here an error.
 #: - A watch that is set again on what may not be read: ZooKeeper tells whether it has changed, aviaryd nothing (test_access.py).
+#: - Children of containers: aviaryd deletes a container within a second after the last one, ZooKeeper within a minute.
 #: - The empty path: for ZooKeeper it reads the root, here it is no path.
 #: - Paths with characters that no znode may have because Java writes them as two: ZooKeeper sends them back as no UTF-8.
 IN_RANDOM_SEQUENCES: list[Difference] = [

@@ -206,7 +206,10 @@ class Generator:
 
     def create_of_kind(self, op: int, flags: int, acl: list | None, ttl: int) -> Request:
         path, data = self.new_path(), self.data()
-        if flags in (PERSISTENT, EPHEMERAL, CONTAINER, TTL):
+        if flags == CONTAINER or op == Op.CREATE_CONTAINER:
+            # No later request names it: one that has had a child would be deleted at a moment of the server's choice.
+            path += "-container"
+        elif flags in (PERSISTENT, EPHEMERAL, TTL):
             self.known.setdefault(path, [0, 0])
         elif self.chance(0.5):
             self.known.setdefault(f"{path}{self.random.randrange(5):010d}", [0, 0])

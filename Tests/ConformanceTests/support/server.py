@@ -172,6 +172,7 @@ class Aviary(Server):
 
     name = "aviaryd"
     executable: pathlib.Path | None = None
+    client_loops: int | None = None
 
     def __init__(self, folder: pathlib.Path, port: int | None = None):
         super().__init__(folder, port)
@@ -181,6 +182,8 @@ class Aviary(Server):
             "tickTime": 2000, "maxClientCnxns": 0, "4lw.commands.whitelist": "*", "admin.enableServer": "false",
             "enforceQuota": "true",
         }
+        if self.client_loops is not None:
+            self.settings["aviary.clientLoops"] = self.client_loops
 
     @classmethod
     def find(cls) -> pathlib.Path:

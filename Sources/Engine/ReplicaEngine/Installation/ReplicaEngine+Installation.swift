@@ -39,8 +39,8 @@ extension ReplicaEngine {
         guard peers.installation?.isRepair != true else { return }
         counters.maintenanceTrouble = "\(reason); it is replaced by a snapshot of another replica"
         counters.storeRepairs += 1
-        if consensus.isLeader { transferLeadership() }
-        beginInstallation(from: peers.target == .none || consensus.isLeader ? donor : peers.target, isRepair: true)
+        if isLeading { transferLeadership() }
+        beginInstallation(from: peers.target == .none || isLeading ? donor : peers.target, isRepair: true)
     }
 
     private func beginInstallation(from donor: ReplicaID, isRepair: Bool = false) {

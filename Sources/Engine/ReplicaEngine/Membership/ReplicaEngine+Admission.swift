@@ -20,8 +20,8 @@ extension ReplicaEngine {
     func askForAdmission() {
         guard let peers else { return }
         noteVote(peers)
-        if consensus.isServing { settleMembership(peers) }
-        guard now >= peers.admissionTick, !consensus.isLeader, peers.target != .none, let outbox = peers.outbox,
+        if isProposing { settleMembership(peers) }
+        guard now >= peers.admissionTick, !isLeading, peers.target != .none, let outbox = peers.outbox,
             needsAdmission
         else { return }
         peers.admissionTick = now.adding(milliseconds: Self.admissionPeriodMilliseconds)
@@ -69,7 +69,7 @@ extension ReplicaEngine {
 
     /// Notes that a member was heard of, in the incarnation that votes.
     func noteHeard(_ sender: ReplicaIdentity, _ peers: PeerTraffic) {
-        guard consensus.isLeader, !isAdmissible(sender) else { return }
+        guard isLeading, !isAdmissible(sender) else { return }
         peers.heardTicks[sender.replica] = now
     }
 
@@ -112,7 +112,7 @@ extension ReplicaEngine {
 
     /// The newest membership, if this replica leads and may propose another one now.
     private func settledMembership(_ peers: PeerTraffic) -> Membership? {
-        guard consensus.isServing, appliedSlot.next >= membershipFirstSlot, peers.decisions.isEmpty else { return nil }
+        guard isProposing, appliedSlot.next >= membershipFirstSlot, peers.decisions.isEmpty else { return nil }
         return consensus.memberships.last?.membership
     }
 

@@ -124,7 +124,7 @@ extension ReplicaEngine {
         plan.command.append(to: body)
         batch.append(
             CommandHeader(.setServers, session: .none, attachment: .none), identities: RawSpan(), body: body.bytes)
-        if consensus.isLeader {
+        if isLeading {
             proposals.waiting.append(batch)
         } else if peers.target != .none {
             forward(batch, peers)

@@ -193,7 +193,7 @@ extension ReplicaEngine {
         if now >= ledTick.adding(milliseconds: Self.leaderlessMillisecondsMax) {
             consensus.shunned.removeAll { $0 == own }
         }
-        guard consensus.isServing, consensus.memberships.count == 1, now >= peers.standings.preferenceTick else {
+        guard isProposing, consensus.memberships.count == 1, now >= peers.standings.preferenceTick else {
             return
         }
         let able = voters.filter { replica in

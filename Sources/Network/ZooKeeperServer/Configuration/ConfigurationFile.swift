@@ -17,6 +17,7 @@ package struct ConfigurationFile: Equatable, Sendable {
     package private(set) var snapshotCountKept: Int?
     /// `snapCount`: commands after which a checkpoint is made.
     package private(set) var commandsPerCheckpointMax: Int?
+    package private(set) var groupWaitMicroseconds: Int?
     /// `aviary.peerLogMegabytes`: MiB of log that are kept for servers which were away.
     package private(set) var peerLogMegabytes: Int?
     /// `aviary.snapshotMegabytes`: MiB of log after which a snapshot is made.
@@ -181,6 +182,8 @@ package struct ConfigurationFile: Equatable, Sendable {
             storeGigabytes = integer(entry, 1...65_536, "a number of gigabytes, by default 1024")
         case .archiveDirectory: archiveDirectory = text(entry, "the directory for what the log held")
         case .linearizableReads: server.readsAreLinearizable = flag(entry)
+        case .clientLoops: number(entry, 0...64, "a number of event loops", into: \.clientLoopCount)
+        case .groupWait: groupWaitMicroseconds = integer(entry, 0...5_000_000, "microseconds")
         case .audit: server.isAudited = flag(entry)
         case .reconfiguration: server.isReconfigurable = flag(entry)
         case .standalone: server.voterCountMin = flag(entry) ? 2 : 1

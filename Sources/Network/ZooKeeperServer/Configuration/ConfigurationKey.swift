@@ -29,6 +29,8 @@ enum ConfigurationKey {
     /// A line of `ClusterPolicy`.
     case policy
     case linearizableReads
+    case clientLoops
+    case groupWait
     case audit
     /// `admin.` and what stands behind it.
     case administration(String)
@@ -68,6 +70,8 @@ enum ConfigurationKey {
         "aviary.storeGigabytes": .storeGigabytes,
         "aviary.archiveDir": .archiveDirectory,
         "aviary.linearizableReads": .linearizableReads,
+        "aviary.clientLoops": .clientLoops,
+        "aviary.groupWaitMicroseconds": .groupWait,
         "enforceQuota": .quotaEnforcement,
         "audit.enable": .audit,
         "reconfigEnabled": .reconfiguration,

@@ -31,6 +31,8 @@ package struct ServerConfiguration: Sendable, Equatable {
     package var outstandingRequestsPerConnectionMax = Limits.outstandingRequestsPerConnectionMax
     /// Bytes of replies that a client may leave unread before it is cut off.
     package var unreadReplyByteCountMax = Limits.unreadReplyByteCountMax
+    /// Event loops for the clients' sockets, beside the engine's.
+    package var clientLoopCount = ClientLoops.usualCount
     /// Watches that one connection may hold.
     package var watchesPerConnectionMax = Limits.watchesPerConnectionMax
     /// How long a connection may exist without a session.

@@ -16,7 +16,7 @@ extension ClientConnection {
         case .served: break
         }
         if isPaused || login.isBeingChecked { return true }
-        let outstanding = machine.outstandingCount
+        let outstanding = inPlace(&machine) { $0.outstandingCount }
         if outstanding == 0 { return isBehindInReading }
         return outstanding >= server.configuration.outstandingRequestsPerConnectionMax || server.isCongested
             || isBehindInReading
@@ -31,6 +31,8 @@ extension ClientConnection {
     /// until it has taken what it has. It is more than the channel takes before it says that it is behind: so it will say, too,
     /// when it no longer is.
     static let outputByteCountPause = 2 << 20
+    /// With more unread than the high one a client is behind, until it has less than the low one.
+    static let unreadMarks = ChannelOptions.Types.WriteBufferWaterMark(low: 256 << 10, high: 1 << 20)
     /// Reads that may wait for writes before them: once those are done all of them are answered at once, since the engine
     /// does not wait with what comes behind.
     private static let keptCountPause = 64
@@ -68,7 +70,7 @@ extension ClientConnection {
     func consume(_ buffer: inout ByteBuffer) {
         let consumed = buffer.withUnsafeReadableBytes { bytes in takeFrames(RawSpan(_unsafeBytes: bytes)) }
         buffer.moveReaderIndex(forwardBy: consumed)
-        if isMarked || machine.isFinished { server.mark(self) }
+        if isMarked || isFinished { server.mark(self) }
     }
 
     /// - Returns: how many bytes were used up; all of them if the connection is ending.

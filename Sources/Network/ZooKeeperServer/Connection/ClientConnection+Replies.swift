@@ -62,7 +62,7 @@ extension ClientConnection {
         if request.operation == .reconfig, result.error == .ok { server.holdAnswers(of: self) }
         // Reads that waited for this reply are executed when the slot is delivered: now they would show changes whose
         // events have not been sent.
-        if machine.isReady { server.resuming.append(self) }
+        if inPlace(&machine, { $0.isReady }) { server.resuming.append(self) }
         if isReadHeld { resumeReading() }
     }
 
@@ -111,7 +111,7 @@ extension ClientConnection {
     /// - Returns: false if the connection has ended.
     private func hasRoomForAnswer() -> Bool {
         // To write the last answers ends the connection: this one is to be among them.
-        guard output.readableBytes >= Self.outputByteCountPause, !machine.isFinished else { return true }
+        guard output.readableBytes >= Self.outputByteCountPause, !isFinished else { return true }
         flush()
         if unreadByteCount > Self.unreadAnswerByteCountMax {
             cutOff("\(unreadByteCount) bytes of answers that were asked for at once")
@@ -183,7 +183,7 @@ extension ClientConnection {
             if isChannelEmpty, output.readableBytes <= Self.byteCountPastChannelMax { writePastChannel() }
             if output.readableBytes > 0 { writeToChannel(context) }
         }
-        if machine.isFinished { endChannel(context) }
+        if isFinished { endChannel(context) }
     }
 
     private func writeToChannel(_ context: ChannelHandlerContext) {
@@ -236,7 +236,8 @@ extension ClientConnection {
 
     /// What the channel holds because the client does not take it.
     private var unreadByteCount: Int {
-        (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
+        if let relayed { return relayed.unwrittenByteCount }
+        return (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
     }
 
     private func checkUnreadReplies() {

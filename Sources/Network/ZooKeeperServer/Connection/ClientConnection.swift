@@ -42,6 +42,8 @@ final class ClientConnection: ChannelDuplexHandler {
     var descriptor: SystemPackage.FileDescriptor?
     /// With TLS: what writes the encrypted bytes.
     var directWrite: DirectWrite?
+    /// The channel, if its socket lies on another loop.
+    private(set) var relayed: RelayedChannel?
     /// The bytes of a frame that is not whole yet, or of requests that must wait unread.
     var unread = ByteBuffer()
     /// Bytes of a large frame of which that is the beginning, as counted by the server; else 0.
@@ -97,6 +99,7 @@ final class ClientConnection: ChannelDuplexHandler {
         descriptor = try? context.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
             SystemPackage.FileDescriptor(rawValue: $0)
         }
+        relayed = context.channel as? RelayedChannel
         server.connectionOpened(self)
     }
 
@@ -149,6 +152,7 @@ final class ClientConnection: ChannelDuplexHandler {
     func handlerRemoved(context: ChannelHandlerContext) {
         end()
         descriptor = nil
+        relayed = nil
         self.context = nil
     }
 
@@ -158,6 +162,8 @@ final class ClientConnection: ChannelDuplexHandler {
     }
 
     // MARK: Ends
+
+    var isFinished: Bool { inPlace(&machine) { $0.isFinished } }
 
     var endpoint: String { address?.endpoint ?? "local" }
 

@@ -52,6 +52,8 @@ extension ZooKeeperServer {
             ("packets_sent", "\(statistics.sent)"),
             ("num_alive_connections", "\(connections.count)"),
             ("outstanding_requests", "\(outstandingCount)"),
+            ("client_loops", "\(clientLoops?.lines.count ?? 0)"),
+            ("client_loop_crossings", "\(clientLoops?.crossingCount ?? 0)"),
             ("znode_count", "\(replica.znodeCount)"),
             ("watch_count", "\(replica.watchCount)"),
             ("ephemerals_count", "\(replica.ephemeralCount)"),

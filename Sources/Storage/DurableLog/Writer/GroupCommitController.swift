@@ -29,7 +29,12 @@ package struct GroupCommitController: Sendable, Equatable {
     /// Writers that must still arrive for that.
     private var missingCount = 0
 
-    package init() {}
+    private let fixedNanoseconds: UInt64?
+    /// With a fixed wait: when that of the next group is over.
+    private var fixedEnd: UInt64?
+
+    /// - Parameter fixedNanoseconds: each group waits so long, whatever the rules say.
+    package init(fixedNanoseconds: UInt64? = nil) { self.fixedNanoseconds = fixedNanoseconds }
 
     /// A sync took so long.
     package mutating func noteSync(nanoseconds: UInt64) {
@@ -39,7 +44,7 @@ package struct GroupCommitController: Sendable, Equatable {
     /// A sync has ended and released some writers. Those of the one before took at least until now, if they are not back.
     mutating func released(_ count: Int, at now: UInt64) {
         if missingCount > 0 { noteTurnaround(at: now) }
-        (releasedAt, missingCount) = (now, count - count / 10)
+        (releasedAt, missingCount, fixedEnd) = (now, count - count / 10, nil)
     }
 
     /// Writers have arrived; the clock is asked once a group.
@@ -50,7 +55,12 @@ package struct GroupCommitController: Sendable, Equatable {
     }
 
     /// How long to wait from now on for more records; 0 means write.
-    func waitNanoseconds(pendingByteCount: Int, now: UInt64) -> UInt64 {
+    mutating func waitNanoseconds(pendingByteCount: Int, now: UInt64) -> UInt64 {
+        if let fixedNanoseconds {
+            let end = fixedEnd ?? now + fixedNanoseconds
+            fixedEnd = end
+            return end - min(end, now)
+        }
         guard missingCount > 0, pendingByteCount < Self.fullByteCount, syncNanoseconds >= Self.fastSyncNanoseconds,
             (turnaroundNanoseconds + 2 * deviationNanoseconds) * 10 < syncNanoseconds * 6
         else { return 0 }

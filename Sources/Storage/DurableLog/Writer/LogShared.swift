@@ -68,7 +68,7 @@ final class LogShared: @unchecked Sendable {
     var isClosing = false
     var failure: LogFailure?
     var counters = LogCounters()
-    var controller = GroupCommitController()
+    var controller: GroupCommitController
 
     init(
         fileSystem: any FileSystem, directory: FilePath, options: LogOptions, syncMode: SyncMode,
@@ -81,6 +81,7 @@ final class LogShared: @unchecked Sendable {
         self.identity = recovered.identity
         self.onProgress = onProgress
         self.catalog = catalog
+        controller = GroupCommitController(fixedNanoseconds: options.groupWaitMicroseconds.map { $0 * 1_000 })
         promised = recovered.promised
         chosenThrough = recovered.chosenThrough
         membership = recovered.membership
