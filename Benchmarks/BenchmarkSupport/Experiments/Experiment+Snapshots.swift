@@ -20,6 +20,7 @@ extension Experiment {
                 _ = server.waitUntilIdle()
                 let tail = Double(result.latencies.percentile(0.999))
                 Progress.say("\(workload) \(subject): p99.9 \(Figures.time(tail))")
+                findings.add(subject, server.name, "p99", .nanoseconds, [Double(result.latencies.percentile(0.99))])
                 findings.add(subject, server.name, "p99.9", .nanoseconds, [tail])
                 findings.add(subject, server.name, "checkpoints", .count, [checkpointCount - before])
             }

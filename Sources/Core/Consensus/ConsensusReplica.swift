@@ -90,6 +90,7 @@ package struct ConsensusReplica: Hashable, Sendable {
     package var shunned: [ReplicaID] = []
     /// When the leader was last heard of, or the present wait began.
     var lastContact = Tick(rawValue: 0)
+    private let neverLoaded = NeverLoaded()
     /// How long after `lastContact` an election is due.
     var electionWaitMilliseconds: UInt64 = 0
     /// The leader's connection broke and nobody else was heard of since.

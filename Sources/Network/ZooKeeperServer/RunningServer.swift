@@ -137,11 +137,13 @@ package final class RunningServer: Sendable {
         let (loops, accept) = try await eventLoop.submit {
             (opening.value.clientLoops, opening.value.acceptor(atSecurePort: place.isSecure))
         }.get()
+        for line in loops?.lines ?? [] { _ = try await line.started.get() }
         return try await ServerBootstrap(group: eventLoop, childGroup: loops?.group ?? eventLoop)
             .serverChannelOption(.backlog, value: Int32(clamping: max(configuration.listenBacklog, 1)))
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
+                    if let loops { try channel.pipeline.syncOperations.addHandler(loops.arrivals) }
                     try channel.pipeline.syncOperations.addHandler(AcceptPause(logger: opening.value.logger))
                 }
             }

@@ -43,7 +43,7 @@ final class ServerOpening {
                 state: state,
                 eventLoop: eventLoop, logger: logger, openEngine: open)
         }
-        clientLoops = ClientLoops(count: configuration.clientLoopCount, engine: eventLoop)
+        clientLoops = try ClientLoops(count: configuration.clientLoopCount, engine: eventLoop)
     }
 
     /// Opens the engine: at once, or when the cluster is formed.

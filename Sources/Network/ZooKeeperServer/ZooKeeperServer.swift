@@ -12,6 +12,8 @@ import ZooKeeperWire
 /// inputs of a turn are submitted as they are decoded, and `endOfInput` hands them to the log as one proposal; the log
 /// wakes the loop once per durable group, results become replies, and each connection writes once.
 ///
+/// With many processors the sockets themselves lie on `ClientLoops`.
+///
 /// Thread: confined to its event loop. `RunningServer` is the handle for everybody else.
 package final class ZooKeeperServer {
     let engine: ReplicaEngine

@@ -81,6 +81,11 @@ int64_t aviary_byte_count(int descriptor) {
     return fstat(descriptor, &status) == 0 ? (int64_t)status.st_size : -errno;
 }
 
+int aviary_write_back(int descriptor) {
+    if (RETRY(sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WRITE)) == 0) return 0;
+    return errno == EIO || errno == ENOSPC || errno == EDQUOT ? -errno : 0;
+}
+
 int aviary_resize(int descriptor, uint64_t count) {
     return RETRY(ftruncate(descriptor, (off_t)count)) == 0 ? 0 : -errno;
 }

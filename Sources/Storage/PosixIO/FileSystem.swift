@@ -56,6 +56,9 @@ package protocol File: AnyObject, Sendable {
     /// Makes written bytes durable, and of the metadata what is needed to read them (`fdatasync`).
     func sync() throws(FileError)
 
+    /// Sends what was written on its way to the disk, and makes nothing durable: the next sync then holds up other files' for less time.
+    func writeBack() throws(FileError)
+
     /// Makes bytes and metadata durable (`fsync`). The file's name needs `syncDirectory` beside it.
     func syncAll() throws(FileError)
 
@@ -89,4 +92,8 @@ package struct FileOptions: OptionSet, Hashable, Sendable {
 /// Holds a directory for one opener; released when told so, or with the last reference, or with the process.
 package protocol DirectoryLock: AnyObject, Sendable {
     func release()
+}
+
+extension File {
+    package func writeBack() throws(FileError) {}
 }

@@ -43,6 +43,12 @@ package final class RealFile: File {
         try finish(.sync, aviary_sync_data(descriptor.rawValue), nil)
     }
 
+    /// A failure is that of a sync.
+    package func writeBack() throws(FileError) {
+        try refuseAfterFailure(.sync, nil)
+        try finish(.sync, aviary_write_back(descriptor.rawValue), nil)
+    }
+
     package func syncAll() throws(FileError) {
         try refuseAfterFailure(.sync, nil)
         try finish(.sync, aviary_sync_all(descriptor.rawValue), nil)

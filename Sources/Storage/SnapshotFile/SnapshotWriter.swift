@@ -152,6 +152,8 @@ package final class SnapshotWriter {
             if unsyncedByteCount >= pace.syncByteCount {
                 unsyncedByteCount = 0
                 try file.sync()
+            } else {
+                try file.writeBack()
             }
         } catch {
             throw SnapshotError(error)

@@ -4,7 +4,11 @@ enum DeadRule {
         "func", "var", "let", "struct", "class", "enum", "protocol", "typealias",
     ]
     /// Called by SwiftNIO, and by nobody here.
-    private static let witnesses: Set<String> = ["userInboundEventTriggered", "channelReadComplete", "OutboundIn"]
+    private static let witnesses: Set<String> = [
+        "userInboundEventTriggered", "channelReadComplete", "OutboundIn", "_channelCore", "localAddress0",
+        "remoteAddress0", "register0", "bind0", "connect0", "read0", "write0", "flush0", "close0",
+        "triggerUserOutboundEvent0", "channelRead0", "errorCaught0",
+    ]
     /// Its numbers are ZooKeeper's, all of them.
     private static let tables: Set<String> = ["Sources/Core/ZooKeeperWire/Codes.swift"]
 

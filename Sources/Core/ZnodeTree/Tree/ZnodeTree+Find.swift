@@ -62,6 +62,7 @@ extension ZnodeTree {
         var found: FoundNode?
         if !index.isNone {
             if active[index].isRemoved { return nil }
+            if !wantsData || !active[index].flags.contains(.dataBelow) { return ZnodeTree.found(active[index]) }
             found = ZnodeTree.found(active[index])
         }
         if found == nil || found?.isDataBelow == true && wantsData, let frozen {

@@ -63,6 +63,7 @@ package struct ZnodeTree: ~Copyable {
     let scratch = ByteBuilder(capacity: 1_024)
     let systemValue = ByteBuilder(capacity: 256)
     let pathBuilder = ByteBuilder(capacity: 1_024)
+    private let neverLoaded = NeverLoaded()
 
     /// Opens the tree that a base holds; an empty base gives the tree of a fresh server.
     package static func open(_ base: any ZnodeBase) throws(StorageFault) -> ZnodeTree {

@@ -13,9 +13,13 @@ final class ClientLoops: Sendable {
         let toEngine: Relay<RelayedChannel>
         let toSockets: Relay<SocketEnd>
 
-        init(sockets: any EventLoop, engine: any EventLoop) {
-            toEngine = Relay(from: sockets, to: engine)
-            toSockets = Relay(from: engine, to: sockets)
+        /// The pipes of both.
+        let started: EventLoopFuture<(any Channel, any Channel)>
+
+        init(sockets: any EventLoop, engine: any EventLoop) throws {
+            toEngine = try Relay(from: sockets, to: engine)
+            toSockets = try Relay(from: engine, to: sockets)
+            started = toEngine.start().and(toSockets.start())
         }
     }
 
@@ -28,11 +32,14 @@ final class ClientLoops: Sendable {
 
     let group: MultiThreadedEventLoopGroup
     let lines: [Line]
+    let arrivals = Arrivals()
+    private let engine: any EventLoop
 
-    init?(count: Int, engine: any EventLoop) {
+    init?(count: Int, engine: any EventLoop) throws {
         guard count > 0 else { return nil }
         group = MultiThreadedEventLoopGroup(numberOfThreads: count)
-        lines = group.makeIterator().map { Line(sockets: $0, engine: engine) }
+        self.engine = engine
+        lines = try group.makeIterator().map { try Line(sockets: $0, engine: engine) }
     }
 
     /// Prepares a channel that was accepted; on its loop.
@@ -52,7 +59,12 @@ final class ClientLoops: Sendable {
             try tls(end.heard)
             return try end.attach()
         }
-        .flatMap { (relayed: RelayedChannel) in relayed.eventLoop.submit { try relayed.open(accept) } }
+        .flatMap { (relayed: RelayedChannel) in
+            self.engine.submit {
+                try relayed.open(accept)
+                self.arrivals.remove(channel)
+            }
+        }
     }
 
     /// How often messages went from one loop to another.
@@ -66,10 +78,11 @@ final class ClientLoops: Sendable {
     /// Lets leave what the engine's loop has written; on that loop.
     func flush() { for line in lines { line.toSockets.flush() } }
 
-    /// Ends the loops, with the connections that they still have; before the engine's loop ends.
+    /// Ends the loops, with the connections that they still have; behind the listeners, and before the engine's loop.
     func stop() async {
-        for line in lines { try? await line.toSockets.source.submit { line.toSockets.end() }.get() }
-        for line in lines { try? await line.toEngine.source.submit { line.toEngine.end() }.get() }
+        for end in (try? await engine.submit { self.arrivals.ends }.get()) ?? [] { try? await end.get() }
+        for line in lines { _ = try? await line.started.get() }
         try? await group.shutdownGracefully()
+        for line in lines { try? await line.started.get().0.close() }
     }
 }

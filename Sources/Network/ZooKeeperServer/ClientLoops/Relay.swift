@@ -1,5 +1,8 @@
 import NIOCore
+import NIOPosix
+import PosixIO
 import Synchronization
+import SystemPackage
 
 /// Who is sent messages by a `Relay`.
 protocol RelayReceiver: AnyObject, Sendable {
@@ -8,25 +11,46 @@ protocol RelayReceiver: AnyObject, Sendable {
     func receive(_ message: Message)
 }
 
-/// Carries messages from one event loop to another, in order; all of a turn cross in one task.
-final class Relay<Receiver: RelayReceiver>: @unchecked Sendable {
-    // Confined to `source`, but for the counts.
+/// Carries messages from one event loop to another, in order; all of a turn cross together.
+///
+/// A byte in a pipe announces them, so they take their turn with the other loop's sockets. Tasks would not: a loop runs those until
+/// there are none, and under load would never hear its peers.
+final class Relay<Receiver: RelayReceiver>: ChannelInboundHandler, @unchecked Sendable {
+    // `waiting` is confined to `source`, `taken` to `target`; `sent` is guarded by `lock`.
+
+    typealias InboundIn = ByteBuffer
 
     let source: any EventLoop
     private let target: any EventLoop
+    private let pipe: (readEnd: SystemPackage.FileDescriptor, writeEnd: SystemPackage.FileDescriptor)
+    private let lock = Lock()
     private var waiting: [(Receiver, Receiver.Message)] = []
-    private var isEnded = false
-    /// Tasks that were given to the other loop: the only times that the two touch the same lock.
+    /// Invariant: unless this is empty, a byte is in the pipe, or about to be written or acted upon.
+    private var sent: [(Receiver, Receiver.Message)] = []
+    private var taken: [(Receiver, Receiver.Message)] = []
+    /// Batches that were handed over: the only times that the two loops touch the same lock.
     let crossingCount = Atomic<UInt64>(0)
 
-    init(from source: any EventLoop, to target: any EventLoop) {
+    init(from source: any EventLoop, to target: any EventLoop) throws {
         self.source = source
         self.target = target
+        pipe = try SystemPackage.FileDescriptor.pipe()
     }
+
+    deinit { try? pipe.writeEnd.close() }
+
+    /// Messages are delivered until the channel is closed. Once.
+    func start() -> EventLoopFuture<any Channel> {
+        NIOPipeBootstrap(group: target)
+            .channelOption(.maxMessagesPerRead, value: 1)
+            .channelInitializer { $0.pipeline.addHandler(self) }
+            .takingOwnershipOfDescriptor(input: pipe.readEnd.rawValue)
+    }
+
+    // MARK: The source
 
     func send(_ message: Receiver.Message, to receiver: Receiver) {
         source.assertInEventLoop()
-        guard !isEnded else { return }
         if waiting.isEmpty { source.execute { self.flush() } }
         waiting.append((receiver, message))
     }
@@ -34,16 +58,27 @@ final class Relay<Receiver: RelayReceiver>: @unchecked Sendable {
     /// Does not wait for the end of the turn.
     func flush() {
         guard !waiting.isEmpty else { return }
-        let messages = waiting
-        waiting = []
-        waiting.reserveCapacity(min(messages.count, 64))
+        lock.lock()
+        let isFirst = sent.isEmpty
+        if isFirst { swap(&sent, &waiting) } else { sent += waiting }
+        lock.unlock()
+        waiting.removeAll(keepingCapacity: true)
         crossingCount.add(1, ordering: .relaxed)
-        target.execute { for (receiver, message) in messages { receiver.receive(message) } }
+        // It fails only when the other loop has ended.
+        if isFirst { _ = try? withUnsafeBytes(of: UInt8(0)) { try pipe.writeEnd.write($0) } }
     }
 
-    /// Nothing more is carried: a loop that has ended takes no tasks.
-    func end() {
-        flush()
-        isEnded = true
+    // MARK: The target
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) { deliver() }
+
+    func channelInactive(context: ChannelHandlerContext) { deliver() }
+
+    private func deliver() {
+        lock.lock()
+        swap(&sent, &taken)
+        lock.unlock()
+        for (receiver, message) in taken { receiver.receive(message) }
+        taken.removeAll(keepingCapacity: true)
     }
 }

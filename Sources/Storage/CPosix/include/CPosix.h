@@ -23,6 +23,8 @@ ssize_t aviary_read_at(int descriptor, void *bytes, size_t count, uint64_t offse
 int aviary_write_at(int descriptor, const void *bytes, size_t count, uint64_t offset, size_t *written);
 int aviary_sync_data(int descriptor);
 int aviary_sync_all(int descriptor);
+// Does nothing where the system cannot.
+int aviary_write_back(int descriptor);
 int64_t aviary_byte_count(int descriptor);
 int aviary_resize(int descriptor, uint64_t count);
 // Reserves blocks without writing them; -EOPNOTSUPP where the file system cannot.
