@@ -169,7 +169,8 @@ def test_probes_follow_the_cluster(tmp_path):
         wait_until(lambda: figures(leader).get("zk_synced_followers") == "2", 10, "both follow")
         said = figures(leader)
         assert said["zk_quorum_size"] == "3" and said["zk_peer_state"] == "leading - broadcast"
-        assert int(said["zk_leader_uptime"]) > 0 and "zk_learners" not in figures(cluster.followers()[0])
+        wait_until(lambda: int(figures(leader)["zk_leader_uptime"]) > 0, 10, "it has led for a tick")
+        assert "zk_learners" not in figures(cluster.followers()[0])
         assert f"serverId={leader.number}\n" in four_letter_word(leader.port, b"conf").decode()
         assert f"server {leader.number} of 3, which leads" in get(leader.admin_port, "/")[1]
         check_known(get(leader.admin_port, "/metrics")[1])
