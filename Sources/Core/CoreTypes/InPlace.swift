@@ -7,7 +7,7 @@ package func inPlace<Value, Answer>(_ value: inout Value, _ ask: (inout Value) -
 }
 
 /// As a property of a large struct, keeps the compiler from loading that as a whole: a mutating method would otherwise copy all of it
-/// for each call of a method that is not, a fifth of the time of a read.
+/// for each call of a method that is not.
 package struct NeverLoaded: Hashable, Sendable {
     /// Whatever holds an existential is passed by its address.
     private let nothing: (any Sendable)? = nil

@@ -153,6 +153,7 @@ package final class SnapshotWriter {
                 unsyncedByteCount = 0
                 try file.sync()
             } else {
+                // Durability rests on `finish` alone, which syncs all of the file before it gets its name.
                 try file.writeBack()
             }
         } catch {
