@@ -1,6 +1,7 @@
 """What `aviary-bench` cannot measure gives an error in words and an exit code, and no figure."""
 
 import contextlib
+import os
 import re
 import socket
 import subprocess
@@ -73,6 +74,22 @@ def test_files_that_will_not_do(tmp_path, line, words):
     (tmp_path / "text").write_text("something else\n")
     (tmp_path / "empty").touch()
     assert words in failure(tmp_path, line)
+
+
+@pytest.mark.parametrize("is_there, words", [(False, "there is no aviaryctl"), (True, "Exec format error")])
+def test_a_program_that_does_not_start_ends_nobody_else(tmp_path, is_there, words):
+    """Its number was -1, and to kill that is to kill all processes: so this runs where it can see none but its own."""
+    (tmp_path / "aviaryd").symlink_to(Aviary.executable.resolve())
+    if is_there:
+        (tmp_path / "aviaryctl").touch(0o700)
+    script = 'sleep 300 & "$@"; echo "status $?"; grep -q sleeping /proc/$!/status && echo bystander lives'
+    done = subprocess.run(
+        ["unshare", *([] if os.geteuid() == 0 else ["-Ur"]), "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", script, "sh",
+         Aviary.executable.parent / "aviary-bench", "goals", "snapshot", "--aviaryd", "./aviaryd", "--znodes", "10000",
+         "--seconds", "0.2", *BRIEF.split()],
+        cwd=tmp_path, capture_output=True, text=True, timeout=120)
+    assert done.stdout == "status 1\nbystander lives\n", done.stderr
+    assert words in done.stderr
 
 
 def test_a_server_that_cannot_be_reached(tmp_path):

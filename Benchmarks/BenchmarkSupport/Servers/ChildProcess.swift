@@ -3,6 +3,7 @@ import Glibc
 
 /// A program that this tool started, that writes its output to a file, and that does not outlive it.
 final class ChildProcess {
+    /// Invariant: above 0.
     let process: Int32
     private let name: String
     private let logPath: String
@@ -17,8 +18,10 @@ final class ChildProcess {
         defer { close(log) }
         var words = ([path] + arguments).map { strdup($0) } + [nil]
         defer { for word in words { free(word) } }
-        process = benchmark_spawn(path, &words, log)
-        guard process > 0 else { throw BenchmarkError.system("start", path) }
+        let started = benchmark_spawn(path, &words, log)
+        // Before the last property has its value, so that `deinit` does not run: to kill -1 is to kill every process of the user.
+        guard started > 0 else { throw BenchmarkError.system("start", path) }
+        process = started
     }
 
     deinit { kill() }

@@ -100,9 +100,11 @@ package final class MeasuredServer {
     /// Has the first replica of aviaryd make a checkpoint and a snapshot, by the aviaryctl beside it, and waits for them.
     func takeSnapshot() throws {
         guard case .aviaryd(let path, _) = recipe.program else { throw BenchmarkError("\(name) is no aviaryd") }
-        let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
-        try ChildProcess.run(
-            folder + "aviaryctl", ["snapshot", "\(directory)/1/data"], logPath: "\(directory)/aviaryctl.log")
+        let tool = (path.lastIndex(of: "/").map { String(path[...$0]) } ?? "") + "aviaryctl"
+        guard access(tool, X_OK) == 0 else {
+            throw BenchmarkError("there is no aviaryctl at \(tool): swift build -c release --product aviaryctl")
+        }
+        try ChildProcess.run(tool, ["snapshot", "\(directory)/1/data"], logPath: "\(directory)/aviaryctl.log")
     }
 
     /// Names this server in the errors of `body`.
