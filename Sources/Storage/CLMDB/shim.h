@@ -77,6 +77,11 @@ static inline int aviary_lmdb_release_pages(void *address, size_t byte_count) {
     return madvise(address, byte_count, MADV_DONTNEED) == 0 ? 0 : errno;
 }
 
+/// Lets a fault in a map read its own page alone.
+static inline void aviary_lmdb_read_at_random(void *address, size_t byte_count) {
+    madvise(address, byte_count, MADV_RANDOM);
+}
+
 /// Which file or directory a path names now. Returns 0 or errno.
 static inline int aviary_lmdb_identity(const char *path, uint64_t *device, uint64_t *inode, uint64_t *byte_count) {
     struct stat status;

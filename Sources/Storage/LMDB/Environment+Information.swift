@@ -46,6 +46,12 @@ extension Environment {
         return bounds
     }
 
+    /// Does for a file that has outgrown memory what `EnvironmentOptions.readsAhead` does at the opening. It is advice: nothing is
+    /// said if the system does not take it.
+    package func stopReadingAhead() {
+        if let map = unsafe map { unsafe aviary_lmdb_read_at_random(map, mapByteCount) }
+    }
+
     /// Takes the file's pages out of this process's page tables, so that they no longer count as its memory.
     ///
     /// The mapping is shared and never written, so this drops no data: the page cache keeps what it likes, and a page

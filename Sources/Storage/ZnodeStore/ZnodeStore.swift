@@ -72,7 +72,7 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         self.directory = directory
         self.options = options
         fileSystem = options.fileSystem
-        let memory = MachineMemory.byteCount ?? 0
+        let memory = AllowedMemory.byteCount ?? 0
         residency = Residency(
             environment, byteCountMax: options.residentByteCountMax ?? max(memory / 8, ZnodeStore.residentByteCountMin))
         try checkMarker()
@@ -109,7 +109,7 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         made.readerCountMax = options.readerCountMax
         made.isReadOnly = options.isReadOnly
         let size = (try? RealFileSystem().open(data, []).byteCount()) ?? 0
-        made.readsAhead = options.readsAhead ?? MachineMemory.byteCount.map { size < UInt64($0 / 2) } ?? true
+        made.readsAhead = options.readsAhead(inFileOf: Int(clamping: size))
         return made
     }
 

@@ -9,10 +9,10 @@ package struct ZnodeStoreOptions: Sendable {
     package var readerCountMax = 510
     /// Bytes of the file that may stand in this process's page tables before some are taken out of them again. What is
     /// taken out stays in the page cache: to touch it costs a minor fault for every 64 KiB (about 5 µs), so a bound
-    /// below what is read all the time costs a multiple of the reads themselves. Nil: an eighth of the machine's memory,
+    /// below what is read all the time costs a multiple of the reads themselves. Nil: an eighth of `AllowedMemory`,
     /// and at least 192 MiB.
     package var residentByteCountMax: Int?
-    /// Whether the kernel reads ahead. Nil: as long as the file is smaller than half of the machine's memory.
+    /// Whether the kernel reads ahead. Nil: as long as the file is smaller than half of `AllowedMemory`.
     package var readsAhead: Bool?
     /// Bytes of a file up to which an open reads and checks all of its pages before it maps them.
     package var pagesCheckedByteCountMax = UInt64(Limits.auditedAtOpenByteCountMax)
@@ -22,4 +22,8 @@ package struct ZnodeStoreOptions: Sendable {
     package var isReadOnly = false
 
     package init() {}
+
+    func readsAhead(inFileOf byteCount: Int) -> Bool {
+        readsAhead ?? AllowedMemory.byteCount.map { byteCount < $0 / 2 } ?? true
+    }
 }

@@ -40,6 +40,7 @@ extension ZnodeStore {
         }
         // Room behind the last page guards against damage only; without space for it the checkpoint is durable all the same.
         try? reserveSlack()
+        if !options.readsAhead(inFileOf: usedByteCount) { environment.stopReadingAhead() }
         residency.releaseAfterWork()
     }
 
