@@ -1,3 +1,4 @@
+import Glibc
 import PosixIO
 import SystemPackage
 import TestSupport
@@ -16,6 +17,27 @@ struct RealFileSystemTests {
         #expect(try file.byteCount() == 6)
         try file.resize(to: 3)
         #expect(try read(file, count: 10) == [0, 0, 1])
+    }
+
+    @Test(
+        "a large file goes gradually, and stays whole for who has it open or by another name",
+        arguments: ["", "open", "link"])
+    func removesGradually(keeper: String) throws {
+        let directory = try ScratchDirectory("gradually")
+        let (path, other, files) = (directory.path.appending("a"), directory.path.appending("b"), directory.fileSystem)
+        try files.open(path, [.write, .create]).resize(to: 9 << 20)
+        let reader = keeper == "open" ? try files.open(path, []) : nil
+        if keeper == "link" { try #require(link(path.string, other.string) == 0) }
+        // O_PATH, which is no reader: it lets the test see the file without its name.
+        let handle = Glibc.open(path.string, 0o10000000)
+        defer { close(handle) }
+        try files.removeGradually(path)
+        var status = Glibc.stat()
+        #expect(fstat(handle, &status) == 0)
+        #expect(status.st_size == (keeper.isEmpty ? 1 << 20 : 9 << 20))
+        #expect(try files.exists(path) == false)
+        withExtendedLifetime(reader) {}
+        #expect(throws: FileError(.remove, path, errno: .noSuchFileOrDirectory)) { try files.removeGradually(path) }
     }
 
     @Test("a file that exists is not created again, and one that does not is not opened")

@@ -99,6 +99,31 @@ int aviary_make_directory(const char *path) { return mkdir(path, 0700) == 0 ? 0 
 
 int aviary_rename(const char *source, const char *target) { return rename(source, target) == 0 ? 0 : -errno; }
 
+// Whether nobody can see the bytes of a file any more, not after a crash either: it has no name, that is durable, and a lease is given
+// only to a file's only user. Who opens it during the lease makes the system send a signal, and SIGURG is one that is ignored.
+static int is_unseen(int descriptor, const char *directory, struct stat *status) {
+    int folder = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int is_durable = folder >= 0 && fsync(folder) == 0;
+    if (folder >= 0) close(folder);
+    return is_durable && fstat(descriptor, status) == 0 && S_ISREG(status->st_mode) && status->st_nlink == 0 &&
+           fcntl(descriptor, F_SETSIG, SIGURG) == 0 && fcntl(descriptor, F_SETLEASE, F_WRLCK) == 0 &&
+           fcntl(descriptor, F_SETLEASE, F_UNLCK) == 0;
+}
+
+int aviary_remove_gradually(const char *path, const char *directory) {
+    int descriptor = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    int outcome = aviary_remove(path);
+    if (descriptor < 0) return outcome;
+    struct stat status;
+    if (outcome == 0 && is_unseen(descriptor, directory, &status)) {
+        // Pieces of 2 MiB held a disk up for 2 ms each, 25 MiB at once for 10 ms.
+        off_t piece = status.st_size / 256 > 2 << 20 ? status.st_size / 256 : 2 << 20;
+        for (off_t left = status.st_size - piece; left > 0 && ftruncate(descriptor, left) == 0; left -= piece) usleep(4000);
+    }
+    close(descriptor);
+    return outcome;
+}
+
 int aviary_remove(const char *path) { return remove(path) == 0 ? 0 : -errno; }
 
 int aviary_exists(const char *path) {

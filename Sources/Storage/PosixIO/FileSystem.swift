@@ -17,6 +17,9 @@ package protocol FileSystem: AnyObject, Sendable {
 
     /// Removes a file, or a directory that is empty.
     func remove(_ path: FilePath) throws(FileError)
+    /// The same for a large file, with a second of pauses at most: a disk that is told of free blocks does nothing else meanwhile, so it is told of
+    /// a few at a time. Whoever has the file open, or by another name, keeps all of it.
+    func removeGradually(_ path: FilePath) throws(FileError)
 
     func exists(_ path: FilePath) throws(FileError) -> Bool
 
@@ -96,4 +99,8 @@ package protocol DirectoryLock: AnyObject, Sendable {
 
 extension File {
     package func writeBack() throws(FileError) {}
+}
+
+extension FileSystem {
+    package func removeGradually(_ path: FilePath) throws(FileError) { try remove(path) }
 }

@@ -45,6 +45,11 @@ package final class RealFileSystem: FileSystem {
         if outcome < 0 { throw FileError(.remove, path, errno: Errno(rawValue: -outcome)) }
     }
 
+    package func removeGradually(_ path: FilePath) throws(FileError) {
+        let outcome = unsafe aviary_remove_gradually(path.string, path.removingLastComponent().string)
+        if outcome < 0 { throw FileError(.remove, path, errno: Errno(rawValue: -outcome)) }
+    }
+
     package func exists(_ path: FilePath) throws(FileError) -> Bool {
         let outcome = unsafe path.withPlatformString { unsafe aviary_exists($0) }
         if outcome < 0 { throw FileError(.exists, path, errno: Errno(rawValue: -outcome)) }

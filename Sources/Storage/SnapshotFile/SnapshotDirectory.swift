@@ -51,7 +51,9 @@ package struct SnapshotDirectory: Sendable {
     @discardableResult
     package func keepNewest(_ count: Int) throws(SnapshotError) -> [Slot] {
         let removed = Array(try slots().dropFirst(max(count, 1)))
-        for slot in removed { try remove(path(of: slot)) }
+        for slot in removed {
+            do throws(FileError) { try fileSystem.removeGradually(path(of: slot)) } catch { throw SnapshotError(error) }
+        }
         if !removed.isEmpty { try syncDirectory() }
         return removed
     }

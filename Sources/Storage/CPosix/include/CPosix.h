@@ -32,6 +32,7 @@ int aviary_allocate(int descriptor, uint64_t count);
 int aviary_make_directory(const char *path);
 int aviary_rename(const char *source, const char *target);
 int aviary_remove(const char *path);
+int aviary_remove_gradually(const char *path, const char *directory);
 // 1 if there is such a name (a symbolic link is not followed), 0 if not.
 int aviary_exists(const char *path);
 // All names of a directory but "." and "..", each ended by a zero byte, in memory that the caller frees.
