@@ -29,6 +29,7 @@ extension MetadataStore {
         try await set(path, data, version: version, in: own)
     }
 
+    @inline(__always)
     func set(_ path: String, _ data: [UInt8]?, version: Int32?, in session: LocalSession) async throws(AviaryError)
         -> NodeStat
     {
@@ -91,16 +92,27 @@ extension MetadataStore {
     }
 
     /// Hands a command to the engine and waits for its result: what follows the reply header.
+    ///
+    /// Inlined, since a task that wakes up on another processor fetches each of its frames from afar.
+    @inline(__always)
     func write(
         _ operation: OpCode, _ path: String, mode: NodeMode? = nil, in session: LocalSession,
         _ fill: (ByteBuilder) -> Void
     ) async throws(AviaryError) -> ResultBody {
-        guard isReplica || CallLimit.deadline != nil else {
-            let outcome = await withUnsafeContinuation { writer in
-                driver.submit(kind: operation.rawValue, session: session, completion: .writer(writer), body: fill)
-            }
-            return try outcome.body(of: path, mode: mode)
+        if isReplica || CallLimit.deadline != nil {
+            return try await limitedWrite(operation, path, mode: mode, in: session, fill)
         }
+        let outcome = await withUnsafeContinuation { writer in
+            driver.submit(kind: operation.rawValue, session: session, completion: .writer(writer), body: fill)
+        }
+        return try outcome.body(of: path, mode: mode)
+    }
+
+    /// The same for one who may stop waiting before there is a result.
+    @inline(never)
+    private func limitedWrite(
+        _ operation: OpCode, _ path: String, mode: NodeMode?, in session: LocalSession, _ fill: (ByteBuilder) -> Void
+    ) async throws(AviaryError) -> ResultBody {
         if CallLimit.isOver { throw CallLimit.error(path.short) }
         let mayDrive = CallLimit.deadline == nil
         let result = await LimitedCall.run(grace: CallLimit.graceOfWrites, holding: session) { call in

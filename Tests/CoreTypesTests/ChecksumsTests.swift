@@ -18,6 +18,19 @@ struct ChecksumsTests {
         return (0..<count).map { _ in UInt8(truncatingIfNeeded: generator.next()) }
     }
 
+    @Test(
+        "CRC-32C of runs that go in lanes is that of the table",
+        arguments: [1_535, 1_536, 1_537, 3_072, 4_615, 100_003])
+    func lanes(count: Int) {
+        let bytes = bytes(count, seed: UInt64(count))
+        for start in [0, 0xDEAD_BEEF] as [UInt32] {
+            let (fast, slow) = (
+                crc32c(bytes.span.bytes, continuing: start), crc32cFromTable(bytes.span.bytes, continuing: start)
+            )
+            #expect(fast == slow)
+        }
+    }
+
     @Test("CRC-32C gives the published check value")
     func publishedValues() {
         #expect(checksum(Array("123456789".utf8)) == 0xE306_9283)

@@ -20,12 +20,16 @@ struct WideWriteTests {
         defer { for file in [full, narrow] { try? file.close() } }
         try narrow.writeAll([UInt8](repeating: 0, count: 15 * 4_096))
 
+        func add(_ bytes: ByteBuffer, of number: Int, to file: File) {
+            wide.add(bytes.readableBytesSpan, of: number, to: file)
+        }
+
         for round in 0..<3 as Range<UInt8> {
             var handedBack: [Int: Int] = [:]
-            wide.add(ByteBuffer(repeating: round, count: 77), of: -1, to: full)
-            if round == 0 { wide.add(ByteBuffer(repeating: round, count: 5_000), of: 0, to: narrow) }
+            add(ByteBuffer(repeating: round, count: 77), of: -1, to: full)
+            if round == 0 { add(ByteBuffer(repeating: round, count: 5_000), of: 0, to: narrow) }
             for number in 1..<600 {
-                wide.add(ByteBuffer(repeating: round, count: 100 + number), of: number, to: pipes[number].writeEnd)
+                add(ByteBuffer(repeating: round, count: 100 + number), of: number, to: pipes[number].writeEnd)
             }
             wide.run { number, rest in handedBack[number] = rest.readableBytes }
             #expect(handedBack == (round == 0 ? [-1: 77, 0: 904] : [-1: 77]))

@@ -54,6 +54,23 @@ struct PathRulesTests {
         #expect(reason(deepest + "/a") == .tooDeep)
     }
 
+    /// A path with a letter beyond ASCII is never taken eight bytes at a time, so it tells what the same path is without.
+    @Test("any byte, at any place and behind any other, is judged the same in words as one by one")
+    func inWords() {
+        for count in [9, 10, 16, 17, 18, 27] {
+            for place in 1..<count {
+                for before in "a/.".utf8 {
+                    for byte in UInt8.min...UInt8.max {
+                        var path = Array("/".utf8) + [UInt8](repeating: UInt8(ascii: "a"), count: count - 1)
+                        path[max(place - 1, 1)] = before
+                        path[place] = byte
+                        if fault(path)?.reason != fault(Array("/ü".utf8) + path)?.reason { Issue.record("\(path)") }
+                    }
+                }
+            }
+        }
+    }
+
     @Test("no bytes make it trap, and what it takes is UTF-8")
     func hostileBytes() {
         let seed: UInt64 = 4242

@@ -33,7 +33,7 @@ enum WriteOutcome: Sendable {
     ///
     /// - Parameter mode: of a create.
     func body(of path: String, mode: NodeMode? = nil) throws(AviaryError) -> ResultBody {
-        let name = path.short
+        var name: String { path.short }
         switch self {
         case .applied(.ok, let body): return body
         case .applied(let error, _): throw AviaryError(error, path: path, mode: mode)

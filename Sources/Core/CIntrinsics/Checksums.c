@@ -7,7 +7,7 @@
 
 static uint32_t table[256];
 
-__attribute__((constructor)) static void make_table(void) {
+__attribute__((constructor(101))) static void make_table(void) {
     for (uint32_t index = 0; index < 256; index++) {
         uint32_t crc = index;
         for (int bit = 0; bit < 8; bit++) crc = (crc >> 1) ^ ((crc & 1) ? POLYNOMIAL : 0);
@@ -24,9 +24,40 @@ uint32_t aviary_crc32c_table(uint32_t crc, const void *bytes, size_t count) {
 
 #if defined(__x86_64__)
 
+// The instruction takes three cycles, and another one can begin in each. So long runs go in three lanes of so many bytes.
+#define LANE 512
+
+// What a state becomes behind a lane of zeros, by its four bytes: that is linear, and so is the checksum.
+static uint32_t behind_lane[4][256];
+
+__attribute__((constructor(102))) static void make_lane_table(void) {
+    for (int bit = 0; bit < 32; bit++) {
+        uint32_t state = 1u << bit, *row = behind_lane[bit / 8], mask = 1u << bit % 8;
+        for (int index = 0; index < LANE; index++) state = (state >> 8) ^ table[state & 0xFF];
+        for (uint32_t lower = 0; lower < mask; lower++) row[mask | lower] = row[lower] ^ state;
+    }
+}
+
+static inline uint64_t past_lane(uint64_t state) {
+    return behind_lane[0][state & 0xFF] ^ behind_lane[1][state >> 8 & 0xFF] ^ behind_lane[2][state >> 16 & 0xFF] ^
+           behind_lane[3][state >> 24 & 0xFF];
+}
+
 __attribute__((target("sse4.2"))) static uint32_t crc32c_instruction(uint32_t crc, const void *bytes, size_t count) {
     const uint8_t *at = bytes;
     uint64_t state = (uint32_t)~crc;
+    for (; count >= 3 * LANE; at += 3 * LANE, count -= 3 * LANE) {
+        uint64_t second = 0, third = 0, word;
+        for (int offset = 0; offset < LANE; offset += 8) {
+            memcpy(&word, at + offset, 8);
+            state = __builtin_ia32_crc32di(state, word);
+            memcpy(&word, at + LANE + offset, 8);
+            second = __builtin_ia32_crc32di(second, word);
+            memcpy(&word, at + 2 * LANE + offset, 8);
+            third = __builtin_ia32_crc32di(third, word);
+        }
+        state = past_lane(past_lane(state) ^ second) ^ third;
+    }
     while (count >= 8) {
         uint64_t word;
         memcpy(&word, at, 8);

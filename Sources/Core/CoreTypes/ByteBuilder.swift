@@ -39,6 +39,7 @@
     deinit { unsafe storage.deallocate() }
 
     /// What was written so far.
+    @inlinable
     package var bytes: RawSpan {
         @_lifetime(borrow self)
         get {
@@ -64,6 +65,15 @@
     /// Forgets the bytes and keeps the memory.
     @inlinable
     package func removeAll() { count = 0 }
+
+    /// Forgets the bytes, and gives the memory back if there is more of it than this.
+    package func removeAll(keepingAtMost byteCount: Int) {
+        count = 0
+        guard capacity > byteCount else { return }
+        unsafe storage.deallocate()
+        capacity = 16
+        unsafe storage = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 16)
+    }
 
     /// Forgets all bytes from `count` on.
     package func truncate(to count: Int) {
@@ -122,6 +132,7 @@
 
     /// Appends a copy of a span, which may be one of this builder's own only if no growth is needed.
     @inlinable
+    @inline(__always)
     package func append(_ span: RawSpan) {
         let added = span.byteCount
         reserve(added)

@@ -16,6 +16,9 @@ package func crc32cFromTable(_ bytes: RawSpan, continuing checksum: UInt32 = 0) 
 /// A 64-bit hash of a span under a seed, equal on every machine and for ever: it is written to disk.
 ///
 /// Checksum of the store's rows and summand of the tree's digest. Not for adversaries: its constants are public.
-package func hash64(_ bytes: RawSpan, seed: UInt64 = 0) -> UInt64 {
+package func hash64(_ bytes: RawSpan, seed: UInt64) -> UInt64 {
     unsafe bytes.withUnsafeBytes { unsafe aviary_hash64(seed, $0.baseAddress, $0.count) }
 }
+
+/// The same under the seed 0. No default argument, which across modules is a call of its own.
+package func hash64(_ bytes: RawSpan) -> UInt64 { hash64(bytes, seed: 0) }

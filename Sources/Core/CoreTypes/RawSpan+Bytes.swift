@@ -55,6 +55,7 @@ extension RawSpan {
 
     /// Whether the bytes are those of an ASCII literal.
     @inlinable
+    @inline(__always)
     package func equals(_ literal: StaticString) -> Bool {
         unsafe equals(RawSpan(_unsafeStart: UnsafeRawPointer(literal.utf8Start), byteCount: literal.utf8CodeUnitCount))
     }

@@ -13,7 +13,9 @@ internal import DequeModule
 /// - a command that follows a waiting request is applied after that was executed, so it is not seen too early: no slot
 ///   has commands from both sides of a waiting request, and what waits is executed between slots;
 /// - the sequences of commands are 1, 2, 3, ... without a gap, in the order in which the commands were taken.
+@usableFromInline
 package struct ConnectionStateMachine {
+    @usableFromInline
     package enum Phase: Equatable {
         case awaitingConnect
         /// The client has seen more than this replica has applied: its first frame is judged again when that has grown.
@@ -25,6 +27,15 @@ package struct ConnectionStateMachine {
         case closing
         /// Ended; nothing is sent any more.
         case closed
+
+        /// Written out: from another module the synthesised one is a call through a table.
+        @inlinable
+        package static func == (left: Phase, right: Phase) -> Bool {
+            unsafe unsafeBitCast(left, to: UInt8.self) == unsafeBitCast(right, to: UInt8.self)
+        }
+
+        @inlinable
+        package static func != (left: Phase, right: Phase) -> Bool { !(left == right) }
     }
 
     /// What to do with the first frame.

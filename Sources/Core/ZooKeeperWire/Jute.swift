@@ -45,11 +45,13 @@ package struct JuteReader: ~Escapable {
     /// One byte, true unless it is 0.
     @inlinable
     @_lifetime(self: copy self)
+    @inline(__always)
     package mutating func boolean() throws(JuteError) -> Bool { try byte() != 0 }
 
     /// One byte.
     @inlinable
     @_lifetime(self: copy self)
+    @inline(__always)
     package mutating func byte() throws(JuteError) -> UInt8 { try integer(UInt8.self) }
 
     /// A run of bytes, or nil where the sender wrote null.
@@ -58,6 +60,7 @@ package struct JuteReader: ~Escapable {
     @inlinable
     @_lifetime(self: copy self)
     @_lifetime(copy self)
+    @inline(__always)
     package mutating func buffer() throws(JuteError) -> RawSpan? {
         let start = offset
         let length = try int32()
@@ -76,6 +79,7 @@ package struct JuteReader: ~Escapable {
     @inlinable
     @_lifetime(self: copy self)
     @_lifetime(copy self)
+    @inline(__always)
     package mutating func string() throws(JuteError) -> RawSpan {
         let start = offset
         let length = try int32()
@@ -92,6 +96,7 @@ package struct JuteReader: ~Escapable {
     @inlinable
     @_lifetime(self: copy self)
     @_lifetime(copy self)
+    @inline(__always)
     package mutating func requiredString() throws(JuteError) -> RawSpan {
         let start = offset
         if let value = try buffer() { return value }
@@ -120,6 +125,7 @@ package struct JuteReader: ~Escapable {
     @inlinable
     @_lifetime(self: copy self)
     @_lifetime(copy self)
+    @inline(__always)
     package mutating func bytes(_ count: Int) throws(JuteError) -> RawSpan {
         guard count >= 0, remaining >= count else { throw JuteError(.endOfBytes(wanted: count), offset: offset) }
         let part = span.extracting(offset..<(offset + count))

@@ -10,7 +10,30 @@ import CoreTypes
 package enum PathRules {
     /// - Complexity: O(bytes), no allocation.
     package static func validate(_ path: RawSpan) throws(PathError) {
+        if isPlain(path) { return }
         try unsafe path.withUnsafeBytes { (bytes) throws(PathError) in try unsafe validate(bytes) }
+    }
+
+    /// Whether it is a path as nearly all are, seen eight bytes at a time: short, of printable ASCII, and with no slash at its end or
+    /// before a slash or a dot. Others may be valid too.
+    private static func isPlain(_ path: RawSpan) -> Bool {
+        let count = path.byteCount
+        guard count > 8, count <= 2 * Limits.pathDepthMax, path.byte(at: 0) == slash, path.byte(at: count - 1) != slash
+        else { return false }
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        let slashes = ones &* UInt64(slash)
+        // The high bit of each byte says whether something was seen there.
+        var seen: UInt64 = 0
+        for step in stride(from: 0, to: count - 1, by: 8) {
+            let offset = min(step, count - 9)
+            let (bytes, next): (UInt64, UInt64) = (path.integer(at: offset), path.integer(at: offset + 1))
+            // Above 0x7F; 0x7F; below 0x20.
+            seen |= next | (next &+ ones) | ~(next &+ ones &* 0x60)
+            // A dot is a slash but for its lowest bit.
+            let pairs = (bytes ^ slashes) | ((next | ones) ^ slashes)
+            seen |= (pairs &- ones) & ~pairs
+        }
+        return seen & (ones &* 0x80) == 0
     }
 
     private static func validate(_ bytes: UnsafeRawBufferPointer) throws(PathError) {
@@ -25,10 +48,7 @@ package enum PathRules {
         var depth = 1
         while index < count {
             let byte = unsafe bytes[index]
-            // Most bytes are letters and digits.
-            if byte > slash, byte < 0x7F {
-                index &+= 1
-            } else if byte == slash {
+            if byte == slash {
                 try unsafe checkComponent(bytes, componentStart..<index)
                 index += 1
                 componentStart = index

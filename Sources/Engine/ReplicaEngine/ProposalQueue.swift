@@ -1,5 +1,6 @@
 internal import CoreTypes
 internal import DequeModule
+internal import ZnodeTree
 
 /// Commands on their way to a slot: those of this turn, and closed batches that wait for room.
 struct ProposalQueue {
@@ -28,6 +29,15 @@ struct ProposalQueue {
 
     /// Batches that wait for a slot, that of this turn included.
     var slotCount: Int { waiting.count + (current.isEmpty ? 0 : 1) }
+
+    /// Adds a command to the batch of this turn, unless that is full; an empty one takes any.
+    mutating func hasTaken(_ header: CommandHeader, identities: RawSpan, body: RawSpan, byteCount count: Int) -> Bool {
+        let batch = current
+        guard batch.hasRoom(commandByteCount: count) else { return false }
+        batch.append(header, identities: identities, body: body)
+        byteCount += count
+        return true
+    }
 
     /// Ends the batch of this turn; nil if there is none.
     mutating func closeCurrent() -> ProposalBatch? {

@@ -183,12 +183,11 @@ extension ReplicaEngine {
         let output = output
         // None if nobody watches anything.
         let eventCount = output.events.count
+        let sessionCount = output.sessionEvents.count
         var event = 0
         var session = 0
         for result in output.results {
-            while session < output.sessionEvents.count,
-                output.sessionEvents[session].commandIndex < result.commandIndex
-            {
+            while session < sessionCount, output.sessionEvents[session].commandIndex < result.commandIndex {
                 if event < eventCount { fire(from: &event, through: output.sessionEvents[session].commandIndex) }
                 follow(output.sessionEvents[session])
                 session += 1

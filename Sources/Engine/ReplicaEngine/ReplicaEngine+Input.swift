@@ -75,7 +75,8 @@ extension ReplicaEngine {
         // Sessions still come and go: who reads needs one, and they take little.
         if kind != OpCode.closeSession.rawValue, checkpoints.isStuck(options) { return .diskFull }
         if !isClustered, commandVersion < options.commandVersionMax {
-            wantedCommandVersion = max(wantedCommandVersion, CommandVersion.needed(by: kind, body))
+            let needed = CommandVersion.needed(by: kind, body)
+            if needed > 1 { wantedCommandVersion = max(wantedCommandVersion, needed) }
         }
         let header = CommandHeader(kind: kind, session: session, attachment: attachment, sequence: sequence)
         take(header, identities: identities, body: body)
@@ -261,10 +262,8 @@ extension ReplicaEngine {
             return
         }
         let byteCount = CommandHeader.encodedByteCount + identities.byteCount + body.byteCount
-        if !proposals.current.hasRoom(commandByteCount: byteCount) { closeCurrent() }
-        proposals.current.append(header, identities: identities, body: body)
+        while !proposals.hasTaken(header, identities: identities, body: body, byteCount: byteCount) { closeCurrent() }
         if isClustered { expect(header) }
-        proposals.byteCount += byteCount
         noteCongestion()
     }
 

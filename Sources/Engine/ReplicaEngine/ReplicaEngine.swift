@@ -51,7 +51,10 @@ package final class ReplicaEngine {
     /// The bytes of a no-op.
     let noBytes = ByteBuilder()
     /// Who gets results.
-    var gateways: Gateways
+    var gateways: Gateways {
+        _read { yield unsafe uncheckedGateways }
+        _modify { yield unsafe &uncheckedGateways }
+    }
     /// Watches of all gateways' attachments.
     ///
     /// Without an observer (`didSet`): gateways are of another module, and would copy the whole table with each watch.
@@ -70,17 +73,18 @@ package final class ReplicaEngine {
         _read { yield unsafe uncheckedProposals }
         _modify { yield unsafe &uncheckedProposals }
     }
-    // Touched six times for each command, by methods that call nobody: checking that at run time for overlaps only costs.
-    @exclusivity(unchecked) private var uncheckedProposals = ProposalQueue()
     /// Commands submitted under one number share a slot.
-    package var batchNumber: UInt64 { proposals.batchNumber }
+    package var batchNumber: UInt64 { unsafe inPlace(&uncheckedProposals) { $0.batchNumber } }
     package var isCongested: Bool { proposals.isCongested }
     /// Accepted and not yet applied.
     var pending: PendingValues
     /// What a replica has to do with others; nil alone.
     let peers: PeerTraffic?
     /// What is to be durable and is not yet.
-    var records = RecordQueue()
+    var records: RecordQueue {
+        _read { yield unsafe uncheckedRecords }
+        _modify { yield unsafe &uncheckedRecords }
+    }
     /// Every slot up to here is applied. Invariant: at most `chosenSlot`.
     package internal(set) var appliedSlot: Slot
     var chosenSlot: Slot
@@ -106,11 +110,17 @@ package final class ReplicaEngine {
     /// The highest slot that the log was told to be chosen.
     var notedChosenSlot = Slot.none
     /// The version of commands that is in force; see `ReplicaEngine+Versions.swift`.
-    package internal(set) var commandVersion: UInt16
+    package internal(set) var commandVersion: UInt16 {
+        get { unsafe uncheckedCommandVersion }
+        set { unsafe uncheckedCommandVersion = newValue }
+    }
     /// The version that somebody asked for who has something new to do; counts alone.
     var wantedCommandVersion: UInt16 = 1
     /// The zxid that was given out last.
-    package internal(set) var appliedZxid: Zxid
+    package internal(set) var appliedZxid: Zxid {
+        get { unsafe uncheckedAppliedZxid }
+        set { unsafe uncheckedAppliedZxid = newValue }
+    }
     var barriers: Deque<PendingBarrier> = []
 
     var tracker: SessionTracker
@@ -122,7 +132,10 @@ package final class ReplicaEngine {
     var reaping: ReapSearch
     var idlenessTick: Tick
 
-    var checkpoints = CheckpointSchedule()
+    var checkpoints: CheckpointSchedule {
+        _read { yield unsafe uncheckedCheckpoints }
+        _modify { yield unsafe &uncheckedCheckpoints }
+    }
     /// What the log had written when that was last told to `checkpoints`.
     var notedLogByteCount: UInt64 = 0
     /// What the next checkpoint is made of, until the log has it.
@@ -130,7 +143,19 @@ package final class ReplicaEngine {
     package internal(set) var counters = EngineCounters()
     var snapshotRequests: [SnapshotRequest] = []
     /// Why the engine stopped for good; nil while it serves.
-    package internal(set) var stopReason: String?
+    package internal(set) var stopReason: String? {
+        get { unsafe uncheckedStopReason }
+        set { unsafe uncheckedStopReason = newValue }
+    }
+
+    // Touched for each request, by methods that do not call the engine: checking that at run time for overlaps only costs.
+    @exclusivity(unchecked) private var uncheckedProposals = ProposalQueue()
+    @exclusivity(unchecked) private var uncheckedGateways: Gateways
+    @exclusivity(unchecked) private var uncheckedRecords = RecordQueue()
+    @exclusivity(unchecked) private var uncheckedCheckpoints = CheckpointSchedule()
+    @exclusivity(unchecked) private var uncheckedAppliedZxid: Zxid
+    @exclusivity(unchecked) private var uncheckedCommandVersion: UInt16
+    @exclusivity(unchecked) private var uncheckedStopReason: String?
 
     init(_ parts: EngineParts) {
         options = parts.options
@@ -155,9 +180,9 @@ package final class ReplicaEngine {
         progress = parts.progress
         wallClock = parts.wallClock
         consensus = parts.consensus
-        gateways = Gateways(parts.options.replica, lifeNumber: parts.lifeNumber)
+        unsafe uncheckedGateways = Gateways(parts.options.replica, lifeNumber: parts.lifeNumber)
         appliedSlot = parts.appliedSlot
-        commandVersion = parts.shared.withLock { $0.commandVersion }
+        unsafe uncheckedCommandVersion = parts.shared.withLock { $0.commandVersion }
         // They were made before quotas were counted.
         let hasQuotas = parts.shared.withLock { (try? $0.hasQuotas()) == true }
         if hasQuotas { wantedCommandVersion = CommandVersion.second }
@@ -167,7 +192,7 @@ package final class ReplicaEngine {
         // A leader may still have questions of the life before.
         parts.peers?.readTokenCount = parts.lifeNumber &<< 32
         notedChosenSlot = parts.chosenSlot
-        appliedZxid = parts.appliedZxid
+        unsafe uncheckedAppliedZxid = parts.appliedZxid
         replay = parts.replay
         now = parts.now
         openTick = parts.now

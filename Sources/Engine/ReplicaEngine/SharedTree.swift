@@ -1,5 +1,7 @@
+package import CoreTypes
 internal import Synchronization
 package import ZnodeTree
+package import ZooKeeperWire
 
 /// The tree, and the one lock that guards it: the engine applies under it, readers on other threads look under it.
 ///
@@ -20,6 +22,11 @@ package final class SharedTree: @unchecked Sendable {
         _ body: (inout ZnodeTree) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         try lock.withLock { _ throws(Failure) in unsafe try body(&tree) }
+    }
+
+    /// `ZnodeTree.getData` under the lock: from another module `withLock` is generic code, which costs as much as this read.
+    package func getData(_ path: RawSpan, identities: RawSpan, into bytes: ByteBuilder) throws(TreeFailure) -> Stat {
+        try withLock { tree throws(TreeFailure) in try tree.getData(path, identities: identities, into: bytes) }
     }
 
     /// Puts another tree in the place of this one; readers wait meanwhile. If `body` throws, the old one stays.

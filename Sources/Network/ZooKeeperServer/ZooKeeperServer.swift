@@ -42,6 +42,9 @@ package final class ZooKeeperServer {
     /// Scratch for encoding one reply; used and emptied within one call.
     let scratch = ByteBuilder(capacity: 4_096)
 
+    /// What a channel is given to write; its memory is used again if that has written everything.
+    var channelBytes = ByteBuffer()
+
     /// Of the request that is being answered: what its lists went through.
     var seenZnodeCount = 0
 
@@ -58,7 +61,7 @@ package final class ZooKeeperServer {
         didSet { engine.isSlotEndAwaited = !resuming.isEmpty }
     }
     private let wideWrite = WideWrite<ClientConnection>()
-    private var isTurnEndScheduled = false
+    @exclusivity(unchecked) private var isTurnEndScheduled = false
     /// When connections are looked at next.
     private var connectionCheckAt: Int64 = 0
     @exclusivity(unchecked) private var traffic = ClientTraffic()
@@ -148,6 +151,7 @@ package final class ZooKeeperServer {
     }
 
     /// A connection has output, or must end.
+    @inline(__always)
     func mark(_ connection: ClientConnection) {
         guard !connection.isMarked else { return }
         connection.isMarked = true
@@ -389,6 +393,7 @@ package final class ZooKeeperServer {
 
     // MARK: Notes
 
+    @inline(__always)
     func noteReply(_ connection: ClientConnection, isWrite: Bool, receivedAt: Int64) {
         let nanoseconds = now - receivedAt
         statistics.sent += 1

@@ -234,7 +234,9 @@ package final class DurableLog: @unchecked Sendable {
     /// - Parameter longest: the longest one among them. One that is longer than usual needs a segment of its own, which holds
     ///   up what is appended behind it until it is made: so the disk is asked whether it has room for that.
     package func hasRoom(forByteCount byteCount: Int, longest: Int = 0) -> Bool {
-        guard shared.locked({ shared.hasRoom(for: byteCount) }) else { return false }
+        if shared.hasShortage.load(ordering: .acquiring), !shared.locked({ shared.hasRoom(for: byteCount) }) {
+            return false
+        }
         if longest <= usualRecordByteCountMax { return true }
         let options = shared.options
         let needed = options.segmentByteCount(forRecordOf: longest) + 2 * options.segmentByteCount

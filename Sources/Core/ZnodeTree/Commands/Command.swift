@@ -190,12 +190,17 @@ package enum CommandWriter {
         invariant(identities.byteCount <= Int(UInt16.max), "identities of \(identities.byteCount) bytes")
         invariant(byteCount <= Limits.proposalByteCountMax, "a command of \(byteCount) bytes")
         bytes.reserve(byteCount)
-        bytes.append(littleEndian: UInt32(truncatingIfNeeded: byteCount))
-        bytes.append(littleEndian: header.kind)
-        bytes.append(littleEndian: header.session.rawValue)
-        bytes.append(littleEndian: header.attachment.rawValue)
-        bytes.append(littleEndian: header.sequence)
-        bytes.append(littleEndian: UInt16(truncatingIfNeeded: identities.byteCount))
+        unsafe bytes.append(byteCount: CommandHeader.encodedByteCount) { place in
+            func put<Value: FixedWidthInteger & BitwiseCopyable>(_ value: Value, at offset: Int) {
+                unsafe place.storeBytes(of: value.littleEndian, toByteOffset: offset, as: Value.self)
+            }
+            put(UInt32(truncatingIfNeeded: byteCount), at: 0)
+            put(header.kind, at: 4)
+            put(header.session.rawValue, at: 8)
+            put(header.attachment.rawValue, at: 16)
+            put(header.sequence, at: 24)
+            put(UInt16(truncatingIfNeeded: identities.byteCount), at: 32)
+        }
         bytes.append(identities)
         bytes.append(body)
     }

@@ -50,6 +50,7 @@ package struct Znode: Equatable, Sendable {
     package static var empty: Znode { Znode(id: .none, zxid: .zero, time: .zero, dataByteCount: -1) }
 
     /// What a client sees of it. On the wire cversion counts creates and deletes of children: 2 x creates - children.
+    @inline(__always)
     package var stat: Stat {
         var stat = Stat()
         stat.czxid = czxid.wireValue

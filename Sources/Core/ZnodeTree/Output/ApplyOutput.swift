@@ -11,6 +11,7 @@ package final class ApplyOutput {
     @exclusivity(unchecked) private var uncheckedEvents: [TreeEvent] = []
     @exclusivity(unchecked) private var uncheckedBodyOffset = 0
     @exclusivity(unchecked) private var uncheckedExecutedCount = 0
+    @exclusivity(unchecked) private var uncheckedKeepsEvents = true
 
     /// One for each command of a client; internal commands have none.
     package var results: [CommandResult] {
@@ -28,7 +29,10 @@ package final class ApplyOutput {
     /// The last limit of a quota that a command went beyond, or would have.
     package var exceededQuota: QuotaExcess?
     /// False while nobody watches anything: then there are no events.
-    package var keepsEvents = true
+    package var keepsEvents: Bool {
+        get { unsafe uncheckedKeepsEvents }
+        set { unsafe uncheckedKeepsEvents = newValue }
+    }
     /// Bodies, and the paths and access lists of events.
     package let bytes = ByteBuilder(capacity: 64 * 1_024)
 

@@ -2,45 +2,80 @@ internal import CoreTypes
 
 /// From the path of a znode that has children to its id, so that a deep path costs one look-up and not one a component.
 ///
-/// Direct-mapped and lossy: a path takes the place of another of the same slot. An entry is right as long as it is
-/// there: ids are never reused, and whoever deletes a znode takes its path out.
-struct PathCache {
+/// Lossy: each path has a pair of slots, and a third one takes the place of the older. The table grows while that happens often. An
+/// entry is right as long as it is there: ids are never reused, and whoever deletes a znode takes its path out.
+@safe
+struct PathCache: ~Copyable {
+    /// Plain bytes, so that a look-up retains nothing. The cache owns the memory of the path.
+    @unsafe
     private struct Entry {
         var hash: UInt64 = 0
         var node = NodeID.none
-        var path: [UInt8] = []
+        var path = unsafe UnsafeMutableRawBufferPointer(start: nil, count: 0)
     }
 
-    private static let slotCount = 16_384
-    /// Longer paths are not kept, which bounds the memory.
+    /// With the longest path that is kept, this bounds the memory.
+    private static let slotCountMax = 32_768
     private static let pathByteCountMax = 512
 
-    private var entries = [Entry](repeating: Entry(), count: PathCache.slotCount)
+    private var entries = unsafe PathCache.makeEntries(256)
+    /// Entries that had to make room since the table last grew.
+    private var lostCount = 0
 
-    private static func slot(_ hash: UInt64) -> Int { Int(truncatingIfNeeded: hash) & (slotCount - 1) }
+    deinit { unsafe Self.free(entries) }
+
+    private static func makeEntries(_ count: Int) -> UnsafeMutableBufferPointer<Entry> {
+        let entries = UnsafeMutableBufferPointer<Entry>.allocate(capacity: count)
+        unsafe entries.initialize(repeating: Entry())
+        return unsafe entries
+    }
+
+    private static func free(_ entries: UnsafeMutableBufferPointer<Entry>) {
+        for slot in 0..<entries.count { unsafe entries[slot].path.deallocate() }
+        unsafe entries.deallocate()
+    }
+
+    /// The slots of a path; the newer entry is in the first.
+    @inline(__always)
+    private func pair(_ hash: UInt64) -> Range<Int> {
+        let first = Int(truncatingIfNeeded: hash) & (unsafe entries.count &- 2)
+        return first..<(first &+ 2)
+    }
 
     /// The id of the znode at a path; nil if it is not known here.
+    @inline(__always)
     func node(at path: RawSpan, hash: UInt64) -> NodeID? {
-        let slot = PathCache.slot(hash)
-        guard entries[slot].hash == hash, entries[slot].node != .none else { return nil }
-        let isEqual = unsafe entries[slot].path.withUnsafeBytes { unsafe path.equals(RawSpan(_unsafeBytes: $0)) }
-        return isEqual ? entries[slot].node : nil
+        for slot in pair(hash) where unsafe entries[slot].hash == hash && entries[slot].node != .none {
+            if unsafe path.equals(RawSpan(_unsafeBytes: entries[slot].path)) { return unsafe entries[slot].node }
+        }
+        return nil
     }
 
     mutating func insert(_ path: RawSpan, hash: UInt64, node: NodeID) {
-        guard path.byteCount <= PathCache.pathByteCountMax else { return }
-        let bytes = unsafe path.withUnsafeBytes { unsafe [UInt8]($0) }
-        entries[PathCache.slot(hash)] = Entry(hash: hash, node: node, path: bytes)
+        guard path.byteCount <= Self.pathByteCountMax else { return }
+        let count = unsafe entries.count
+        if lostCount > count / 32, count < Self.slotCountMax {
+            // It fills again by itself.
+            unsafe Self.free(entries)
+            unsafe entries = Self.makeEntries(count * 2)
+            lostCount = 0
+        }
+        let first = pair(hash).lowerBound
+        if unsafe entries[first].node != .none { unsafe entries.swapAt(first, first + 1) }
+        if unsafe entries[first].node != .none { lostCount += 1 }
+        let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: path.byteCount, alignment: 8)
+        unsafe path.withUnsafeBytes { unsafe copy.copyMemory(from: $0) }
+        unsafe entries[first].path.deallocate()
+        unsafe entries[first] = Entry(hash: hash, node: node, path: copy)
     }
 
     /// The znode at a path is deleted.
     mutating func remove(_ path: RawSpan) {
         let hash = hash64(path)
-        let slot = PathCache.slot(hash)
-        if entries[slot].hash == hash { entries[slot].node = .none }
+        for slot in pair(hash) where unsafe entries[slot].hash == hash { unsafe entries[slot].node = .none }
     }
 
     mutating func removeAll() {
-        for index in entries.indices { entries[index].node = .none }
+        for slot in unsafe entries.indices { unsafe entries[slot].node = .none }
     }
 }

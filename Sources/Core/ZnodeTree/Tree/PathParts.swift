@@ -11,6 +11,7 @@ struct PathParts: ~Escapable {
 
     /// Nil without a slash.
     @_lifetime(copy path)
+    @inline(__always)
     init?(_ path: RawSpan) {
         var index = path.byteCount - 1
         while index >= 0, unsafe path.unsafeLoad(fromUncheckedByteOffset: index, as: UInt8.self) != UInt8(ascii: "/") {

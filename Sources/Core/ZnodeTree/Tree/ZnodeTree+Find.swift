@@ -55,16 +55,24 @@ extension ZnodeTree {
         return found
     }
 
+    @inline(__always)
     func look(
         _ parent: NodeID, keyName: RawSpan, nameHash: UInt64, _ wantsData: Bool
     ) throws(StorageFault) -> FoundNode? {
         let index = active.find(parent: parent, keyName: keyName, nameHash: nameHash)
-        var found: FoundNode?
         if !index.isNone {
             if active[index].isRemoved { return nil }
             if !wantsData || !active[index].flags.contains(.dataBelow) { return ZnodeTree.found(active[index]) }
-            found = ZnodeTree.found(active[index])
         }
+        return try lookBelow(index, parent, keyName: keyName, nameHash: nameHash, wantsData)
+    }
+
+    /// - Parameter index: what the active delta has of it, which lacks the data; or none.
+    @inline(never)
+    private func lookBelow(
+        _ index: DeltaIndex, _ parent: NodeID, keyName: RawSpan, nameHash: UInt64, _ wantsData: Bool
+    ) throws(StorageFault) -> FoundNode? {
+        var found = index.isNone ? nil : ZnodeTree.found(active[index])
         if found == nil || found?.isDataBelow == true && wantsData, let frozen {
             let index = frozen.table.find(parent: parent, keyName: keyName, nameHash: nameHash)
             if !index.isNone {

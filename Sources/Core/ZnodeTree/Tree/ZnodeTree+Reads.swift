@@ -9,6 +9,7 @@ extension ZnodeTree {
         -> Stat
     {
         let found = try readable(path, identities, wantsData: true)
+        bytes.reserve(4 + found.data.count + Stat.byteCount)
         if found.node.dataByteCount < 0 {
             bytes.appendJuteNull()
         } else {

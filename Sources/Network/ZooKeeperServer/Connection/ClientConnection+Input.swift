@@ -93,7 +93,7 @@ extension ClientConnection {
             switch machine.phase {
             case .awaitingConnect: break
             case .served:
-                let hasMuchToSend = isBehind || output.readableBytes >= Self.outputByteCountPause
+                let hasMuchToSend = isBehind || output.count >= Self.outputByteCountPause
                 let hasManyWaiting = kept.count >= Self.keptCountPause || kept.byteCount >= Self.keptByteCountPause
                 guard hasMuchToSend || hasManyWaiting || login.isBeingChecked else { break }
                 isPaused = true
@@ -220,9 +220,10 @@ extension ClientConnection {
     }
 
     private func submitCommand(_ header: RequestHeader, sequence: UInt64, body: RawSpan) {
+        let identities = encodedIdentities
         let result = server.engine.submit(
             kind: header.operation.rawValue, session: machine.session, attachment: attachment, sequence: sequence,
-            identities: identities.encoded.bytes, body: body)
+            identities: identities.bytes, body: body)
         server.noteInput()
         switch result {
         case .accepted:
@@ -291,7 +292,7 @@ struct KeptRequests {
     mutating func popFirst() -> ByteBuffer {
         count -= 1
         let body = bytes.readInteger(as: UInt32.self).flatMap { bytes.readSlice(length: Int($0)) } ?? ByteBuffer()
-        if bytes.readableBytes == 0 {
+        if bytes.readableBytes == 0, bytes.capacity > 1 << 10 {
             bytes = ByteBuffer()
         } else if bytes.readerIndex > 1 << 20 {
             bytes.discardReadBytes()

@@ -8,13 +8,38 @@ import ZooKeeperWire
 extension ClientConnection {
     /// Executes a request whose turn has come, and adds its reply to what leaves with this turn.
     func execute(_ operation: OpCode, xid: Int32, body: RawSpan, receivedAt: Int64) {
+        if operation == .getData { return getData(xid: xid, body: body, receivedAt: receivedAt) }
         let scratch = server.scratch
         scratch.removeAll()
         let answer = answer(operation, body: body, into: scratch)
+        reply(operation, xid: xid, with: answer, body: scratch.bytes, receivedAt: receivedAt)
+    }
+
+    /// The most frequent request is answered in place, without a copy. Nothing else is added to the output meanwhile.
+    private func getData(xid: Int32, body: RawSpan, receivedAt: Int64) {
+        let (start, zxid) = (output.count, server.appliedZxid)
+        output.append(replyTo: xid, zxid: zxid, error: .ok, bodyByteCount: 0)
+        let answer: LocalAnswer
+        do {
+            var reader = JuteReader(body)
+            answer = try getData(&reader, setsWatch: true, into: output)
+        } catch {
+            answer = failure(error)
+        }
+        guard case .body = answer else {
+            output.truncate(to: start)
+            return reply(.getData, xid: xid, with: answer, body: RawSpan(), receivedAt: receivedAt)
+        }
+        let length = output.count - start - FrameLength.byteCount
+        output.overwrite(at: start, bigEndian: Int32(truncatingIfNeeded: length))
+        replied(.getData, xid: xid, zxid: zxid, bodyByteCount: length - ReplyHeader.byteCount, receivedAt: receivedAt)
+    }
+
+    private func reply(_ operation: OpCode, xid: Int32, with answer: LocalAnswer, body: RawSpan, receivedAt: Int64) {
         let zxid = server.appliedZxid
         switch answer {
         case .body:
-            reply(operation, xid: xid, zxid: zxid, body: scratch.bytes, receivedAt: receivedAt)
+            reply(operation, xid: xid, zxid: zxid, body: body, receivedAt: receivedAt)
         case .failed(let error):
             reply(operation, xid: xid, zxid: zxid, error: error, body: RawSpan(), receivedAt: receivedAt)
         case .tooManyWatches:
@@ -22,7 +47,6 @@ extension ClientConnection {
         }
     }
 
-    /// Any failure is an answer: bytes that are no request, a refusal of the tree, a fault of the store.
     private func answer(_ operation: OpCode, body: RawSpan, into bytes: ByteBuilder) -> LocalAnswer {
         do {
             var reader = JuteReader(body)
@@ -47,13 +71,15 @@ extension ClientConnection {
             case .removeWatches: return try removeWatches(body)
             default: return .failed(.unimplemented)
             }
-        } catch is JuteError {
-            return .failed(.marshallingError)
-        } catch let failure as TreeFailure {
-            return .failed(server.code(of: failure))
         } catch {
-            return .failed(.systemError)
+            return failure(error)
         }
+    }
+
+    /// Any failure is an answer: bytes that are no request, a refusal of the tree, a fault of the store.
+    private func failure(_ error: any Error) -> LocalAnswer {
+        if let failure = error as? TreeFailure { return .failed(server.code(of: failure)) }
+        return .failed(error is JuteError ? .marshallingError : .systemError)
     }
 
     // MARK: Znodes
@@ -63,10 +89,7 @@ extension ClientConnection {
         _ operation: OpCode, _ reader: inout JuteReader, setsWatch: Bool, into bytes: ByteBuilder
     ) throws -> LocalAnswer? {
         switch operation {
-        case .getData:
-            let request = try PathRequest(from: &reader, hasWatch: true)
-            try readData(request.path, into: bytes)
-            return request.wantsWatch && setsWatch ? watch(request.path, .data) : .body
+        case .getData: return try getData(&reader, setsWatch: setsWatch, into: bytes)
         case .exists:
             let request = try PathRequest(from: &reader, hasWatch: true)
             return try exists(request.path, setsWatch: request.wantsWatch && setsWatch, into: bytes)
@@ -102,17 +125,22 @@ extension ClientConnection {
     private func withTree<Result>(
         _ body: (inout ZnodeTree, _ identities: RawSpan) throws(TreeFailure) -> Result
     ) throws(TreeFailure) -> Result {
-        let identities = identities.encoded
+        let identities = encodedIdentities
         return try server.engine.shared.withLock { tree throws(TreeFailure) in try body(&tree, identities.bytes) }
     }
 
+    @inline(__always)
+    private func getData(_ reader: inout JuteReader, setsWatch: Bool, into bytes: ByteBuilder) throws -> LocalAnswer {
+        let request = try PathRequest(from: &reader, hasWatch: true)
+        try readData(request.path, into: bytes)
+        return request.wantsWatch && setsWatch ? watch(request.path, .data) : .body
+    }
+
     private func readData(_ path: RawSpan, into bytes: ByteBuilder) throws(TreeFailure) {
-        let start = bytes.count
+        let (start, identities) = (bytes.count, encodedIdentities)
         var stat: Stat
         do throws(TreeFailure) {
-            stat = try withTree { tree, identities throws(TreeFailure) in
-                try tree.getData(path, identities: identities, into: bytes)
-            }
+            stat = try server.engine.shared.getData(path, identities: identities.bytes, into: bytes)
         } catch {
             guard error == .refused(.noNode), let features = features(at: path) else { throw error }
             bytes.append(juteBytes: features)

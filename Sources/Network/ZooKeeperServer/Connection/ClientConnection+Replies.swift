@@ -15,13 +15,21 @@ extension ClientConnection {
     ) {
         // A ping is answered with the xid of pings, whatever it came with.
         let answeredXid = operation == .ping ? SpecialXid.ping : xid
-        output.writeReply(xid: answeredXid, zxid: zxid, error: error, body: body)
-        answerByteCount += body.byteCount
+        output.append(replyTo: answeredXid, zxid: zxid, error: error, bodyByteCount: body.byteCount)
+        output.append(body)
+        replied(operation, xid: xid, zxid: zxid, bodyByteCount: body.byteCount, receivedAt: receivedAt)
+    }
+
+    /// Counts a reply that stands in the output.
+    @inline(__always)
+    func replied(_ operation: OpCode, xid: Int32, zxid: Int64, bodyByteCount: Int, receivedAt: Int64) {
+        answerByteCount += bodyByteCount
         if operation != .ping { statistics.lastOperation = operation }
         statistics.lastXid = xid
         statistics.lastZxid = zxid
         statistics.sent += 1
-        server.noteReply(self, isWrite: RequestKind(operation) == .write, receivedAt: receivedAt)
+        let isWrite = if operation != .getData, case .write = RequestKind(operation) { true } else { false }
+        server.noteReply(self, isWrite: isWrite, receivedAt: receivedAt)
         server.mark(self)
     }
 
@@ -42,7 +50,7 @@ extension ClientConnection {
         let scratch = server.scratch
         scratch.removeAll()
         response.encode(into: scratch)
-        output.writeFrame(scratch.bytes)
+        output.append(juteBuffer: scratch.bytes)
         statistics.sent += 1
         server.statistics.sent += 1
         server.mark(self)
@@ -111,7 +119,7 @@ extension ClientConnection {
     /// - Returns: false if the connection has ended.
     private func hasRoomForAnswer() -> Bool {
         // To write the last answers ends the connection: this one is to be among them.
-        guard output.readableBytes >= Self.outputByteCountPause, !isFinished else { return true }
+        guard output.count >= Self.outputByteCountPause, !isFinished else { return true }
         flush()
         if unreadByteCount > Self.unreadAnswerByteCountMax {
             cutOff("\(unreadByteCount) bytes of answers that were asked for at once")
@@ -175,35 +183,46 @@ extension ClientConnection {
     /// Writes what gathered; closes the channel if nothing is left to come.
     func flush() {
         guard let context, !isOutputHeld else { return }
-        if output.readableBytes > 0 {
-            server.statistics.sentByteCount += UInt64(output.readableBytes)
+        if output.count > 0 {
+            server.statistics.sentByteCount += UInt64(output.count)
             let isChannelEmpty = isChannelEmpty()
             // It has taken all answers before these.
-            if isChannelEmpty { answerByteCount = min(answerByteCount, output.readableBytes) }
-            if isChannelEmpty, output.readableBytes <= Self.byteCountPastChannelMax { writePastChannel() }
-            if output.readableBytes > 0 { writeToChannel(context) }
+            if isChannelEmpty { answerByteCount = min(answerByteCount, output.count) }
+            let written = isChannelEmpty && output.count <= Self.byteCountPastChannelMax ? writePastChannel() : 0
+            if written < output.count {
+                writeToChannel(context, from: written, isChannelEmpty: isChannelEmpty)
+            } else {
+                output.removeAll()
+            }
         }
         if isFinished { endChannel(context) }
     }
 
-    private func writeToChannel(_ context: ChannelHandlerContext) {
+    private func writeToChannel(_ context: ChannelHandlerContext, from start: Int, isChannelEmpty: Bool) {
         mayChannelHoldOutput = true
-        context.writeAndFlush(wrapOutboundOut(output), promise: nil)
-        // The memory is used again if the channel has written everything; if not, this makes a new buffer.
-        if output.capacity > 1 << 16 { output = ByteBuffer() } else { output.clear() }
+        let output = output
+        var bytes = ByteBuffer()
+        // A channel that is behind keeps what it gets, and must not keep more memory than the bytes that it counts.
+        if isChannelEmpty, relayed == nil { swap(&bytes, &server.channelBytes) }
+        bytes.clear(minimumCapacity: output.count - start)
+        bytes.writeBytes(output.bytes.extracting(droppingFirst: start))
+        context.writeAndFlush(wrapOutboundOut(bytes), promise: nil)
+        if isChannelEmpty, relayed == nil, bytes.capacity <= Self.keptByteCountMax { server.channelBytes = bytes }
+        output.removeAll(keepingAtMost: Self.keptByteCountMax)
         if directWrite?.isEmpty != true, !context.channel.isWritable { checkUnreadReplies() }
     }
 
     /// Most replies are small, and the socket takes them at once: then the way through the channel would cost a quarter
-    /// as much as the write itself. What the socket does not take is left.
-    private func writePastChannel() {
-        guard let descriptor else { return }
-        // An error shows again when the channel writes, and ends it.
-        let written = output.withUnsafeReadableBytes { (try? descriptor.write($0)) ?? 0 }
-        output.moveReaderIndex(forwardBy: written)
-        if output.readableBytes == 0 { output.clear() }
+    /// as much as the write itself.
+    ///
+    /// - Returns: how many bytes the socket took. An error shows again when the channel writes, and ends it.
+    private func writePastChannel() -> Int {
+        guard let descriptor else { return 0 }
+        let output = output
+        return output.bytes.withUnsafeBytes { (try? descriptor.write($0)) ?? 0 }
     }
 
+    private static let keptByteCountMax = 1 << 16
     private static let byteCountPastChannelMax = 1 << 14
 
     /// Whether everything has left that the channel was given: only then may others write to the socket.
@@ -216,13 +235,14 @@ extension ClientConnection {
 
     /// Gives what gathered to `wide` to write, if there is little of it and nothing else to be done with the channel.
     func hasHandedOver(to wide: WideWrite<ClientConnection>) -> Bool {
-        let byteCount = output.readableBytes
+        let output = output
+        let byteCount = output.count
         guard byteCount > 0, byteCount <= WideWrite<ClientConnection>.outputByteCountMax, machine.phase == .served,
             context != nil, !isOutputHeld, let descriptor, isChannelEmpty()
         else { return false }
-        wide.add(output, of: self, to: descriptor)
+        wide.add(output.bytes, of: self, to: descriptor)
         server.statistics.sentByteCount += UInt64(byteCount)
-        output.clear()
+        output.removeAll()
         isMarked = false
         return true
     }
@@ -230,7 +250,7 @@ extension ClientConnection {
     /// The socket did not take this: it goes the usual way.
     func takeBack(_ rest: ByteBuffer) {
         server.statistics.sentByteCount -= UInt64(rest.readableBytes)
-        output.writeImmutableBuffer(rest)
+        output.append(rest.readableBytesSpan)
         isMarked = true
     }
 
@@ -249,43 +269,24 @@ extension ClientConnection {
     }
 }
 
-/// Frames for clients, written through one reservation each.
-extension ByteBuffer {
-    /// A reply: length, header, body.
-    mutating func writeReply(xid: Int32, zxid: Int64, error: ErrorCode, body: RawSpan) {
-        let bodyByteCount = body.byteCount
-        let byteCount = FrameLength.byteCount + ReplyHeader.byteCount + bodyByteCount
-        writeWithUnsafeMutableBytes(minimumWritableBytes: byteCount) { target in
-            let length = Int32(truncatingIfNeeded: ReplyHeader.byteCount + bodyByteCount)
-            target.storeBytes(of: length.bigEndian, toByteOffset: 0, as: Int32.self)
-            target.storeBytes(of: xid.bigEndian, toByteOffset: 4, as: Int32.self)
-            target.storeBytes(of: zxid.bigEndian, toByteOffset: 8, as: Int64.self)
-            target.storeBytes(of: error.rawValue.bigEndian, toByteOffset: 16, as: Int32.self)
-            body.withUnsafeBytes { source in
-                if let start = source.baseAddress, let place = target.baseAddress {
-                    (place + 20).copyMemory(from: start, byteCount: bodyByteCount)
-                }
-            }
-            return byteCount
+/// Frames for clients.
+extension ByteBuilder {
+    /// The length and the header of a reply.
+    @inline(__always)
+    func append(replyTo xid: Int32, zxid: Int64, error: ErrorCode, bodyByteCount: Int) {
+        reserve(20 + bodyByteCount)
+        append(byteCount: 20) { place in
+            place.storeBytes(of: Int32(truncatingIfNeeded: 16 + bodyByteCount).bigEndian, as: Int32.self)
+            place.storeBytes(of: xid.bigEndian, toByteOffset: 4, as: Int32.self)
+            place.storeBytes(of: zxid.bigEndian, toByteOffset: 8, as: Int64.self)
+            place.storeBytes(of: error.rawValue.bigEndian, toByteOffset: 16, as: Int32.self)
         }
     }
 
     /// A watch event: length, header, record.
-    mutating func writeEvent(_ type: WatchEventType, path: RawSpan, zxid: Int64) {
-        reserveCapacity(minimumWritableBytes: FrameLength.byteCount + ReplyHeader.byteCount + 12 + path.byteCount)
-        writeInteger(Int32(truncatingIfNeeded: ReplyHeader.byteCount + 12 + path.byteCount))
-        writeInteger(SpecialXid.notification)
-        writeInteger(zxid)
-        writeInteger(ErrorCode.ok.rawValue)
-        writeInteger(type.rawValue)
-        writeInteger(KeeperState.syncConnected.rawValue)
-        writeInteger(Int32(truncatingIfNeeded: path.byteCount))
-        writeBytes(path)
-    }
-
-    /// A frame without a header: the answer to a first frame.
-    mutating func writeFrame(_ body: RawSpan) {
-        writeInteger(Int32(truncatingIfNeeded: body.byteCount))
-        writeBytes(body)
+    func append(event type: WatchEventType, path: RawSpan, zxid: Int64) {
+        let byteCount = WatcherEvent.byteCount(pathByteCount: path.byteCount)
+        append(replyTo: SpecialXid.notification, zxid: zxid, error: .ok, bodyByteCount: byteCount)
+        WatcherEvent(type: type, path: path).encode(into: self)
     }
 }

@@ -79,7 +79,7 @@ extension ClientConnection {
     /// Adds an event to what leaves with this turn, before any reply that comes after it.
     func tell(_ type: WatchEventType, path: RawSpan, zxid: Int64) {
         guard machine.phase != .closed else { return }
-        output.writeEvent(type, path: path, zxid: zxid)
+        output.append(event: type, path: path, zxid: zxid)
         statistics.sent += 1
         server.noteEvent()
         server.mark(self)

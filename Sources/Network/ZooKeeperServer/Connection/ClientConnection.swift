@@ -25,6 +25,8 @@ final class ClientConnection: ChannelDuplexHandler {
     let server: ZooKeeperServer
     let address: SocketAddress?
     @exclusivity(unchecked) var identities: ClientIdentities
+    /// That of `identities`, which stays the same object: from here a request has it without retaining it.
+    let encodedIdentities: ByteBuilder
     @exclusivity(unchecked) var login: LoginState
     @exclusivity(unchecked) var machine = ConnectionStateMachine()
     /// The name under which this connection holds its session; none before the first frame.
@@ -37,9 +39,9 @@ final class ClientConnection: ChannelDuplexHandler {
 
     var context: ChannelHandlerContext?
     /// The channel was given something to write, and may still have it.
-    var mayChannelHoldOutput = false
+    @exclusivity(unchecked) var mayChannelHoldOutput = false
     /// Of the socket, as long as there is a context; nil for what is no socket, and with TLS.
-    var descriptor: SystemPackage.FileDescriptor?
+    @exclusivity(unchecked) var descriptor: SystemPackage.FileDescriptor?
     /// With TLS: what writes the encrypted bytes.
     var directWrite: DirectWrite?
     /// The channel, if its socket lies on another loop.
@@ -49,7 +51,7 @@ final class ClientConnection: ChannelDuplexHandler {
     /// Bytes of a large frame of which that is the beginning, as counted by the server; else 0.
     @exclusivity(unchecked) var expectedByteCount = 0
     /// Replies and events that have not been written to the channel.
-    @exclusivity(unchecked) var output = ByteBuffer()
+    let output = ByteBuilder(capacity: 0)
     /// Bodies of requests that wait for their turn.
     @exclusivity(unchecked) var kept = KeptRequests()
     /// The engine's batch that took this connection's last command or barrier.
@@ -59,7 +61,7 @@ final class ClientConnection: ChannelDuplexHandler {
     /// The connection is in the server's list of those that have something to write, or are to end, at the end of the turn.
     @exclusivity(unchecked) var isMarked = false
     /// The connection is in the server's list of those whose requests are taken at the end of the turn.
-    var hasInput = false
+    @exclusivity(unchecked) var hasInput = false
     /// The channel wanted to read on, and was held back.
     @exclusivity(unchecked) var isReadHeld = false
     /// Of answers since the client had last taken everything, or nearly.
@@ -77,16 +79,18 @@ final class ClientConnection: ChannelDuplexHandler {
     /// It asked what a server can do beyond ZooKeeper's protocol, and was told.
     var isOfKeeperClient = false
     /// Whether its reads are to see all that was acknowledged anywhere before.
-    var readsAreLinearizable = false
+    @exclusivity(unchecked) var readsAreLinearizable = false
     /// Nothing leaves for now: an answer to `reconfig` is among it.
-    var isOutputHeld = false
+    @exclusivity(unchecked) var isOutputHeld = false
     /// False until the first four bytes were looked at.
-    var isRecognised = false
+    @exclusivity(unchecked) var isRecognised = false
 
     init(server: ZooKeeperServer, address: SocketAddress?, now: Int64) {
         self.server = server
         self.address = address
-        identities = ClientIdentities(address: address?.addressBytes ?? [])
+        let identities = ClientIdentities(address: address?.addressBytes ?? [])
+        self.identities = identities
+        encodedIdentities = identities.encoded
         acceptedAt = now
         login = LoginState(isRequired: server.configuration.security.requiresLogin)
     }
@@ -127,7 +131,7 @@ final class ClientConnection: ChannelDuplexHandler {
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         guard context.channel.isWritable else { return }
-        answerByteCount = output.readableBytes
+        answerByteCount = output.count
         // Not here: the bytes that the channel is taking may still be in use.
         if isPaused { server.noteInput(of: self) }
         // Whoever takes its answers lives, though what it says may wait unread.
@@ -224,7 +228,7 @@ final class ClientConnection: ChannelDuplexHandler {
         kept.removeAll()
         unread = ByteBuffer()
         expectNothing()
-        output = ByteBuffer()
+        output.removeAll(keepingAtMost: 0)
         // Who asked with a four-letter word, or got no session here, has done nothing wrong.
         server.doorkeeper.release(self, hasFailed: login.isInHandshake || machine.session != .none)
         server.connectionClosed(self)

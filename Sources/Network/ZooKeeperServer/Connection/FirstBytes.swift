@@ -86,7 +86,7 @@ extension ClientConnection {
             answer(text: FourLetterWord.refusal(of: word))
         case .tls:
             server.noteForeign(self, protocolName: "TLS")
-            output.writeBytes(ClientConnection.answerToTLS)
+            for byte in ClientConnection.answerToTLS { output.append(bigEndian: byte) }
             finish()
         }
         isRecognised = true
@@ -94,7 +94,7 @@ extension ClientConnection {
     }
 
     private func answer(text: String) {
-        output.writeString(text)
+        output.append(utf8: text)
         finish()
     }
 

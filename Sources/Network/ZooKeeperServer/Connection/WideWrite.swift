@@ -28,9 +28,9 @@ final class WideWrite<Connection> {
     private var helper: DedicatedThread?
 
     /// Takes what a connection is to write. Until `run` is over nothing may be done with its channel.
-    func add(_ output: ByteBuffer, of connection: Connection, to descriptor: SystemPackage.FileDescriptor) {
+    func add(_ output: RawSpan, of connection: Connection, to descriptor: SystemPackage.FileDescriptor) {
         let start = bytes.writerIndex
-        bytes.writeImmutableBuffer(output)
+        bytes.writeBytes(output)
         jobs.append(WideRound.Job(descriptor: descriptor, bytes: start..<bytes.writerIndex))
         connections.append(connection)
         if jobs.count == WideRound.jobCount { give() }

@@ -6,7 +6,7 @@ internal import SystemPackage
 /// Where the thread that appends, the writer and the preparer meet.
 ///
 /// Everything that changes is guarded by `lock`, which is held for a copy at most and never for a call of the file
-/// system; except the two atomics.
+/// system; except the atomics.
 final class LogShared: @unchecked Sendable {
     // Guarded by `lock`.
 
@@ -26,6 +26,8 @@ final class LogShared: @unchecked Sendable {
     let durableSequence = Atomic<UInt64>(0)
     /// Set once, after `failure`.
     let hasFailed = Atomic<Bool>(false)
+    /// Whether there is a `shortage`: each command asks, and need not take the lock away from the writer for that.
+    let hasShortage = Atomic<Bool>(false)
 
     /// Groups that wait to be written, oldest first; the last one is still being filled.
     var pending: [GroupBuffer] = []
@@ -54,7 +56,7 @@ final class LogShared: @unchecked Sendable {
     /// The size of the segment that a long record waits for; 0 for none.
     var longSegmentByteCount = 0
     /// Why no segment could be prepared: something that passes. Nil once one could.
-    var preparerShortage: FileError?
+    var preparerShortage: FileError? { didSet { noteShortage() } }
     /// Why the oldest retired segment could not be archived. Nil once it was.
     var archiveFailure: FileError?
     /// Up to here they were, or were given up.
@@ -62,7 +64,7 @@ final class LogShared: @unchecked Sendable {
     /// What else is to be archived.
     var archiverJobs: [@Sendable (LogArchive, _ isOpen: () -> Bool) -> Void] = []
     /// Why the oldest group could not be written: something that passes. Nil once it was.
-    var writerShortage: FileError?
+    var writerShortage: FileError? { didSet { noteShortage() } }
     /// A write to a prepared segment found no room: some is to be made.
     var lacksRoom = false
     var isClosing = false
@@ -86,6 +88,10 @@ final class LogShared: @unchecked Sendable {
         chosenThrough = recovered.chosenThrough
         membership = recovered.membership
         base = recovered.base
+    }
+
+    private func noteShortage() {
+        hasShortage.store(writerShortage != nil || preparerShortage != nil, ordering: .releasing)
     }
 
     /// Runs a section under the lock.
