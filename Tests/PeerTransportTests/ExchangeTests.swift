@@ -190,7 +190,8 @@ struct ExchangeTests {
             goneNumber, peers: [leftNumber: left.port], port: gone.port
         ) { $0.greetings = [[7]] }
         try await left.wait("the second connection") { $0.isConnected(to: goneNumber) }
-        try await left.wait("its frame") { $0.received[goneNumber] == [[7]] }
+        // On a busy machine both may dial, so that one connection replaces another; each brings the frame.
+        try await left.wait("its frame") { $0.received[goneNumber]?.last == [7] }
         let events = try await gone.run { $0.events }
         #expect(events == [.connected(leftNumber)], "nothing is reported after a stop")
         try await stop([left, again])
