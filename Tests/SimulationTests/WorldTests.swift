@@ -39,6 +39,12 @@ struct WorldTests {
         #expect(report.counters.syncedReadsAnswered > 0)
     }
 
+    @Test("a group whose sync failed does not allow damage to the header before it")
+    func damageBeforeFailedSync() {
+        let report = World(options(55_710_061, steps: 20_000)).run()
+        #expect(report.failure == nil, "\(report)")
+    }
+
     @Test("five replicas, and one that has no vote")
     func manyReplicas() {
         var options = options(3)

@@ -18,7 +18,9 @@ extension World {
         if nemesis == .rot, generator.oneIn(8) {
             damageSegmentHeader(map, at: replica)
         } else {
-            guard let site = drawSite(map, nemesis), let change = drawChange(site, map, nemesis) else { return }
+            guard let site = drawSite(map, nemesis, lastDurable: lastDurableGroup(of: replica.disk.image, map)),
+                let change = drawChange(site, map, nemesis)
+            else { return }
             guard grant(site, change, to: replica) else {
                 counters.damageDenied += 1
                 return
@@ -32,6 +34,12 @@ extension World {
 
     private func map(of image: DiskImage) -> LogMap? {
         try? LogMap(fileSystem: MemoryFileSystem(image: image), directory: Self.logPath)
+    }
+
+    /// The number of the last group that no crash takes away. One whose sync failed can be read, and is not on the disk.
+    private func lastDurableGroup(of image: DiskImage, _ readable: LogMap) -> UInt64 {
+        let durable = image.unsyncedChanges.isEmpty ? readable : map(of: image.crashed { _ in .lost })
+        return durable?.groups.last?.ordinal ?? 0
     }
 
     private func count(_ nemesis: Nemesis) {
@@ -71,19 +79,18 @@ extension World {
     }
 
     /// A place in a group, mostly in one of the last.
-    private func drawSite(_ map: LogMap, _ nemesis: Nemesis) -> LogDamageSite? {
+    private func drawSite(_ map: LogMap, _ nemesis: Nemesis, lastDurable: UInt64) -> LogDamageSite? {
         let count = map.groups.count
         let window = generator.oneIn(2) ? min(count, 12) : count
         guard window > 0 else { return nil }
-        let index = count - window + generator.index(window)
-        let group = map.groups[index]
+        let group = map.groups[count - window + generator.index(window)]
         guard !group.isFirst, var bytes = drawBytes(group) else { return nil }
         if nemesis != .rot {
             let start = bytes.lowerBound / Self.blockByteCount * Self.blockByteCount
             bytes = start..<(start + Self.blockByteCount)
         }
         // Nobody could tell the last group from one that was never finished.
-        if bytes.overlaps(group.header) || nemesis == .unreadable, index + 1 == count { return nil }
+        if bytes.overlaps(group.header) || nemesis == .unreadable, group.ordinal >= lastDurable { return nil }
         return LogDamageSite(group.path, bytes, in: map)
     }
 
