@@ -85,6 +85,7 @@ struct ExchangeTests {
         var options = PeerTransportOptions.patient
         // So long that only another body can take it along.
         options.unhurriedMicroseconds = 3_600_000_000
+        options.laterMicroseconds = 3_600_000_000
         let first = try await RunningEndpoint(1, peers: [2: 1], options: options)
         let second = try await RunningEndpoint(2, peers: [1: first.port], options: options)
         try await first.wait("a peer") { $0.isConnected(to: 2) }

@@ -27,9 +27,9 @@ package final class PeerTransport {
     private(set) weak var delegate: (any PeerTransportDelegate)?
 
     /// Whoever was named or came; at most one for each number.
-    private(set) var peers: [PeerState]
+    @exclusivity(unchecked) private(set) var peers: [PeerState]
     /// Where in `peers` a replica stands; -1 for others.
-    private var placeOfReplica: [Int]
+    @exclusivity(unchecked) private var placeOfReplica: [Int]
     /// Every connection whose channel is connected and that has not ended.
     var open: [PeerConnection] = []
     /// Those accepted ones among them that have not proved who they are, the oldest first.
@@ -45,7 +45,7 @@ package final class PeerTransport {
     var names: NameLookup?
     private var reloading: RepeatedTask?
     private var notes = EndNotes()
-    package internal(set) var counters = PeerTransportCounters()
+    @exclusivity(unchecked) package internal(set) var counters = PeerTransportCounters()
 
     /// - Parameters:
     ///   - eventLoop: the one that this is called on, and on which everything happens: the engine's driver.
@@ -190,28 +190,22 @@ package final class PeerTransport {
         marked.append(connection)
     }
 
-    /// As `send`, for a body that nobody waits for: while bodies leave for the replica in quick succession, it leaves with
-    /// the next one, or after `PeerTransportOptions.unhurriedMicroseconds`.
+    /// As `send`, for a body that nobody waits for: while bodies leave for the replica in quick succession, it is sent
+    /// later.
     package func sendUnhurried(_ body: RawSpan, to replica: ReplicaID) {
         guard let connection = peer(replica)?.connection, connection.isBusy(at: PeerTransport.now) else {
             return send(body, to: replica)
         }
-        hold(body, for: replica, microseconds: options.unhurriedMicroseconds)
+        sendLater(body, to: replica)
     }
 
     /// As `send`, but the body leaves with the next one that is sent otherwise, or after
     /// `PeerTransportOptions.laterMicroseconds`.
     package func sendLater(_ body: RawSpan, to replica: ReplicaID) {
-        hold(body, for: replica, microseconds: options.laterMicroseconds)
-    }
-
-    private func hold(_ body: RawSpan, for replica: ReplicaID, microseconds: Int) {
-        guard let connection = queue(body, for: replica) else { return }
-        let due = PeerTransport.now + Int64(microseconds) * 1_000
-        if let earlier = connection.heldUntil, earlier <= due { return }
-        connection.heldUntil = due
-        eventLoop.assumeIsolated().scheduleTask(in: .microseconds(Int64(microseconds))) {
-            if connection.heldUntil == due { connection.heldUntil = nil }
+        guard let connection = queue(body, for: replica), !connection.hasAlarm else { return }
+        connection.hasAlarm = true
+        eventLoop.assumeIsolated().scheduleTask(in: .microseconds(Int64(options.laterMicroseconds))) {
+            connection.hasAlarm = false
             connection.writeOutput()
         }
     }

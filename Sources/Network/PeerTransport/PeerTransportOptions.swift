@@ -20,10 +20,10 @@ package struct PeerTransportOptions: Sendable {
     package var connectMillisecondsMax = 1_000
     /// What was sent and is not acknowledged by the other side's kernel for this long ends the connection.
     package var unacknowledgedMillisecondsMax = 4_000
-    /// How long what nobody waits for may be kept back for something else to take it along, and how quickly bodies must
-    /// follow each other for that to be likely.
+    /// How quickly bodies must follow each other for one that nobody waits for to be kept back for the next.
     package var unhurriedMicroseconds = 1_000
-    /// How long what is sent later is kept back for something else to take it along.
+    /// How long what is kept back waits for something else to take it along. It spans many commands: to set an alarm takes a
+    /// virtual machine 20 us, and it rings whether it is still needed or not.
     package var laterMicroseconds = 5_000
 
     /// Gives the addresses of a name; blocks.

@@ -16,6 +16,8 @@ final class PeerConnection: ChannelInboundHandler {
         case ended
     }
 
+    // What each frame touches are values whose methods call nobody: they are not checked at run time for overlapping accesses.
+
     let transport: PeerTransport
     /// Whom this side dialled; nil when the other side did.
     let target: ReplicaID?
@@ -28,8 +30,8 @@ final class PeerConnection: ChannelInboundHandler {
     var isReported = false
     /// True while the connection is in the transport's list of those with output.
     var isMarked = false
-    /// When output that is kept back leaves by itself; nil if nothing is to.
-    var heldUntil: Int64?
+    /// Output that is kept back will leave by itself.
+    var hasAlarm = false
     /// When it was welcomed, in nanoseconds of the monotonic clock.
     var establishedAt: Int64 = 0
 
@@ -40,13 +42,13 @@ final class PeerConnection: ChannelInboundHandler {
     private var handshake: Handshake?
     private var timeout: Scheduled<Void>?
     /// The bytes of what is not whole yet.
-    private var unread = ByteBuffer()
+    @exclusivity(unchecked) private var unread = ByteBuffer()
     /// The parts that came of a body.
     var parts = ByteBuffer()
     /// Both sides know bodies in parts.
     private(set) var takesParts = false
     /// What is to be sent and was not given to the channel.
-    var output = PeerOutput()
+    @exclusivity(unchecked) var output = PeerOutput()
     /// The channel may say that it can take more while it is given something.
     var isWriting = false
     /// Bytes that the channel was given last, of which some were left when it said that it can take no more.
