@@ -40,13 +40,8 @@ final class EmbeddedGateway: ClientGateway {
     /// Writes that wait for their session to be renewed.
     private var held: [HeldWrite] = []
     var streams: [AttachmentID: WatchStream] = [:]
-    /// Results, on their way to those who wait.
-    private var deliveries: [Delivery] {
-        get { unsafe uncheckedDeliveries }
-        _modify { yield unsafe &uncheckedDeliveries }
-    }
-    // The engine's thread alone: checking each access at run time for overlaps only costs.
-    @exclusivity(unchecked) private var uncheckedDeliveries: [Delivery] = []
+    /// Results, on their way to those who wait. Of one thread: checking each access at run time for overlaps only costs.
+    @safe @exclusivity(unchecked) private var deliveries: [Delivery] = []
     /// How many writers were resumed since the driver last asked.
     private var resumedCount = 0
     var barriers: [UInt64: @Sendable (Bool) -> Void] = [:]

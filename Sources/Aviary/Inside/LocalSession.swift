@@ -10,21 +10,13 @@ final class LocalSession: @unchecked Sendable {
     // changes.
     private(set) var id: SessionID
     private(set) var attachment: AttachmentID
-    // One thread at a time: checking each access at run time for overlaps only costs.
-    @exclusivity(unchecked) private var uncheckedNextSequence: UInt64 = 1
-    @exclusivity(unchecked) private var uncheckedWaiting: Deque<WriteCompletion?> = []
 
+    // One thread at a time: checking each access at run time for overlaps only costs.
     /// The sequence that the next command gets.
-    var nextSequence: UInt64 {
-        get { unsafe uncheckedNextSequence }
-        set { unsafe uncheckedNextSequence = newValue }
-    }
+    @safe @exclusivity(unchecked) var nextSequence: UInt64 = 1
 
     /// Those who wait, in the order of their commands, which is the order of the results; nil where nobody does.
-    var waiting: Deque<WriteCompletion?> {
-        get { unsafe uncheckedWaiting }
-        _modify { yield unsafe &uncheckedWaiting }
-    }
+    @safe @exclusivity(unchecked) var waiting: Deque<WriteCompletion?> = []
 
     /// What its writes and events are checked against; set before anybody has the session.
     var identities = Identities.owner

@@ -147,6 +147,9 @@ package struct Effects: Sendable {
         if !divergences.isEmpty { divergences.removeAll(keepingCapacity: true) }
     }
 
+    /// Whether anything is to be sent, now or later.
+    package var hasMessages: Bool { !send.isEmpty || !sendAfterPersist.isEmpty || !serve.isEmpty }
+
     /// True when there is nothing to do.
     package var isEmpty: Bool {
         persist.isEmpty && send.isEmpty && sendAfterPersist.isEmpty && chosenThrough == nil && role == nil

@@ -7,7 +7,8 @@
 @usableFromInline
 @safe package final class ByteBuilder {
     // Whoever holds a builder owns it, so that checking at run time whether two accesses overlap only costs: it was a
-    // quarter of the time of applying a command (`perf record` of the tree's micro benchmark).
+    // quarter of the time of applying a command (`perf record` of the tree's micro benchmark). Code that is inlined into
+    // another module would check all the same, unless it goes through the accessors below.
     @exclusivity(unchecked) @usableFromInline var uncheckedStorage: UnsafeMutableRawPointer
     @exclusivity(unchecked) @usableFromInline var uncheckedCapacity: Int
     @exclusivity(unchecked) @usableFromInline var uncheckedCount: Int
@@ -125,6 +126,7 @@
 
     /// Writes an integer over bytes that were appended before.
     @inlinable
+    @inline(__always)
     package func overwrite<Value: FixedWidthInteger>(at offset: Int, bigEndian value: Value) {
         invariant(offset >= 0 && offset + MemoryLayout<Value>.size <= count, "overwrite beyond the bytes written")
         unsafe storage.storeBytes(of: value.bigEndian, toByteOffset: offset, as: Value.self)

@@ -144,6 +144,9 @@ package struct ConnectionStateMachine {
 
     // MARK: Requests
 
+    /// Whether `received` would say `execute` to a read, and change nothing.
+    package var executesReadsAtOnce: Bool { phase == .served && !readsAreLinearizable && queue.isEmpty }
+
     /// A request but auth.
     package mutating func received(_ header: RequestHeader, at now: Int64) -> RequestAction {
         guard phase == .served else { return .ignore }

@@ -27,12 +27,13 @@ package enum FrameLength: Equatable, Sendable {
 }
 
 /// What opens every request but the first of a connection.
+@usableFromInline
 package struct RequestHeader: Equatable, Sendable {
     /// The client's number of the request, echoed in the reply.
-    package var xid: Int32
-    package var operation: OpCode
+    @usableFromInline package var xid: Int32
+    @usableFromInline package var operation: OpCode
 
-    package static let byteCount = 8
+    @inlinable package static var byteCount: Int { 8 }
 
     @inlinable
     package init(xid: Int32, operation: OpCode) {
@@ -40,6 +41,8 @@ package struct RequestHeader: Equatable, Sendable {
         self.operation = operation
     }
 
+    @inlinable
+    @inline(__always)
     package init(from reader: inout JuteReader) throws(JuteError) {
         xid = try reader.int32()
         operation = OpCode(rawValue: try reader.int32())

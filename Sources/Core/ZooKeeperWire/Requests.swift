@@ -2,10 +2,13 @@ package import CoreTypes
 
 /// A request that is a path, with or without the wish to be told of changes: exists, getData, getChildren,
 /// getChildren2 (with), getACL, sync, getEphemerals, getAllChildrenNumber (without).
+@usableFromInline
 package struct PathRequest: ~Escapable {
-    package let path: RawSpan
-    package let wantsWatch: Bool
+    @usableFromInline package let path: RawSpan
+    @usableFromInline package let wantsWatch: Bool
 
+    @inlinable
+    @inline(__always)
     @_lifetime(copy reader)
     @_lifetime(reader: copy reader)
     package init(from reader: inout JuteReader, hasWatch: Bool) throws(JuteError) {

@@ -1,31 +1,32 @@
 package import CoreTypes
 
 /// What a client sees of a znode beside its data: 68 bytes, always the last field of a reply.
+@usableFromInline
 package struct Stat: Equatable, Sendable {
     /// Zxid of the command that created the znode.
-    package var czxid: Int64 = 0
+    @usableFromInline package var czxid: Int64 = 0
     /// Zxid of the command that last changed the data.
-    package var mzxid: Int64 = 0
+    @usableFromInline package var mzxid: Int64 = 0
     /// Stamp of the command that created the znode, milliseconds since 1970.
-    package var ctime: Int64 = 0
+    @usableFromInline package var ctime: Int64 = 0
     /// Stamp of the command that last changed the data.
-    package var mtime: Int64 = 0
+    @usableFromInline package var mtime: Int64 = 0
     /// Changes of the data.
-    package var version: Int32 = 0
+    @usableFromInline package var version: Int32 = 0
     /// Creates and deletes of children.
-    package var cversion: Int32 = 0
+    @usableFromInline package var cversion: Int32 = 0
     /// Changes of the access list.
-    package var aversion: Int32 = 0
+    @usableFromInline package var aversion: Int32 = 0
     /// The session that owns an ephemeral znode; 0 for every other kind, containers and TTL znodes too.
-    package var ephemeralOwner: Int64 = 0
+    @usableFromInline package var ephemeralOwner: Int64 = 0
     /// Bytes of data.
-    package var dataLength: Int32 = 0
+    @usableFromInline package var dataLength: Int32 = 0
     /// Children.
-    package var numChildren: Int32 = 0
+    @usableFromInline package var numChildren: Int32 = 0
     /// Zxid of the command that last created or deleted a child.
-    package var pzxid: Int64 = 0
+    @usableFromInline package var pzxid: Int64 = 0
 
-    package static let byteCount = 68
+    @inlinable package static var byteCount: Int { 68 }
 
     @inlinable
     package init() {}

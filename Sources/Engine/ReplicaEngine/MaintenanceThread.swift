@@ -36,7 +36,8 @@ struct Maintenance: Sendable {
     func step() -> Bool { checkpoints.step() || snapshots.step() || scrubs.step() || transfers.step() }
 
     func takeOutcomes() -> [MaintenanceOutcome] {
-        checkpoints.takeOutcomes() + snapshots.takeOutcomes() + scrubs.takeOutcomes() + transfers.takeOutcomes()
+        guard checkpoints.isAnyDone || snapshots.isAnyDone || scrubs.isAnyDone || transfers.isAnyDone else { return [] }
+        return checkpoints.takeOutcomes() + snapshots.takeOutcomes() + scrubs.takeOutcomes() + transfers.takeOutcomes()
     }
 }
 
@@ -63,6 +64,8 @@ final class MaintenanceThread: Sendable {
     }
 
     private let state = Mutex(State())
+    /// Whether there are outcomes; changed with them. The driver asks in each turn, and need not take the lock for that.
+    private let hasOutcomes = Atomic(false)
     private let signal = WakeSignal()
     private let onOutcome: @Sendable () -> Void
     private let thread = Mutex<DedicatedThread?>(nil)
@@ -135,10 +138,18 @@ final class MaintenanceThread: Sendable {
         }
     }
 
+    var isAnyDone: Bool { hasOutcomes.load(ordering: .sequentiallyConsistent) }
+
+    private func add(_ outcome: MaintenanceOutcome, to state: inout State) {
+        state.outcomes.append(outcome)
+        hasOutcomes.store(true, ordering: .sequentiallyConsistent)
+    }
+
     /// What became of the jobs that ended since the last call.
     func takeOutcomes() -> [MaintenanceOutcome] {
         state.withLock { state in
             guard !state.outcomes.isEmpty else { return [] }
+            hasOutcomes.store(false, ordering: .relaxed)
             let outcomes = state.outcomes
             state.outcomes.removeAll(keepingCapacity: true)
             return outcomes
@@ -149,7 +160,7 @@ final class MaintenanceThread: Sendable {
     func stop() {
         state.withLock { state in
             state.isStopping = true
-            for job in state.jobs { state.outcomes.append(job.cancel()) }
+            for job in state.jobs { add(job.cancel(), to: &state) }
             state.jobs.removeAll()
         }
         hurry()
@@ -171,7 +182,7 @@ final class MaintenanceThread: Sendable {
         if job.givesWay { comeBack() }
         state.withLock { state in
             state.idler = nil
-            state.outcomes.append(outcome)
+            add(outcome, to: &state)
         }
         onOutcome()
         return true

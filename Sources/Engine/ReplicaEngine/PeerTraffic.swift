@@ -6,15 +6,17 @@ internal import ZooKeeperWire
 
 /// What one of several replicas has under way with the others. Confined like the engine it belongs to.
 final class PeerTraffic {
+    // Unchecked for overlapping accesses as in `ReplicaEngine`.
+
     /// What carries messages; nil before it is connected, and then they are lost.
     weak var outbox: (any PeerOutbox)?
     /// Messages that wait for records to become durable. Their tokens never fall.
-    var deferred: Deque<DeferredEnvelope> = []
+    @safe @exclusivity(unchecked) var deferred: Deque<DeferredEnvelope> = []
     /// Batches of this replica's sessions.
-    var outstanding = OutstandingBatches()
+    @safe @exclusivity(unchecked) var outstanding = OutstandingBatches()
     var digests = DigestComparison()
     /// The value that came with the message under way.
-    var arrived: ArrivedValue?
+    @safe @exclusivity(unchecked) var arrived: ArrivedValue?
     /// Attachments that wait for their sessions.
     var asking: [AttachmentID: SessionRequest] = [:]
     /// Expiries and deletions of this turn, which the leader alone proposes.
@@ -51,11 +53,11 @@ final class PeerTraffic {
     /// The question under way; 0 if there is none.
     var barrierToken = ReadToken(rawValue: 0)
     /// Leader only.
-    var quickest = QuickestPeers()
+    @safe @exclusivity(unchecked) var quickest = QuickestPeers()
     /// Who holds a session, so that a client may read or watch there; nil if that must be found out anew.
     var hosts: Set<ReplicaID>?
     /// By replica: about the slot of the last batch that it forwarded, while it was not told that this is chosen.
-    private var awaited = [Slot](repeating: .none, count: 256)
+    @safe @exclusivity(unchecked) private var awaited = [Slot](repeating: .none, count: 256)
     /// Messages are written here before they are queued.
     let scratch = ByteBuilder(capacity: 64 * 1_024)
     /// When the leader is asked next to readmit this replica.

@@ -13,7 +13,7 @@ final class ProposalBatch {
     /// Rises from batch to batch of this replica; 0 for what came from a peer.
     var number: UInt64 = 0
     /// In a cluster: the commands of this replica's sessions that were not seen applied; see `OutstandingBatches`.
-    private var outstanding: [OutstandingCommand] = []
+    @safe @exclusivity(unchecked) private var outstanding: [OutstandingCommand] = []
     /// Of `outstanding`, at its front, those that were seen applied.
     private var doneCount = 0
     /// It was handed to the proposer, which may hold it: if it must be proposed again, that is a copy.

@@ -9,11 +9,11 @@ extension ReplicaEngine {
     /// Whether this replica is one of several.
     package var isClustered: Bool { peers != nil }
 
-    package var roleState: RoleState { consensus.roleState }
+    package var roleState: RoleState { inPlace(&consensus) { $0.roleState } }
 
     /// Who leads, as far as this replica knows.
     package var leader: ReplicaID {
-        switch consensus.roleState {
+        switch roleState {
         case .follower(let leader, _): leader
         case .candidate: .none
         case .leader(_, let isServing): isServing ? options.replica : .none
@@ -24,7 +24,7 @@ extension ReplicaEngine {
     package var mode: ReplicaMode {
         guard isClustered else { return .standalone }
         guard !isInstalling else { return .electing }
-        switch consensus.roleState {
+        switch roleState {
         case .leader(_, isServing: true): return .leader
         case .leader, .candidate, .follower(leader: .none, _): return .electing
         case .follower: return isVoter ? .follower : .observer
@@ -185,7 +185,7 @@ extension ReplicaEngine {
 
     /// Sends what depends on nothing.
     func postMessages() {
-        guard let peers else { return }
+        guard let peers, inPlace(&effects, { $0.hasMessages }) else { return }
         for envelope in effects.send { post(envelope, peers) }
         for envelope in effects.sendAfterPersist { peers.deferred.append(envelope) }
         releaseDeferred()

@@ -21,6 +21,9 @@ package import ZnodeTree
 /// Thread: every method is called by the driver, and by nobody else, unless it says "any thread". The engine owns none: the
 /// log's writer and the maintenance thread wake the driver, which calls `processCompletions`.
 package final class ReplicaEngine {
+    // What each turn touches is not checked at run time for overlapping accesses, which was a quarter of the instructions of a
+    // lonely write: those are values whose methods do not call the engine, so none can overlap.
+
     package let options: EngineOptions
     package internal(set) var identity: DirectoryIdentity
     /// What the start found and did.
@@ -41,121 +44,91 @@ package final class ReplicaEngine {
     let progress: WakeSignal
     let wallClock: @Sendable () -> WallClockTime
 
-    var consensus: ConsensusReplica
+    @safe @exclusivity(unchecked) var consensus: ConsensusReplica
     var isLeading: Bool { inPlace(&consensus) { $0.isLeader } }
     /// It leads, and has recovered what its predecessors left.
     var isProposing: Bool { inPlace(&consensus) { $0.isServing } }
-    var effects = Effects()
+    @safe @exclusivity(unchecked) var effects = Effects()
     let output = ApplyOutput()
     let scratch = ByteBuilder(capacity: 256)
     /// The bytes of a no-op.
     let noBytes = ByteBuilder()
     /// Who gets results.
-    var gateways: Gateways {
-        _read { yield unsafe uncheckedGateways }
-        _modify { yield unsafe &uncheckedGateways }
-    }
+    @safe @exclusivity(unchecked) var gateways: Gateways
     /// Watches of all gateways' attachments.
     ///
     /// Without an observer (`didSet`): gateways are of another module, and would copy the whole table with each watch.
-    package var watches = WatchTable()
+    @safe @exclusivity(unchecked) package var watches = WatchTable()
     var fired = FiredWatches()
     /// A gateway that was told of a result has something to read behind it.
-    package var isSlotEndAwaited = false
+    @safe @exclusivity(unchecked) package var isSlotEndAwaited = false
 
     /// Sees what is applied: an audit log, a simulation.
     package weak var observer: (any ApplyObserver)?
     /// The observer wants to know of events that nobody watches for.
-    package var keepsAllEvents = false
+    @safe @exclusivity(unchecked) package var keepsAllEvents = false
 
     /// Commands that have no slot yet.
-    var proposals: ProposalQueue {
-        _read { yield unsafe uncheckedProposals }
-        _modify { yield unsafe &uncheckedProposals }
-    }
+    @safe @exclusivity(unchecked) var proposals = ProposalQueue()
     /// Commands submitted under one number share a slot.
-    package var batchNumber: UInt64 { unsafe inPlace(&uncheckedProposals) { $0.batchNumber } }
+    package var batchNumber: UInt64 { inPlace(&proposals) { $0.batchNumber } }
     package var isCongested: Bool { proposals.isCongested }
     /// Accepted and not yet applied.
-    var pending: PendingValues
+    @safe @exclusivity(unchecked) var pending: PendingValues
     /// What a replica has to do with others; nil alone.
     let peers: PeerTraffic?
     /// What is to be durable and is not yet.
-    var records: RecordQueue {
-        _read { yield unsafe uncheckedRecords }
-        _modify { yield unsafe &uncheckedRecords }
-    }
+    @safe @exclusivity(unchecked) var records = RecordQueue()
     /// Every slot up to here is applied. Invariant: at most `chosenSlot`.
-    package internal(set) var appliedSlot: Slot
-    var chosenSlot: Slot
+    @safe @exclusivity(unchecked) package internal(set) var appliedSlot: Slot
+    @safe @exclusivity(unchecked) var chosenSlot: Slot
     /// The slot that comes next, while the ephemerals are looked up that it deletes.
     var endingSearch: (slot: Slot, place: EndingPlace)?
     /// The last slot that could not be read when it was to be applied.
     var reportedDamage: Slot?
     /// Where in the log the value of the last applied slot stands.
-    var appliedSequence = LogSequence.none
+    @safe @exclusivity(unchecked) var appliedSequence = LogSequence.none
     /// The first slot of the newest membership that consensus was told of; `none` for the founding one.
-    var membershipFirstSlot = Slot.none
+    @safe @exclusivity(unchecked) var membershipFirstSlot = Slot.none
     /// The newest membership, while the log has no record of it.
-    var unrecordedMembership: [UInt8]?
+    @safe @exclusivity(unchecked) var unrecordedMembership: [UInt8]?
     /// How often the tree had changed its list of servers when that was read last.
     var seenServerChangeCount = 0
     /// Whether this replica was the only voter before the newest membership.
     var hasVotedAlone = false
     /// Whether it is the only one in it.
     var willVoteAlone = false
-    var notices: [String] = []
+    @safe @exclusivity(unchecked) var notices: [String] = []
     /// Quotas that were exceeded, and when each may be told of again.
     var toldQuotas: [(path: [UInt8], isRefused: Bool, quietUntil: Tick)] = []
     /// The highest slot that the log was told to be chosen.
     var notedChosenSlot = Slot.none
     /// The version of commands that is in force; see `ReplicaEngine+Versions.swift`.
-    package internal(set) var commandVersion: UInt16 {
-        get { unsafe uncheckedCommandVersion }
-        set { unsafe uncheckedCommandVersion = newValue }
-    }
+    @safe @exclusivity(unchecked) package internal(set) var commandVersion: UInt16
     /// The version that somebody asked for who has something new to do; counts alone.
     var wantedCommandVersion: UInt16 = 1
     /// The zxid that was given out last.
-    package internal(set) var appliedZxid: Zxid {
-        get { unsafe uncheckedAppliedZxid }
-        set { unsafe uncheckedAppliedZxid = newValue }
-    }
-    var barriers: Deque<PendingBarrier> = []
+    @safe @exclusivity(unchecked) package internal(set) var appliedZxid: Zxid
+    @safe @exclusivity(unchecked) var barriers: Deque<PendingBarrier> = []
 
-    var tracker: SessionTracker
-    var now: Tick
+    @safe @exclusivity(unchecked) var tracker: SessionTracker
+    @safe @exclusivity(unchecked) var now: Tick
     /// When this replica was opened.
     let openTick: Tick
     var nextSessionNumber: UInt64
-    var lastStamp: WallClockTime
+    @safe @exclusivity(unchecked) var lastStamp: WallClockTime
     var reaping: ReapSearch
     var idlenessTick: Tick
 
-    var checkpoints: CheckpointSchedule {
-        _read { yield unsafe uncheckedCheckpoints }
-        _modify { yield unsafe &uncheckedCheckpoints }
-    }
+    @safe @exclusivity(unchecked) var checkpoints = CheckpointSchedule()
     /// What the log had written when that was last told to `checkpoints`.
     var notedLogByteCount: UInt64 = 0
     /// What the next checkpoint is made of, until the log has it.
     var frozen: FrozenDelta?
-    package internal(set) var counters = EngineCounters()
-    var snapshotRequests: [SnapshotRequest] = []
+    @safe @exclusivity(unchecked) package internal(set) var counters = EngineCounters()
+    @safe @exclusivity(unchecked) var snapshotRequests: [SnapshotRequest] = []
     /// Why the engine stopped for good; nil while it serves.
-    package internal(set) var stopReason: String? {
-        get { unsafe uncheckedStopReason }
-        set { unsafe uncheckedStopReason = newValue }
-    }
-
-    // Touched for each request, by methods that do not call the engine: checking that at run time for overlaps only costs.
-    @exclusivity(unchecked) private var uncheckedProposals = ProposalQueue()
-    @exclusivity(unchecked) private var uncheckedGateways: Gateways
-    @exclusivity(unchecked) private var uncheckedRecords = RecordQueue()
-    @exclusivity(unchecked) private var uncheckedCheckpoints = CheckpointSchedule()
-    @exclusivity(unchecked) private var uncheckedAppliedZxid: Zxid
-    @exclusivity(unchecked) private var uncheckedCommandVersion: UInt16
-    @exclusivity(unchecked) private var uncheckedStopReason: String?
+    @safe @exclusivity(unchecked) package internal(set) var stopReason: String?
 
     init(_ parts: EngineParts) {
         options = parts.options
@@ -180,9 +153,9 @@ package final class ReplicaEngine {
         progress = parts.progress
         wallClock = parts.wallClock
         consensus = parts.consensus
-        unsafe uncheckedGateways = Gateways(parts.options.replica, lifeNumber: parts.lifeNumber)
+        gateways = Gateways(parts.options.replica, lifeNumber: parts.lifeNumber)
         appliedSlot = parts.appliedSlot
-        unsafe uncheckedCommandVersion = parts.shared.withLock { $0.commandVersion }
+        commandVersion = parts.shared.withLock { $0.commandVersion }
         // They were made before quotas were counted.
         let hasQuotas = parts.shared.withLock { (try? $0.hasQuotas()) == true }
         if hasQuotas { wantedCommandVersion = CommandVersion.second }
@@ -192,7 +165,7 @@ package final class ReplicaEngine {
         // A leader may still have questions of the life before.
         parts.peers?.readTokenCount = parts.lifeNumber &<< 32
         notedChosenSlot = parts.chosenSlot
-        unsafe uncheckedAppliedZxid = parts.appliedZxid
+        appliedZxid = parts.appliedZxid
         replay = parts.replay
         now = parts.now
         openTick = parts.now

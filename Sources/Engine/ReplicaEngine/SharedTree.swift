@@ -1,7 +1,6 @@
 package import CoreTypes
 internal import Synchronization
 package import ZnodeTree
-package import ZooKeeperWire
 
 /// The tree, and the one lock that guards it: the engine applies under it, readers on other threads look under it.
 ///
@@ -11,9 +10,9 @@ package final class SharedTree: @unchecked Sendable {
     // Sendable because `tree` is touched only while `lock` is held.
     private let lock = Mutex<Void>(())
     // The lock excludes overlapping accesses already.
-    @exclusivity(unchecked) private var tree: ZnodeTree
+    @safe @exclusivity(unchecked) private var tree: ZnodeTree
 
-    package init(_ tree: consuming ZnodeTree) { unsafe self.tree = tree }
+    package init(_ tree: consuming ZnodeTree) { self.tree = tree }
 
     /// Runs `body` while no other thread sees or changes the tree.
     ///
@@ -21,16 +20,16 @@ package final class SharedTree: @unchecked Sendable {
     package func withLock<Result, Failure: Error>(
         _ body: (inout ZnodeTree) throws(Failure) -> Result
     ) throws(Failure) -> Result {
-        try lock.withLock { _ throws(Failure) in unsafe try body(&tree) }
+        try lock.withLock { _ throws(Failure) in try body(&tree) }
     }
 
     /// `ZnodeTree.getData` under the lock: from another module `withLock` is generic code, which costs as much as this read.
-    package func getData(_ path: RawSpan, identities: RawSpan, into bytes: ByteBuilder) throws(TreeFailure) -> Stat {
-        try withLock { tree throws(TreeFailure) in try tree.getData(path, identities: identities, into: bytes) }
+    package func getData(_ path: RawSpan, identities: RawSpan, into bytes: ByteBuilder) throws(TreeFailure) -> Int {
+        try lock.withLock { _ throws(TreeFailure) in try tree.getData(path, identities: identities, into: bytes) }
     }
 
     /// Puts another tree in the place of this one; readers wait meanwhile. If `body` throws, the old one stays.
     package func replace<Failure: Error>(with body: (inout ZnodeTree) throws(Failure) -> ZnodeTree) throws(Failure) {
-        try lock.withLock { _ throws(Failure) in unsafe tree = try body(&tree) }
+        try lock.withLock { _ throws(Failure) in tree = try body(&tree) }
     }
 }

@@ -50,6 +50,7 @@ struct LatencySummary {
     private var minNanoseconds: Int64 = .max
     private var maxNanoseconds: Int64 = 0
 
+    @inline(__always)
     mutating func add(nanoseconds: Int64) {
         let time = max(nanoseconds, 0)
         count += 1

@@ -4,13 +4,14 @@ internal import CoreTypes
 /// Memory aligned to 4096 bytes and zero at first, as writes past the page cache need it.
 ///
 /// Not safe across threads: whoever holds it owns it. Spans taken from it end with the borrow.
+@usableFromInline
 @safe package final class AlignedBuffer {
     /// What offsets, counts and addresses of direct writes are multiples of, and the unit of a torn write.
-    package static let alignment = 4096
+    @inlinable package static var alignment: Int { 4096 }
 
     @usableFromInline let start: UnsafeMutableRawPointer
     /// Bytes of memory: a multiple of `alignment`.
-    package let byteCount: Int
+    @usableFromInline package let byteCount: Int
 
     /// Allocates at least `byteCount` bytes, rounded up to the alignment.
     package init(byteCount: Int) {
@@ -71,8 +72,11 @@ internal import CoreTypes
 
     @inlinable
     func check(_ range: Range<Int>) {
-        invariant(
-            range.lowerBound >= 0 && range.upperBound <= byteCount,
-            "bytes \(range) of a buffer of \(byteCount)")
+        if range.lowerBound < 0 || range.upperBound > byteCount { refuse(range) }
+    }
+
+    @usableFromInline
+    func refuse(_ range: Range<Int>) -> Never {
+        invariantBroken("bytes \(range) of a buffer of \(byteCount)", #fileID, #line)
     }
 }

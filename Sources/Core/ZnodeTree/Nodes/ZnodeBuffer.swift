@@ -15,13 +15,8 @@ package final class ZnodeBuffer {
     }
 
     // Whoever holds a buffer owns it: checking each access at run time for overlaps only costs (6 % of a read).
-    @exclusivity(unchecked) private var uncheckedFields = Fields()
+    @safe @exclusivity(unchecked) private var fields = Fields()
     private let bytes = ByteBuilder(capacity: 2_048)
-
-    private var fields: Fields {
-        get { unsafe uncheckedFields }
-        _modify { yield unsafe &uncheckedFields }
-    }
 
     package var node: Znode {
         get { fields.node }

@@ -7,32 +7,18 @@ package import ZooKeeperWire
 /// command its events, then its result, then what happened to sessions.
 package final class ApplyOutput {
     // Whoever holds an output owns it: checking each access at run time for overlaps only costs.
-    @exclusivity(unchecked) private var uncheckedResults: [CommandResult] = []
-    @exclusivity(unchecked) private var uncheckedEvents: [TreeEvent] = []
-    @exclusivity(unchecked) private var uncheckedBodyOffset = 0
-    @exclusivity(unchecked) private var uncheckedExecutedCount = 0
-    @exclusivity(unchecked) private var uncheckedKeepsEvents = true
 
     /// One for each command of a client; internal commands have none.
-    package var results: [CommandResult] {
-        get { unsafe uncheckedResults }
-        _modify { yield unsafe &uncheckedResults }
-    }
+    @safe @exclusivity(unchecked) package var results: [CommandResult] = []
 
     /// In firing order.
-    package var events: [TreeEvent] {
-        get { unsafe uncheckedEvents }
-        _modify { yield unsafe &uncheckedEvents }
-    }
+    @safe @exclusivity(unchecked) package var events: [TreeEvent] = []
 
-    package var sessionEvents: [SessionEvent] = []
+    @safe @exclusivity(unchecked) package var sessionEvents: [SessionEvent] = []
     /// The last limit of a quota that a command went beyond, or would have.
-    package var exceededQuota: QuotaExcess?
+    @safe @exclusivity(unchecked) package var exceededQuota: QuotaExcess?
     /// False while nobody watches anything: then there are no events.
-    package var keepsEvents: Bool {
-        get { unsafe uncheckedKeepsEvents }
-        set { unsafe uncheckedKeepsEvents = newValue }
-    }
+    @safe @exclusivity(unchecked) package var keepsEvents = true
     /// Bodies, and the paths and access lists of events.
     package let bytes = ByteBuilder(capacity: 64 * 1_024)
 
@@ -40,16 +26,10 @@ package final class ApplyOutput {
     package var onLongWork: () -> Void = {}
 
     /// Where the body of the command under way begins.
-    var bodyOffset: Int {
-        get { unsafe uncheckedBodyOffset }
-        set { unsafe uncheckedBodyOffset = newValue }
-    }
+    @safe @exclusivity(unchecked) var bodyOffset = 0
 
     /// Commands that took a zxid.
-    package var executedCount: Int {
-        get { unsafe uncheckedExecutedCount }
-        set { unsafe uncheckedExecutedCount = newValue }
-    }
+    @safe @exclusivity(unchecked) package var executedCount = 0
 
     package init() {}
 
@@ -85,7 +65,7 @@ package final class ApplyOutput {
 
     /// Where the copies of long access lists lie, by the addresses that they have in the delta for as long as a slot is
     /// applied. One command may change a znode ten thousand times, and its list may have a megabyte.
-    private var longLists = HashTable<UInt, LongList>()
+    @safe @exclusivity(unchecked) private var longLists = HashTable<UInt, LongList>()
     private static let longListByteCount = 256
 
     private struct LongList {

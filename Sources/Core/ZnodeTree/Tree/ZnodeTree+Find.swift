@@ -6,21 +6,32 @@ extension ZnodeTree {
     /// The znode at a path, as it is taken component by component; nil if it is not there.
     @inline(__always)
     mutating func find(_ path: RawSpan, wantsData: Bool = false) throws(TreeFailure) -> FoundNode? {
+        guard let parts = PathParts(path), parts.isReachable,
+            let parent = path.isRootPath ? NodeID.none : try findDirectory(parts.parent)
+        else { return nil }
         do throws(StorageFault) {
-            if path.isRootPath { return try look(.none, RawSpan(), wantsData: wantsData) }
-            guard let parts = PathParts(path), parts.isReachable, let parent = try findDirectory(parts.parent) else {
-                return nil
-            }
             return try look(parent, parts.name, wantsData: wantsData)
         } catch {
             throw .fault(error)
         }
     }
 
-    private mutating func findDirectory(_ path: RawSpan) throws(StorageFault) -> NodeID? {
+    /// The id of a znode whose children are asked for; nil if it is not there.
+    @inline(__always)
+    mutating func findDirectory(_ path: RawSpan) throws(TreeFailure) -> NodeID? {
         if path.isRootPath { return .root }
         let hash = hash64(path)
         if let node = paths.node(at: path, hash: hash) { return node }
+        do throws(StorageFault) {
+            return try search(path, hash: hash)
+        } catch {
+            throw .fault(error)
+        }
+    }
+
+    /// Goes down from the root, and remembers what it found.
+    @inline(never)
+    private mutating func search(_ path: RawSpan, hash: UInt64) throws(StorageFault) -> NodeID? {
         guard path.byteCount > 1, path.byte(at: 0) == UInt8(ascii: "/") else {
             return nil
         }
@@ -60,6 +71,14 @@ extension ZnodeTree {
         _ parent: NodeID, keyName: RawSpan, nameHash: UInt64, _ wantsData: Bool
     ) throws(StorageFault) -> FoundNode? {
         let index = active.find(parent: parent, keyName: keyName, nameHash: nameHash)
+        return try look(from: index, parent, keyName: keyName, nameHash: nameHash, wantsData)
+    }
+
+    /// - Parameter index: what the active delta has under that key, or none.
+    @inline(__always)
+    func look(
+        from index: DeltaIndex, _ parent: NodeID, keyName: RawSpan, nameHash: UInt64, _ wantsData: Bool
+    ) throws(StorageFault) -> FoundNode? {
         if !index.isNone {
             if active[index].isRemoved { return nil }
             if !wantsData || !active[index].flags.contains(.dataBelow) { return ZnodeTree.found(active[index]) }

@@ -5,19 +5,47 @@ package import ZooKeeperWire
 /// of use was appended.
 extension ZnodeTree {
     /// Appends `{data, stat}` of a znode that the identities may read.
+    ///
+    /// The most frequent request: what the active delta has is answered where it lies, and not copied first.
+    ///
+    /// - Returns: how many bytes of data it has.
+    @discardableResult
     package mutating func getData(_ path: RawSpan, identities: RawSpan, into bytes: ByteBuilder) throws(TreeFailure)
-        -> Stat
+        -> Int
     {
-        let found = try readable(path, identities, wantsData: true)
-        bytes.reserve(4 + found.data.count + Stat.byteCount)
-        if found.node.dataByteCount < 0 {
-            bytes.appendJuteNull()
+        let found: FoundNode?
+        if !path.isRootPath, let parts = PathParts(path), parts.isReachable,
+            !ZnodeKey.isHashed(nameByteCount: parts.name.byteCount)
+        {
+            guard let parent = try findDirectory(parts.parent) else { throw .refused(.noNode) }
+            let nameHash = hash64(parts.name)
+            let index = active.find(parent: parent, keyName: parts.name, nameHash: nameHash)
+            if !index.isNone, active[index].flags.isDisjoint(with: [.removed, .dataBelow]) {
+                return try Self.answer(
+                    active[index].node, active[index].accessList, active[index].data, identities, into: bytes)
+            }
+            do throws(StorageFault) {
+                found = try look(from: index, parent, keyName: parts.name, nameHash: nameHash, true)
+            } catch {
+                throw .fault(error)
+            }
         } else {
-            unsafe bytes.append(juteBuffer: RawSpan(found.data))
+            found = try find(path, wantsData: true)
         }
-        let stat = found.node.stat
-        stat.encode(into: bytes)
-        return stat
+        guard let found else { throw .refused(.noNode) }
+        return try Self.answer(found.node, found.accessList, found.data, identities, into: bytes)
+    }
+
+    @inline(__always)
+    private static func answer(
+        _ node: Znode, _ accessList: ByteRun, _ data: ByteRun, _ identities: RawSpan, into bytes: ByteBuilder
+    ) throws(TreeFailure) -> Int {
+        guard unsafe accessList.count == 0 || AccessCheck.allows(.read, RawSpan(accessList), identities) else {
+            throw .refused(.noAuth)
+        }
+        if node.dataByteCount < 0 { bytes.appendJuteNull() } else { unsafe bytes.append(juteBuffer: RawSpan(data)) }
+        node.stat.encode(into: bytes)
+        return data.count
     }
 
     /// The data, nil for null, and the Stat of a znode that the identities may read.

@@ -160,6 +160,7 @@ extension ClientConnection {
         expectedByteCount = 0
     }
 
+    @inline(__always)
     private func take(frame: RawSpan) {
         statistics.received += 1
         server.statistics.received += 1
@@ -168,7 +169,12 @@ extension ClientConnection {
         guard let header = try? RequestHeader(from: &reader) else {
             return cutOff("a frame of \(frame.byteCount) bytes, too short for a request")
         }
-        take(header, body: frame.extracting(RequestHeader.byteCount..<frame.byteCount))
+        let body = frame.extracting(RequestHeader.byteCount..<frame.byteCount)
+        // The most frequent request takes the shortest way.
+        if header.operation == .getData, !login.isRequired, inPlace(&machine, { $0.executesReadsAtOnce }) {
+            return getData(xid: header.xid, body: body, receivedAt: server.now)
+        }
+        take(header, body: body)
     }
 
     private func take(_ header: RequestHeader, body: RawSpan) {

@@ -16,7 +16,7 @@ extension ClientConnection {
     }
 
     /// The most frequent request is answered in place, without a copy. Nothing else is added to the output meanwhile.
-    private func getData(xid: Int32, body: RawSpan, receivedAt: Int64) {
+    func getData(xid: Int32, body: RawSpan, receivedAt: Int64) {
         let (start, zxid) = (output.count, server.appliedZxid)
         output.append(replyTo: xid, zxid: zxid, error: .ok, bodyByteCount: 0)
         let answer: LocalAnswer
@@ -136,23 +136,29 @@ extension ClientConnection {
         return request.wantsWatch && setsWatch ? watch(request.path, .data) : .body
     }
 
+    @inline(__always)
     private func readData(_ path: RawSpan, into bytes: ByteBuilder) throws(TreeFailure) {
         let (start, identities) = (bytes.count, encodedIdentities)
-        var stat: Stat
+        let byteCount: Int
         do throws(TreeFailure) {
-            stat = try server.engine.shared.getData(path, identities: identities.bytes, into: bytes)
+            byteCount = try server.engine.shared.getData(path, identities: identities.bytes, into: bytes)
         } catch {
             guard error == .refused(.noNode), let features = features(at: path) else { throw error }
             bytes.append(juteBytes: features)
-            stat = Stat()
+            var stat = Stat()
             stat.dataLength = Int32(features.count)
             return stat.encode(into: bytes)
         }
         if path.equals(KeeperFeatures.path) { isOfKeeperClient = true }
-        // Before the first change the tree has no data there: each server says what it was configured with.
-        guard stat.dataLength == 0, path.equals("/zookeeper/config"), let servers = server.engine.servers else {
-            return
-        }
+        if byteCount == 0, path.equals("/zookeeper/config") { sayServers(in: bytes, from: start) }
+    }
+
+    /// Before the first change the tree has no list of servers: each server says what it was configured with.
+    ///
+    /// - Parameter start: where the tree's answer begins.
+    private func sayServers(in bytes: ByteBuilder, from start: Int) {
+        var reader = JuteReader(bytes.bytes.extracting(last: Stat.byteCount))
+        guard let servers = server.engine.servers, var stat = try? Stat(from: &reader) else { return }
         let text = servers.text + "\nversion=0".utf8
         stat.dataLength = Int32(text.count)
         bytes.truncate(to: start)

@@ -6,11 +6,12 @@ internal import PosixIO
 /// Filled under the lock of the log's shared state. From the moment the writer takes it, payloads and entries do not
 /// change, so that others may read them under the lock; what closing adds is the writer's alone.
 final class GroupBuffer {
+    // Its methods call nobody, so that no accesses overlap: checking that at run time only costs.
     let memory: AlignedBuffer
-    private(set) var entries: [RecordEntry] = []
+    @safe @exclusivity(unchecked) private(set) var entries: [RecordEntry] = []
     /// CRC-32C of each entry's payload, once the group is closed. Only the writer looks at them.
-    private(set) var checksums: [UInt32] = []
-    private(set) var summary = GroupSummary()
+    @safe @exclusivity(unchecked) private(set) var checksums: [UInt32] = []
+    @safe @exclusivity(unchecked) private(set) var summary = GroupSummary()
     private var payloadEnd = Layout.groupHeaderByteCount
     /// The first and last of the sequences that are durable when it is.
     private(set) var firstSequence = LogSequence.none

@@ -8,7 +8,7 @@ internal import SystemPackage
 /// Everything that changes is guarded by `lock`, which is held for a copy at most and never for a call of the file
 /// system; except the atomics.
 final class LogShared: @unchecked Sendable {
-    // Guarded by `lock`.
+    // Guarded by `lock`, which excludes overlapping accesses: what each write touches is not checked for them once more.
 
     let fileSystem: any FileSystem
     let directory: FilePath
@@ -30,15 +30,15 @@ final class LogShared: @unchecked Sendable {
     let hasShortage = Atomic<Bool>(false)
 
     /// Groups that wait to be written, oldest first; the last one is still being filled.
-    var pending: [GroupBuffer] = []
+    @safe @exclusivity(unchecked) var pending: [GroupBuffer] = []
     /// The group that the writer is busy with.
-    var inFlight: GroupBuffer?
+    @safe @exclusivity(unchecked) var inFlight: GroupBuffer?
     /// Buffers for use again.
-    private var free: [GroupBuffer] = []
+    @safe @exclusivity(unchecked) private var free: [GroupBuffer] = []
 
-    var lastSequence = LogSequence.none
+    @safe @exclusivity(unchecked) var lastSequence = LogSequence.none
     /// Everything up to here may be written.
-    var submittedSequence = LogSequence.none
+    @safe @exclusivity(unchecked) var submittedSequence = LogSequence.none
 
     /// The acceptor's state as the next group will carry it.
     var promised: Ballot
@@ -46,7 +46,7 @@ final class LogShared: @unchecked Sendable {
     var membership: [UInt8]
     var base: LogBase?
 
-    var catalog: SegmentCatalog
+    @safe @exclusivity(unchecked) var catalog: SegmentCatalog
     /// The number of the last durable group.
     var durableGroup: UInt64 = 0
     /// How groups are made durable.
@@ -69,8 +69,8 @@ final class LogShared: @unchecked Sendable {
     var lacksRoom = false
     var isClosing = false
     var failure: LogFailure?
-    var counters = LogCounters()
-    var controller: GroupCommitController
+    @safe @exclusivity(unchecked) var counters = LogCounters()
+    @safe @exclusivity(unchecked) var controller: GroupCommitController
 
     init(
         fileSystem: any FileSystem, directory: FilePath, options: LogOptions, syncMode: SyncMode,

@@ -37,7 +37,7 @@ final class LogWriter: @unchecked Sendable {
 
     private let shared: LogShared
     private var mode: SyncMode
-    private var position: WriterPosition
+    @safe @exclusivity(unchecked) private var position: WriterPosition
     /// The segment at the position; nil until something is written to it, and after a write that failed.
     private var file: (any File)?
     /// The next segment, since its first group was tried and until it is durable.
