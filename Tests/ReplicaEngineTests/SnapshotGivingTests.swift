@@ -1,3 +1,4 @@
+import Consensus
 import CoreTypes
 import Testing
 
@@ -62,6 +63,27 @@ struct SnapshotGivingTests {
         let read = cluster.replicas.compactMap { $0.engine?.counters.verifiedSnapshotByteCount }.reduce(0, +)
         let size = try #require(away.engine?.counters.installedByteCount)
         #expect(read <= size)
+        cluster.expectAgreement()
+    }
+
+    @Test("is replaced when it is damaged after it was verified, and nobody else has one", arguments: [false, true])
+    func damagedLater(isUnreadable: Bool) throws {
+        let (cluster, away) = try InstallationTests.leftBehind()
+        var donor: TestReplica?
+        cluster.loses = { sender, _, body in
+            guard case (.snapshotPiece, let payloadOffset)? = try? PeerWire.decode(body.span.bytes) else {
+                return false
+            }
+            if donor == nil, payloadOffset < body.count {
+                donor = cluster.replicas.first { $0.identity.replica == sender }
+                if isUnreadable { donor?.makeSnapshotsUnreadable() } else { #expect(donor?.damageSnapshots() == true) }
+            }
+            return donor.map { $0.identity.replica != sender } ?? false
+        }
+        defer { cluster.loses = { _, _, _ in false } }
+        cluster.isolated = []
+        cluster.wait("the snapshot", milliseconds: 60_000) { away.has("/n499") && away.engine?.isInstalling == false }
+        #expect(donor != nil)
         cluster.expectAgreement()
     }
 

@@ -172,6 +172,15 @@ final class TestReplica: ClientGateway, PeerOutbox {
         return isDone
     }
 
+    /// The disk does not give a block in the middle of each snapshot.
+    func makeSnapshotsUnreadable() {
+        disk.change { image in
+            for path in image.paths where path.string.contains("/snapshot-") {
+                image.makeUnreadable(path, at: (image.byteCount(of: path) ?? 0) / 2)
+            }
+        }
+    }
+
     /// Makes what waits durable, and applies what is chosen.
     func work() {
         guard let engine, !isStill else { return }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Glibc
 import Simulation
 
 /// Runs whole clusters under seeds, and stops at the first one that breaks a promise.
@@ -79,6 +80,8 @@ struct RunCommand: ParsableCommand {
             guard let failure = report.failure else { continue }
             print("FAILED: \(failure)")
             print("simulate --seeds 1 \(report.options)")
+            // A long run may be ended from outside, and what it found must not go with it.
+            fflush(nil)
             exit = ExitCode(failure.kind == .liveness ? 128 : 129)
             if !keepGoing { break }
         }

@@ -9,6 +9,9 @@ internal import ZooKeeperWire
 ///
 /// A file is read through before its first piece is sent, so that damage is not passed on: once, whoever asks how often,
 /// and in portions, so that nobody waits long behind that.
+///
+/// It may be damaged later. Then whoever takes it fails and begins anew, for ever if it were offered as before: so it is read
+/// through again when somebody begins who was sent all of it, or when a piece could not be read.
 final class SnapshotOffers: Sendable {
     /// What a peer asked for.
     struct Question: Equatable, Sendable {
@@ -26,11 +29,15 @@ final class SnapshotOffers: Sendable {
         case none
     }
 
-    /// A file that is right to its last byte.
+    /// A file that was right to its last byte.
     private struct Offer {
         var name: SnapshotName
         /// Stays readable when the file's name is gone.
         var file: any File
+        /// Who was sent its last piece.
+        var receivers: Set<ReplicaID> = []
+        /// Nobody begins with it any more; who has begun may go on.
+        var isDoubted = false
     }
 
     private struct State {
@@ -60,16 +67,21 @@ final class SnapshotOffers: Sendable {
         state.withLock { state in
             do {
                 if question.name != .none {
-                    guard let offer = state.offers.last(where: { $0.name == question.name }) else { return .none }
-                    return try piece(of: offer, at: question.offset)
+                    guard let place = state.offers.lastIndex(where: { $0.name == question.name }) else { return .none }
+                    return piece(of: &state.offers[place], for: question)
                 }
                 guard let newest = try snapshots.slots().first, newest > question.after else { return .none }
-                if let offer = state.offers.last, offer.name.slot == newest { return try piece(of: offer, at: 0) }
+                if let place = state.offers.indices.last, state.offers[place].name.slot == newest {
+                    if state.offers[place].receivers.contains(question.receiver) {
+                        state.offers[place].isDoubted = true
+                    }
+                    if !state.offers[place].isDoubted { return piece(of: &state.offers[place], for: question) }
+                }
                 // One that was begun is read to its end, though there may be a newer one by now.
                 if state.underWay.map({ $0.reader.header.slot <= question.after }) ?? true {
                     state.underWay = try open(newest)
                 }
-                return try verify(&state)
+                return try verify(&state, for: question)
             } catch {
                 state.underWay = nil
                 return .none
@@ -90,7 +102,7 @@ final class SnapshotOffers: Sendable {
         return (reader, file)
     }
 
-    private func verify(_ state: inout State) throws -> Answer {
+    private func verify(_ state: inout State, for question: Question) throws -> Answer {
         guard let (reader, file) = state.underWay else { return .none }
         let before = reader.readByteCount
         if try reader.verifyNext(byteCount: pieceByteCount * Self.piecesPerPortion) {
@@ -100,19 +112,24 @@ final class SnapshotOffers: Sendable {
         }
         let name = SnapshotName(
             slot: reader.header.slot, byteCount: reader.fileByteCount, checksum: reader.checksum)
-        let offer = Offer(name: name, file: file)
         state.underWay = nil
-        state.offers.append(offer)
+        state.offers.removeAll { $0.name == name }
+        state.offers.append(Offer(name: name, file: file))
         if state.offers.count > Self.offerCountMax { state.offers.removeFirst() }
-        return try piece(of: offer, at: 0)
+        return piece(of: &state.offers[state.offers.count - 1], for: question)
     }
 
-    private func piece(of offer: Offer, at offset: UInt64) throws -> Answer {
-        guard offset < offer.name.byteCount else { return .none }
-        let count = Int(min(offer.name.byteCount - offset, UInt64(pieceByteCount)))
+    private func piece(of offer: inout Offer, for question: Question) -> Answer {
+        guard question.offset < offer.name.byteCount else { return .none }
+        let leftByteCount = offer.name.byteCount - question.offset
+        let count = Int(min(leftByteCount, UInt64(pieceByteCount)))
         let buffer = AlignedBuffer(byteCount: count)
         var target = buffer.mutableBytes(0..<count)
-        guard try offer.file.read(into: &target, at: offset) == count else { return .none }
+        guard (try? offer.file.read(into: &target, at: question.offset)) == count else {
+            offer.isDoubted = true
+            return .none
+        }
+        if UInt64(count) == leftByteCount { offer.receivers.insert(question.receiver) }
         return .piece(offer.name, [UInt8](copying: buffer.bytes(0..<count)))
     }
 }
