@@ -10,6 +10,7 @@
 #include <sys/resource.h>
 #include <sys/timerfd.h>
 #include <sys/vfs.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 enum { EVENT_COUNT_MAX = 256 };
@@ -94,6 +95,7 @@ int benchmark_spawn(const char *path, char *const arguments[], int output) {
     ssize_t got = read(failure[0], &code, sizeof code);
     close(failure[0]);
     if (got == (ssize_t)sizeof code) {
+        waitpid(child, NULL, 0);
         errno = code;
         return -1;
     }

@@ -31,9 +31,9 @@ package final class FloorLog: @unchecked Sendable {
 
     init(path: String, fileByteCount: Int) throws {
         self.fileByteCount = max(fileByteCount, Self.bufferByteCount)
+        try DiskFloor.fillWithZeros(path, byteCount: self.fileByteCount)
         file = benchmark_open_file(path, 1, 1)
         guard file >= 0 else { throw BenchmarkError.system("open with O_DIRECT", path) }
-        try DiskFloor.fillWithZeros(path, byteCount: self.fileByteCount)
         work = benchmark_wake_create(0)
         done = benchmark_wake_create(1)
         buffers = (
