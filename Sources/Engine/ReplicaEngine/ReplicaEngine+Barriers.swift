@@ -11,13 +11,10 @@ extension ReplicaEngine {
         guard let peers else { return }
         peers.hasNewBarriers = false
         let token = ReadToken(rawValue: peers.readTokenCount + 1)
-        let isAsking = withBarriers { barriers in
-            var isAsking = false
-            for index in barriers.indices where barriers[index].slot == nil && barriers[index].readToken.rawValue == 0 {
-                barriers[index].readToken = token
-                isAsking = true
-            }
-            return isAsking
+        var isAsking = false
+        for index in barriers.indices where barriers[index].slot == nil && barriers[index].readToken.rawValue == 0 {
+            barriers[index].readToken = token
+            isAsking = true
         }
         guard isAsking else { return }
         peers.readTokenCount += 1
@@ -48,11 +45,9 @@ extension ReplicaEngine {
         }
         guard peers.hasNewBarriers, let slot = consensus.leasedSlot(at: options.clock()) else { return }
         peers.hasUsedLease = true
-        withBarriers { barriers in
-            for index in barriers.indices where barriers[index].slot.map({ $0 > slot }) ?? true {
-                guard barriers[index].mayUseLease else { return }
-                barriers[index].slot = slot
-            }
+        for index in barriers.indices where barriers[index].slot.map({ $0 > slot }) ?? true {
+            guard barriers[index].mayUseLease else { break }
+            barriers[index].slot = slot
         }
         releaseBarriers()
     }
@@ -70,19 +65,17 @@ extension ReplicaEngine {
         for answer in effects.readAnswers {
             let number = answer.token.rawValue
             if peers?.barrierToken.rawValue == number { peers?.barrierToken = ReadToken(rawValue: 0) }
-            withBarriers { barriers in
-                guard let slot = answer.slot else {
-                    for index in barriers.indices where barriers[index].readToken.rawValue == number {
-                        barriers[index].readToken = ReadToken(rawValue: 0)
-                    }
-                    return
+            guard let slot = answer.slot else {
+                for index in barriers.indices where barriers[index].readToken.rawValue == number {
+                    barriers[index].readToken = ReadToken(rawValue: 0)
                 }
-                // What was asked before this question need see no more than it, and must not be told after it: the answers
-                // of a connection keep their order.
-                guard let last = barriers.lastIndex(where: { $0.readToken.rawValue == number }) else { return }
-                for index in 0...last where (barriers[index].slot ?? slot).rawValue >= slot.rawValue {
-                    barriers[index].slot = slot
-                }
+                continue
+            }
+            // What was asked before this question need see no more than it, and must not be told after it: the answers
+            // of a connection keep their order.
+            guard let last = barriers.lastIndex(where: { $0.readToken.rawValue == number }) else { continue }
+            for index in 0...last where (barriers[index].slot ?? slot).rawValue >= slot.rawValue {
+                barriers[index].slot = slot
             }
         }
     }
@@ -94,28 +87,17 @@ extension ReplicaEngine {
         let firstOutstanding = peers?.outstanding.firstAwaitedNumber ?? proposals.batchNumber + 1
         let applied = appliedSlot.rawValue
         // Taken out before anybody is told: who is told may end its connection, and the barriers of that.
-        let reached = withBarriers { barriers in
-            var reached: [PendingBarrier] = []
-            barriers.removeAll { barrier in
-                guard let slot = barrier.slot, slot.rawValue <= applied, barrier.batchNumber < firstOutstanding else {
-                    return false
-                }
-                reached.append(barrier)
-                return true
+        var reached: [PendingBarrier] = []
+        barriers.removeAll { barrier in
+            guard let slot = barrier.slot, slot.rawValue <= applied, barrier.batchNumber < firstOutstanding else {
+                return false
             }
-            return reached
+            reached.append(barrier)
+            return true
         }
         for barrier in reached {
             gateways[barrier.attachment]?.barrierReached(barrier.attachment, token: barrier.token)
         }
-    }
-
-    /// Hands them out as a value of its own: each access to the engine's costs a check.
-    private func withBarriers<Result>(_ body: (inout Deque<PendingBarrier>) -> Result) -> Result {
-        var taken = Deque<PendingBarrier>()
-        swap(&taken, &barriers)
-        defer { swap(&taken, &barriers) }
-        return body(&taken)
     }
 
     /// A slot comes next that may hold commands which a connection submitted behind a barrier: that is reached now,
