@@ -31,14 +31,14 @@ def server(tmp_path, disk):
         yield own
 
 
-def write_until_refused(wire: Wire, contents: Contents, name: str) -> int:
-    """Creates large znodes until the server says no; gives what it said."""
+def write_until_refused(wire: Wire, contents: Contents, name: str, data: bytes = DATA) -> int:
+    """Creates znodes until the server says no; gives what it said."""
     for index in range(20_000):
         path = f"/{name}/{index:05d}"
-        reply = wire.create(path, DATA)
+        reply = wire.create(path, data)
         if reply.error:
             return reply.error
-        contents.data[path], contents.versions[path] = DATA, 0
+        contents.data[path], contents.versions[path] = data, 0
     raise AssertionError("the disk did not fill up")
 
 
@@ -51,9 +51,15 @@ def test_full_while_serving(server, disk, report):
     with Wire(server.port, seconds=60) as wire:
         wire.connect(timeout=40_000)
         contents.create(wire, "/large", b"")
+        contents.create(wire, "/small", b"")
         error = write_until_refused(wire, contents, "large")
         report(f"full disk: refused with {error} after {len(contents.data)} znodes, {disk.free() >> 20} MiB free")
         assert error not in (-101, -110, -112), f"{error} says something else than that there is no room"
+        write_until_refused(wire, contents, "small", b"")
+        for _ in range(100):
+            with Wire(server.port) as reader:
+                reader.connect(timeout=40_000)
+                assert reader.get("/large").error == 0, "when not even the least write has room, new clients still read"
         assert contents.missing(server.port) == [], "reads go on, and nothing acknowledged is lost"
         assert b"Mode:" in four_letter_word(server.port, b"srvr")
         assert wire.ping().error == 0

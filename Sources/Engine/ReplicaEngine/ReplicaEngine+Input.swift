@@ -70,10 +70,12 @@ extension ReplicaEngine {
         kind: Int32, session: SessionID, attachment: AttachmentID, sequence: UInt64, identities: RawSpan,
         body: RawSpan
     ) -> SubmitResult {
-        let refusal = refusal(ofByteCount: identities.byteCount + body.byteCount)
+        // Sessions still come and go when writes are refused: who reads needs one, and they take little.
+        let isWrite = kind != OpCode.closeSession.rawValue
+        let refusal = refusal(
+            ofByteCount: identities.byteCount + body.byteCount, leaving: isWrite ? sessionsRoomByteCount : 0)
         guard refusal == .accepted else { return refusal }
-        // Sessions still come and go: who reads needs one, and they take little.
-        if kind != OpCode.closeSession.rawValue, checkpoints.isStuck(options) { return .diskFull }
+        if isWrite, checkpoints.isStuck(options) { return .diskFull }
         if !isClustered, commandVersion < options.commandVersionMax {
             let needed = CommandVersion.needed(by: kind, body)
             if needed > 1 { wantedCommandVersion = max(wantedCommandVersion, needed) }
@@ -229,12 +231,17 @@ extension ReplicaEngine {
 
     // MARK: Inside
 
+    /// The end of a log that cannot grow, which writes leave to sessions: 4 MiB, a thousand groups of one block.
+    private var sessionsRoomByteCount: Int { options.log.segmentByteCount / 8 }
+
     /// Whether a command of so many bytes is taken in.
-    func refusal(ofByteCount byteCount: Int) -> SubmitResult {
+    ///
+    /// - Parameter leftByteCount: what the log must still have room for behind it.
+    func refusal(ofByteCount byteCount: Int, leaving leftByteCount: Int = 0) -> SubmitResult {
         if stopReason != nil { return .stopped }
         // What waits already comes first; beyond it there must be room for this command and what is around it. One that
         // was taken in and finds no room would be answered only when there is room again.
-        let needed = proposals.byteCount + byteCount + 4_096
+        let needed = proposals.byteCount + byteCount + 4_096 + leftByteCount
         let isFull = !records.isTaken || !log.hasRoom(forByteCount: needed, longest: byteCount)
         return isFull ? .diskFull : .accepted
     }
