@@ -149,7 +149,7 @@ package final class StoppedTree {
             throw EngineError(
                 .damaged,
                 "\(directory.directory.path): the store stands at slot \(slot.rawValue), the log ends at "
-                    + "\(log.reachedSlot.rawValue): its newest segments are missing; put them back")
+                    + "\(log.reachedSlot.rawValue): its newest segments are missing or damaged; put them back")
         }
         guard log.baseSlot <= slot else {
             throw EngineError(

@@ -96,7 +96,7 @@ package struct DirectoryCheck {
                 return (
                     false,
                     "the store stands at slot \(slot.rawValue), the log ends at \(log.reachedSlot.rawValue): its newest "
-                        + "segments are missing; put them back"
+                        + "segments are missing or damaged; put them back"
                 )
             }
             return (true, "the log goes on from the store's slot \(slot.rawValue)")

@@ -295,7 +295,8 @@ struct EngineOpening {
             throw EngineError(
                 .damaged,
                 "\(path): the store stands at slot \(tree.appliedSlot.rawValue), the log ends at "
-                    + "\(recovered.reachedSlot.rawValue): the log's newest segments are missing; put them back")
+                    + "\(recovered.reachedSlot.rawValue): the log's newest segments are missing or damaged; put them back"
+            )
         }
         let commandCountMax = min(
             options.commandsPerCheckpointMax, CheckpointSchedule.commandCountDue(storeByteCount: storeByteCount))
