@@ -10,7 +10,7 @@ import ZooKeeperWire
 ///
 /// One event loop carries all client connections and drives the engine, so a request crosses no thread on its way in:
 /// inputs of a turn are submitted as they are decoded, and `endOfInput` hands them to the log as one proposal; the log
-/// wakes the loop once per durable group, results become replies, and each connection writes once.
+/// wakes the loop once per durable group, results become replies, and each connection writes once. Reads are answered at once.
 ///
 /// With many processors the sockets themselves lie on `ClientLoops`.
 ///
@@ -61,7 +61,7 @@ package final class ZooKeeperServer {
         didSet { engine.isSlotEndAwaited = !resuming.isEmpty }
     }
     private let wideWrite = WideWrite<ClientConnection>()
-    @exclusivity(unchecked) private var isTurnEndScheduled = false
+    @exclusivity(unchecked) private(set) var isTurnEndScheduled = false
     /// When connections are looked at next.
     private var connectionCheckAt: Int64 = 0
     @exclusivity(unchecked) private var traffic = ClientTraffic()

@@ -70,7 +70,7 @@ extension ClientConnection {
     func consume(_ buffer: inout ByteBuffer) {
         let consumed = buffer.withUnsafeReadableBytes { bytes in takeFrames(RawSpan(_unsafeBytes: bytes)) }
         buffer.moveReaderIndex(forwardBy: consumed)
-        if isMarked || isFinished { server.mark(self) }
+        if isFinished { server.mark(self) }
     }
 
     /// - Returns: how many bytes were used up; all of them if the connection is ending.
@@ -277,34 +277,4 @@ extension ClientConnection {
             server.sendAway(self, "the client has seen zxid \(request.lastZxidSeen), later than any here")
         }
     }
-
-}
-
-/// The bodies of requests that wait for their turn, first in, first out; one run of bytes for all of them.
-struct KeptRequests {
-    private var bytes = ByteBuffer()
-    private(set) var count = 0
-
-    var byteCount: Int { bytes.readableBytes }
-
-    mutating func append(_ body: RawSpan) {
-        count += 1
-        if bytes.readableBytes == 0 { bytes.clear() }
-        bytes.writeInteger(UInt32(truncatingIfNeeded: body.byteCount))
-        bytes.writeBytes(body)
-    }
-
-    /// Takes the first one out.
-    mutating func popFirst() -> ByteBuffer {
-        count -= 1
-        let body = bytes.readInteger(as: UInt32.self).flatMap { bytes.readSlice(length: Int($0)) } ?? ByteBuffer()
-        if bytes.readableBytes == 0, bytes.capacity > 1 << 10 {
-            bytes = ByteBuffer()
-        } else if bytes.readerIndex > 1 << 20 {
-            bytes.discardReadBytes()
-        }
-        return body
-    }
-
-    mutating func removeAll() { self = KeptRequests() }
 }

@@ -11,7 +11,7 @@ import ZooKeeperWire
 ///
 /// The rules of order live in `ConnectionStateMachine`; this class moves bytes and does what that value says. Requests
 /// are decoded where they were read; what is copied is a command's body, once, into the engine's batch. Replies gather
-/// in `output` and leave in one write per turn of the event loop.
+/// in `output` and leave in one write: for each read from the socket, or at the end of the event loop's turn.
 ///
 /// What each request touches is not checked at run time for overlapping accesses, which took a tenth of the server's time: those are
 /// values whose methods call nobody, so none can overlap.
@@ -58,7 +58,8 @@ final class ClientConnection: ChannelDuplexHandler {
     @exclusivity(unchecked) var lastBatchNumber: UInt64 = 0
     /// The session is there, and requests that came right behind the first frame have not been looked at yet.
     var isToBegin = false
-    /// The connection is in the server's list of those that have something to write, or are to end, at the end of the turn.
+    /// The connection is in the server's list of those that have something to write, or are to end, at the end of the turn; or
+    /// it is being read from, and sees to that itself.
     @exclusivity(unchecked) var isMarked = false
     /// The connection is in the server's list of those whose requests are taken at the end of the turn.
     @exclusivity(unchecked) var hasInput = false
@@ -115,6 +116,8 @@ final class ClientConnection: ChannelDuplexHandler {
             if unread.readableBytes == 0 { unread = incoming } else { unread.writeBuffer(&incoming) }
             return server.noteInput(of: self)
         }
+        let wasMarked = isMarked
+        isMarked = true
         if unread.readableBytes == 0 {
             consume(&incoming)
             if incoming.readableBytes > 0 { unread = incoming }
@@ -122,6 +125,15 @@ final class ClientConnection: ChannelDuplexHandler {
             unread.writeBuffer(&incoming)
             consumeUnread()
         }
+        if !wasMarked { answerInput() }
+    }
+
+    /// Replies leave at once, while socket and bytes are in the cache, and the client goes on while others are read from. Unless
+    /// the turn has work for its end: the log's comes first, and client loops are handed all replies together.
+    private func answerInput() {
+        isMarked = false
+        guard output.count > 0 || isFinished else { return }
+        if server.isTurnEndScheduled || relayed != nil { server.mark(self) } else { flush() }
     }
 
     /// The channel wants to read on. It waits while as many requests are under way as may be.

@@ -1,0 +1,38 @@
+import CoreTypes
+import Testing
+
+@testable import ZooKeeperServer
+
+@Suite("requests that wait for their turn")
+struct KeptRequestsTests {
+    @Test("they come out as they went in, and one that is out stays whole", arguments: 1...8 as ClosedRange<UInt64>)
+    func likeAQueue(seed: UInt64) {
+        var generator = SplitMix64(seed: seed)
+        var kept = KeptRequests()
+        var waiting: [[UInt8]] = []
+        var out: (body: KeptRequests.Body, bytes: [UInt8])?
+        for step in 0..<1500 {
+            // With even seeds it is seldom empty, so that megabytes are taken out of one run.
+            let popsFrom = seed.isMultiple(of: 2) ? 4 : 1
+            let choice = Int.random(in: 0..<200, using: &generator)
+            if choice == 0 {
+                kept.removeAll()
+                waiting = []
+            } else if choice < 100 || waiting.count < popsFrom {
+                let byteCount = [0, 1, 30, 900, 150_000][Int.random(in: 0..<5, using: &generator)]
+                let bytes = [UInt8](repeating: UInt8(truncatingIfNeeded: step), count: byteCount)
+                kept.append(bytes.span.bytes)
+                waiting.append(bytes)
+            } else {
+                let (body, bytes) = (kept.popFirst(), waiting.removeFirst())
+                #expect([UInt8](copying: body.bytes) == bytes)
+                out = choice > 195 ? (body, bytes) : nil
+            }
+            if let out {
+                let body = out.body
+                #expect([UInt8](copying: body.bytes) == out.bytes)
+            }
+            #expect(kept.count == waiting.count && kept.byteCount == waiting.reduce(0) { $0 + 4 + $1.count })
+        }
+    }
+}
