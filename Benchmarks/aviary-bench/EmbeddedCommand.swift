@@ -17,7 +17,8 @@ struct EmbeddedCommand: AsyncParsableCommand {
               get-lmdb     gets from LMDB, the delta being empty / raw mdb_get of the same strings
               get-delta    gets of znodes that were just written, from the delta / raw mdb_get
             and two rates: get-lmdb-rate and get-delta-rate, in gets a second of one thread. Paths have three \
-            components, values 100 bytes, keys are chosen at random.
+            components, values 100 bytes, keys are chosen at random. The bare store beside them has tasks, a log and \
+            checkpoints into LMDB, and looks nothing up.
 
             Example:
               aviary-bench embedded --require 'write1<=1.3' --require 'write64>=0.7' \\
@@ -96,6 +97,10 @@ struct EmbeddedCommand: AsyncParsableCommand {
         let group = try DiskFloor.measure(
             .directSynchronous, byteCount: groupByteCount, directory: directory, nanoseconds: measurement.nanoseconds)
         figures.bareGroups.append(32e9 / group.mean)
+        figures.bareStoreWriters.append(
+            try await BareStore(directory: directory, lmdb: lmdb).manyWriters(
+                count: writers, setByteCount: setByteCount,
+                nanoseconds: measurement.nanoseconds))
         let syncsBefore = try await store.status().syncCount
         let many = try await measurement.manyWriters(store, count: writers, isOwn: false, seed: seed + 2)
         let syncs = try await store.status().syncCount - syncsBefore
@@ -130,8 +135,11 @@ struct EmbeddedCommand: AsyncParsableCommand {
         }
     }
 
-    /// 32 sets as the log has them, rounded up to whole blocks: 60 bytes of headers, the path, the value.
-    private var groupByteCount: Int { (32 * (60 + 23 + valueByteCount) + 4095) & ~4095 }
+    /// A set as the log has it: 60 bytes of headers, the path, the value.
+    private var setByteCount: Int { 60 + 23 + valueByteCount }
+
+    /// 32 of them, rounded up to whole blocks.
+    private var groupByteCount: Int { (32 * setByteCount + 4095) & ~4095 }
 
     private func time(_ series: [LatencyHistogram]) -> String {
         Figures.time(Double(series.last?.percentile(0.5) ?? 0))

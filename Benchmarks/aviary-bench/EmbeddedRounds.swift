@@ -6,6 +6,8 @@ struct EmbeddedRounds {
     var oneWriter: [LatencyHistogram] = []
     /// Writes a second of the bare loop.
     var bareGroups: [Double] = []
+    /// The same of `BareStore`.
+    var bareStoreWriters: [Double] = []
     var manyWriters: [Double] = []
     var manyLatencies: [LatencyHistogram] = []
     /// The same, each with a znode of its own.
@@ -29,6 +31,7 @@ struct EmbeddedRounds {
         case "write1":
             Spread.ratio(of: Self.percentile(0.5, oneWriter), to: Self.percentile(0.5, bareWrite))
         case "write64": Spread.ratio(of: manyWriters, to: bareGroups)
+        case "write64-bare": Spread.ratio(of: bareStoreWriters, to: bareGroups)
         case "write64-own": Spread.ratio(of: ownWriters, to: bareGroups)
         case "get-lmdb": Spread.ratio(of: storeGets, to: rawGets)
         case "get-delta": Spread.ratio(of: deltaGets, to: rawGets)
@@ -54,6 +57,7 @@ struct EmbeddedRounds {
                 "write64", "durable set, \(writerCount) writers, all znodes", rate(manyWriters),
                 time(0.99, manyLatencies), rate(bareGroups)
             ),
+            ("write64-bare", "bare store, \(writerCount) writers", rate(bareStoreWriters), "-", rate(bareGroups)),
             ("get-lmdb", "get from LMDB", rate(storeGets), "-", rate(rawGets)),
             ("get-delta", "get from the delta", rate(deltaGets), "-", rate(rawGets)),
         ]
@@ -91,6 +95,7 @@ struct EmbeddedRounds {
                 findings.add(subject, server, unit == .perSecond ? "rate" : "p50", unit, rounds)
             }
         }
+        findings.add(rows[2].0, "bare store", "rate", .perSecond, bareStoreWriters)
         return findings
     }
 

@@ -13,6 +13,16 @@ struct FindingsTests {
         #expect(findings.goals.map(\.holds) == [false, false, false, true])
     }
 
+    @Test("a goal that is missed says whether the bare program misses it too")
+    func bare() {
+        func verdict(_ measured: Double?, _ limit: Goal.Limit, bare: Double) -> String {
+            Goal("p50", measured.map { Spread([$0]) }, limit, bare: Spread([bare])).verdict
+        }
+        #expect([1, 2].map { verdict(3, .atMost(1), bare: $0) } == ["NOT KEPT", "NOT KEPT, nor bare"])
+        #expect([3, 2].map { verdict(1, .atLeast(3), bare: $0) } == ["NOT KEPT", "NOT KEPT, nor bare"])
+        #expect(verdict(1, .atMost(1), bare: 2) == "kept" && verdict(nil, .atMost(1), bare: 2) == "NOT KEPT")
+    }
+
     @Test("the newest run counts, and rounds that overlap are no change")
     func histories() throws {
         func run(_ rounds: Double...) -> RunRecord {

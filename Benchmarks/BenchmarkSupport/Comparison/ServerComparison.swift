@@ -108,7 +108,9 @@ package final class ServerComparison {
     }
 
     /// Warms up and runs the rounds of one workload.
-    package func run(_ workload: Workload) throws -> Outcome {
+    ///
+    /// - Parameter afterRound: is called whenever all servers have had a round.
+    package func run(_ workload: Workload, afterRound: () throws -> Void = {}) throws -> Outcome {
         var outcome = Outcome(
             workload: workload, rounds: servers.map { _ in [] }, warmUps: [], repeatCounts: servers.map { _ in 0 },
             stallCounts: [])
@@ -121,6 +123,7 @@ package final class ServerComparison {
         for (round, index) in turns(of: servers.count, roundCount: options.roundCount) {
             outcome.rounds[index].append(
                 try undisturbed(servers[index], workload, round: round, repeatCount: &outcome.repeatCounts[index]))
+            if outcome.rounds.allSatisfy({ $0.count > round }) { try afterRound() }
         }
         outcome.stallCounts = stallCounts
         return outcome

@@ -1,5 +1,3 @@
-import Glibc
-
 /// The project's goals of speed, each with the measurement that it is judged by. The first recipe is aviaryd.
 extension Experiment {
     private typealias Row = (workload: Workload, figure: String, references: [ServerRecipe], limit: Goal.Limit)
@@ -21,9 +19,7 @@ extension Experiment {
             for _ in MachineDescription.allowedProcessors where index == 1 {
                 threads.append(
                     try WorkerThread {
-                        // SCHED_IDLE: whoever wakes up has the processor at once.
-                        var none = sched_param()
-                        sched_setscheduler(0, 5, &none)
+                        WorkerThread.goLast()
                         while !stop.isRaised {}
                     })
             }
@@ -81,9 +77,13 @@ extension Experiment {
         var alone = Experiment([recipes[0]], options, directory: directory)
         alone.options.keyCount = znodeCount
         var findings = try alone.snapshots()
-        let tails = ["with", "without"].map { findings.rounds("\($0) snapshots", recipes[0].name, "p99.9") }
+        let tails = [recipes[0].name, "floor"].map { server in
+            ["with", "without"].map { findings.rounds("\($0) snapshots", server, "p99.9") }
+        }
         findings.judge(
-            "\(znodeCount) znodes: p99.9 of sets with snapshots / without", of: tails[0], to: tails[1], .atMost(2))
+            "\(znodeCount) znodes: p99.9 of sets with snapshots / without", of: tails[0][0], to: tails[0][1],
+            .atMost(2),
+            bare: Spread.knownRatio(of: tails[1][0], to: tails[1][1]))
         return findings
     }
 
@@ -120,8 +120,9 @@ extension Experiment {
             Spread($0).median < Spread($1).median
         }
         let best = if case .atLeast = limit { rising.last } else { rising.first }
+        let bare = references[0].name == "floor" ? [] : findings.rounds(subject, "floor", figure)
         findings.judge(
             "\(subject): \(figure) / \(references[0].name)", of: findings.rounds(subject, recipes[0].name, figure),
-            to: best ?? [], limit)
+            to: best ?? [], limit, bare: Spread.knownRatio(of: bare, to: best ?? []))
     }
 }

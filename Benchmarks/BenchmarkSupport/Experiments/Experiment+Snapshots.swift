@@ -3,8 +3,17 @@ extension Experiment {
     ///
     /// A closed loop has no time without a checkpoint. So the load is an open one, slow and short enough to need none.
     /// At five times the rate a virtual disk was seen to pause by itself, which hid what snapshots cost.
+    ///
+    /// The floor is `BareStore`, which has checkpoints of as many keys and no snapshots.
     func snapshots() throws -> Findings {
-        let workload = Workload(.set, 16, 8).at(1000)
+        let ratePerSecond = 1000
+        let workload = Workload(.set, 16, 8).at(ratePerSecond)
+        let scratch = "\(directory)/lmdb-floor"
+        defer { ScratchDirectory.remove(scratch) }
+        let lmdb = try LMDBFloor(
+            .path, directory: scratch, keyCount: options.keyCount, rowByteCount: options.valueByteCount + 40)
+        _ = try lmdb.load()
+        let bare = BareStore(directory: directory, lmdb: lmdb)
         return try withServers(for: [workload]) { comparison, findings in
             let server = comparison.servers[0]
             _ = try comparison.warmUp(server, workload)
@@ -23,6 +32,10 @@ extension Experiment {
                 findings.add(subject, server.name, "p99", .nanoseconds, [Double(result.latencies.percentile(0.99))])
                 findings.add(subject, server.name, "p99.9", .nanoseconds, [tail])
                 findings.add(subject, server.name, "checkpoints", .count, [checkpointCount - before])
+                let times = try bare.steadyWriter(
+                    ratePerSecond: ratePerSecond, hasCheckpoints: isBusy, nanoseconds: plan.durationNanoseconds)
+                findings.add(subject, "floor", "p99", .nanoseconds, [Double(times.percentile(0.99))])
+                findings.add(subject, "floor", "p99.9", .nanoseconds, [Double(times.percentile(0.999))])
             }
         }
     }

@@ -27,11 +27,18 @@ package struct Experiment {
     }
 
     /// Runs workloads on all servers; their cases are called `TITLE, WORKLOAD`.
+    /// A lonely writer of a cluster has `BareQuorum` beside it, as the server `floor`.
     func compare(_ workloads: [Workload], title: String) throws -> Findings {
         try withServers(for: workloads) { comparison, findings in
             for workload in workloads {
-                let outcome = try comparison.run(workload)
+                var bare: [Double] = []
+                let outcome = try comparison.run(workload) {
+                    guard recipes[0].replicaCount > 1, workload == Workload(.set, 1, 1) else { return }
+                    let times = try BareQuorum.measure(directory: directory, nanoseconds: options.roundNanoseconds)
+                    bare.append(Double(times.percentile(0.5)))
+                }
                 findings.add(outcome, of: recipes, as: "\(title), \(workload)")
+                if !bare.isEmpty { findings.add("\(title), \(workload)", "floor", "p50", .nanoseconds, bare) }
                 findings.plotPercentiles(outcome, of: recipes, as: "\(title), \(workload)")
             }
             try findings.addFreshness(comparison)

@@ -27,9 +27,10 @@ package struct Findings: Codable, Sendable {
     }
 
     /// Adds a goal for a ratio, taken round by round.
-    package mutating func judge(_ name: String, of dividends: [Double], to divisors: [Double], _ limit: Goal.Limit) {
-        let isKnown = zip(dividends, divisors).contains { $1 > 0 }
-        goals.append(Goal(name, isKnown ? Spread.ratio(of: dividends, to: divisors) : nil, limit))
+    package mutating func judge(
+        _ name: String, of dividends: [Double], to divisors: [Double], _ limit: Goal.Limit, bare: Spread? = nil
+    ) {
+        goals.append(Goal(name, Spread.knownRatio(of: dividends, to: divisors), limit, bare: bare))
     }
 
     /// None for a figure that there is not.

@@ -6,14 +6,17 @@ package struct Goal: Codable, Sendable {
     package let isMinimum: Bool
     package let bound: Double
     package let holds: Bool
+    /// The same figure of a program that does only what cannot be left out, where there is one.
+    package var bare: Spread?
 
     package enum Limit {
         case atLeast(Double)
         case atMost(Double)
     }
 
-    package init(_ name: String, _ measured: Spread?, _ limit: Limit) {
+    package init(_ name: String, _ measured: Spread?, _ limit: Limit, bare: Spread? = nil) {
         self.name = name
+        self.bare = bare
         self.measured = measured
         switch limit {
         case .atLeast(let value):
@@ -23,16 +26,25 @@ package struct Goal: Codable, Sendable {
         }
     }
 
+    var verdict: String {
+        if holds { return "kept" }
+        guard measured != nil, let bare = bare?.median, isMinimum ? bare < bound : bare > bound else {
+            return "NOT KEPT"
+        }
+        return "NOT KEPT, nor bare"
+    }
+
     static func table(_ goals: [Goal]) -> TextTable {
-        var table = TextTable(["what", "measured", "in the rounds", "goal", "verdict"])
+        let hasBare = goals.contains { $0.bare != nil }
+        var table = TextTable(["what", "measured", "in the rounds", "goal"] + (hasBare ? ["bare"] : []) + ["verdict"])
         for goal in goals {
             let range = goal.measured.flatMap {
                 $0.lowest == $0.highest ? nil : "\(Figures.ratio($0.lowest)) .. \(Figures.ratio($0.highest))"
             }
-            table.add([
-                goal.name, goal.measured.map { Figures.ratio($0.median) } ?? "not measured", range ?? "-",
-                "\(goal.isMinimum ? ">=" : "<=") \(Figures.ratio(goal.bound))", goal.holds ? "kept" : "NOT KEPT",
-            ])
+            let measured = goal.measured.map { Figures.ratio($0.median) } ?? "not measured"
+            let bound = "\(goal.isMinimum ? ">=" : "<=") \(Figures.ratio(goal.bound))"
+            let bare = hasBare ? [goal.bare.map { Figures.ratio($0.median) } ?? "-"] : []
+            table.add([goal.name, measured, range ?? "-", bound] + bare + [goal.verdict])
         }
         return table
     }

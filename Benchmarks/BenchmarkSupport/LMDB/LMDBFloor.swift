@@ -122,15 +122,25 @@ package final class LMDBFloor {
         let startedAt = monotonicNanoseconds()
         var done = 0
         while monotonicNanoseconds() - startedAt < nanoseconds {
-            let transaction = try lmdb.begin(readOnly: false)
+            try commit(keyCount: count)
+            done += count
+        }
+        return figure("put, random keys, \(count) a commit", done, since: startedAt)
+    }
+
+    /// Overwrites so many random keys in one synced transaction.
+    func commit(keyCount count: Int) throws {
+        let transaction = try lmdb.begin(readOnly: false)
+        do {
             for _ in 0..<count {
                 aim(anyKey())
                 try lmdb.put(transaction, key: key, value: value)
             }
-            try lmdb.commit(transaction)
-            done += count
+        } catch {
+            lmdb.abort(transaction)
+            throw error
         }
-        return figure("put, random keys, \(count) a commit", done, since: startedAt)
+        try lmdb.commit(transaction)
     }
 
     private func anyKey() -> Int {

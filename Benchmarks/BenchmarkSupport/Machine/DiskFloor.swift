@@ -41,18 +41,13 @@ package enum DiskFloor {
         let written = mode == .growingBy100Bytes ? 100 : byteCount
         var histogram = LatencyHistogram()
         var offset = 0
-        let end = monotonicNanoseconds() + nanoseconds
-        var before = monotonicNanoseconds()
-        while before < end {
+        try histogram.record(for: nanoseconds) {
             guard pwrite(file, buffer, written, off_t(offset)) == written else {
                 throw BenchmarkError.system("write \(written) bytes (\(mode.rawValue)) to", path)
             }
             if mode == .fdatasync || mode == .cachedFdatasync || mode.isGrowing, Glibc.fdatasync(file) != 0 {
                 throw BenchmarkError.system("fdatasync", path)
             }
-            let after = monotonicNanoseconds()
-            histogram.record(after - before)
-            before = after
             offset += written
             if !mode.isGrowing && offset + written > fileByteCount { offset = 0 }
         }

@@ -23,14 +23,9 @@ package enum LoopbackFloor {
         do {
             let socket = try Socket(connectingTo: ServerAddress(host: "127.0.0.1", port: port))
             let message = [UInt8](repeating: 7, count: messageByteCount)
-            let end = monotonicNanoseconds() + nanoseconds
-            var before = monotonicNanoseconds()
-            while before < end {
+            try histogram.record(for: nanoseconds) {
                 try socket.sendAll(message)
                 _ = try socket.receive(exactly: messageByteCount)
-                let after = monotonicNanoseconds()
-                histogram.record(after - before)
-                before = after
             }
         }
         echo.join()

@@ -23,6 +23,12 @@ final class WorkerThread {
         return nil
     }
 
+    /// Puts the calling thread into the class `SCHED_IDLE`: whoever wakes up has its processor at once.
+    static func goLast() {
+        var none = sched_param()
+        sched_setscheduler(0, 5, &none)
+    }
+
     /// Waits for the closure to return.
     func join() { pthread_join(thread, nil) }
 }

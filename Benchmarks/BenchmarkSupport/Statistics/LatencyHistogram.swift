@@ -37,3 +37,17 @@ package struct LatencyHistogram: Sendable {
         min(counts.highestEquivalentForValue(counts.valueAtPercentile(share * 100)), maximum)
     }
 }
+
+extension LatencyHistogram {
+    /// Does `step` again and again for so long, and records the time of each.
+    mutating func record(for nanoseconds: UInt64, _ step: () throws -> Void) rethrows {
+        var before = monotonicNanoseconds()
+        let end = before + nanoseconds
+        while before < end {
+            try step()
+            let after = monotonicNanoseconds()
+            record(after - before)
+            before = after
+        }
+    }
+}

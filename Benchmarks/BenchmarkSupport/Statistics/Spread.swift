@@ -24,6 +24,11 @@ package struct Spread: Codable, Sendable, Equatable {
     package static func ratio(of dividends: [Double], to divisors: [Double]) -> Spread {
         Spread(zip(dividends, divisors).compactMap { $1 == 0 ? nil : $0 / $1 })
     }
+
+    /// The same, or nil if no round has both.
+    static func knownRatio(of dividends: [Double], to divisors: [Double]) -> Spread? {
+        zip(dividends, divisors).contains { $1 > 0 } ? ratio(of: dividends, to: divisors) : nil
+    }
 }
 
 /// Decides when a server is warm: when the last rates stopped rising.
