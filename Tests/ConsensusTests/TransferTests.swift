@@ -74,6 +74,28 @@ import Testing
         }
     }
 
+    @Test("a value that was lost is sent again when a later one is acknowledged, however busy the link is")
+    func lostBeforeOthers() {
+        var leader = SingleReplica()
+        let ballot = leader.lead()
+        for name in "ab" { leader.step(.propose(.named(name))) }
+        for peer in [2, 3] as [UInt8] {
+            leader.receive(.accepted(ballot: ballot, first: 2, last: 2), from: peer)
+        }
+        var slots: [UInt64] = []
+        for time in stride(from: 40, through: 2_000, by: 40) as StrideThrough<UInt64> {
+            for case .accept(let accept) in leader.step(.tick(Tick(rawValue: time))).messages {
+                slots.append(accept.slot.rawValue)
+            }
+            for peer in [2, 3] as [UInt8] {
+                leader.step(.transferGotOn(.outgoing, with: ReplicaID(rawValue: peer)))
+                leader.receive(.heartbeatReply(ballot: ballot, round: 1, tick: Tick(rawValue: time)), from: peer)
+            }
+        }
+        // Once to each: from then on it may be on its way.
+        #expect(slots.count { $0 == 1 } == 2)
+    }
+
     @Test("a value on its way to a follower that answers heartbeats is not sent again")
     func noRepetition() {
         for isOnItsWay in [true, false] {

@@ -81,7 +81,10 @@ extension ConsensusReplica {
         for index in peers.indices where index != ownIndex {
             let isSilent =
                 !peers[index].sent.isEmpty && now.rawValue >= peers[index].progressTick.rawValue + wait
-            let isSending = peers[index].sendingTick.map { $0.rawValue + wait > now.rawValue } ?? false
+            // What is lacking may be on its way, unless the last that was sent is acknowledged: then it was lost, or not taken.
+            let isSending =
+                !peers[index].sent.isEmpty
+                && peers[index].sendingTick.map { $0.rawValue + wait > now.rawValue } ?? false
             let hasVoted = membership.index(of: peers[index].replica).map { votes & (1 << UInt64($0)) != 0 } ?? true
             guard let heard = peers[index].lastHeard, heard.rawValue + wait > now.rawValue, !isSending,
                 isSilent || !hasVoted
