@@ -293,9 +293,10 @@ def test_without_a_majority_nothing_is_acknowledged(cluster):
     with Wire(left.port, seconds=20) as wire:
         session = wire.connect(timeout=6000)
         wire.create("/e", b"1", flags=EPHEMERAL)
-        # Both at once, and the time from before: with the leader gone nobody confirms one, and it can take a
-        # while until a process has ended.
-        begun = time.monotonic()
+        # The third counts from when the state was last known to be new: until its first confirmation, from the start.
+        wait_until(lambda: left.figure("state_age_ms") < 300, 10, "a leader is confirmed")
+        begun = time.monotonic() - left.figure("state_age_ms") / 1000
+        # Both at once: with the leader gone nobody confirms one, and it can take a while until a process has ended.
         for replica in dead:
             replica.process.kill()
         for replica in dead:
@@ -304,7 +305,8 @@ def test_without_a_majority_nothing_is_acknowledged(cluster):
         with pytest.raises(Closed):
             wire.receive()
         waited = time.monotonic() - begun
-        assert 1.5 < waited < 3.5, f"cut off after {waited:.1f} s, a third of 6 s was promised"
+        # Not 2: the age is that at the server's last tick, which a busy machine delays.
+        assert 1.5 < waited < 4, f"cut off at an age of {waited:.2f} s, a third of 6 s was promised"
         assert left.mode == "leaderelection"
     cluster.start(*dead)
 

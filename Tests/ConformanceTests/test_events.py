@@ -45,7 +45,8 @@ def test_znodes_go_soon_after_they_are_due(shared):
     with Wire(shared.port) as wire:
         wire.connect()
         assert wire.create(path, flags=CONTAINER, op=Op.CREATE_CONTAINER).error == 0
+        # From before the request, as the server's stamp may be; that is in whole milliseconds.
+        begun = time.monotonic() - 0.001
         assert wire.create_ttl(f"{path}/short", 300).error == 0
-        begun = time.monotonic()
         wait_until(lambda: wire.exists(path).error != 0, 10, "both are gone")
         assert 0.3 <= time.monotonic() - begun < 5

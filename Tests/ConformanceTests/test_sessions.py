@@ -92,8 +92,8 @@ def test_a_silent_session_expires_and_takes_its_ephemerals(shared, client, path)
     with Wire(shared.port) as silent:
         session = silent.connect(timeout=4000)
         assert session.timeout == 4000
-        silent.create(f"{path}/e", flags=EPHEMERAL)
         last_heard = time.monotonic()
+        silent.create(f"{path}/e", flags=EPHEMERAL)
         assert client.exists(f"{path}/e", watch=lambda _: deleted.set())
         assert deleted.wait(12), "the ephemeral znode outlived its session"
         lived = time.monotonic() - last_heard
