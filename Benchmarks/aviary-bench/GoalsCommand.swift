@@ -55,7 +55,10 @@ struct GoalsCommand: AsyncParsableCommand {
         let experiment = Experiment(recipes, rounds.options, directory: try common.prepareDirectory())
         var findings = try experiment.floorOfTails()
         for part in Part.allCases where parts.isEmpty || parts.contains(part) {
-            findings.add(try await measure(part, experiment))
+            let found = try await measure(part, experiment)
+            // All parts take an hour, which may be cut short.
+            for goal in found.goals { Progress.say(goal.line) }
+            findings.add(found)
         }
         if rounds.count < 5 { findings.notes.append("fewer than five rounds prove no goal") }
         try common.show((["goals"] + parts.map(\.rawValue)).joined(separator: " "), findings)

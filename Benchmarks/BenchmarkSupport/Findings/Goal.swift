@@ -34,6 +34,11 @@ package struct Goal: Codable, Sendable {
         return "NOT KEPT, nor bare"
     }
 
+    private var measuredText: String { measured.map { Figures.ratio($0.median) } ?? "not measured" }
+    private var boundText: String { "\(isMinimum ? ">=" : "<=") \(Figures.ratio(bound))" }
+
+    package var line: String { "\(name): \(measuredText), goal \(boundText): \(verdict)" }
+
     static func table(_ goals: [Goal]) -> TextTable {
         let hasBare = goals.contains { $0.bare != nil }
         var table = TextTable(["what", "measured", "in the rounds", "goal"] + (hasBare ? ["bare"] : []) + ["verdict"])
@@ -41,10 +46,8 @@ package struct Goal: Codable, Sendable {
             let range = goal.measured.flatMap {
                 $0.lowest == $0.highest ? nil : "\(Figures.ratio($0.lowest)) .. \(Figures.ratio($0.highest))"
             }
-            let measured = goal.measured.map { Figures.ratio($0.median) } ?? "not measured"
-            let bound = "\(goal.isMinimum ? ">=" : "<=") \(Figures.ratio(goal.bound))"
             let bare = hasBare ? [goal.bare.map { Figures.ratio($0.median) } ?? "-"] : []
-            table.add([goal.name, measured, range ?? "-", bound] + bare + [goal.verdict])
+            table.add([goal.name, goal.measuredText, range ?? "-", goal.boundText] + bare + [goal.verdict])
         }
         return table
     }

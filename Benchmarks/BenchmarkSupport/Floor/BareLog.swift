@@ -1,25 +1,30 @@
 internal import CBenchmark
 import Glibc
 
-/// A file that is overwritten durably, round and round, by one thread: the log of the bare programs.
+/// A file that one thread writes durably, again and again: the floor of the disk, and the log of the bare programs.
 final class BareLog {
     private let path: String
+    private let mode: DiskFloor.Mode
     private let file: Int32
     private let buffer: UnsafeMutableRawPointer
     private let byteCount: Int
     private var offset = 0
 
-    /// - Parameter byteCount: of each write; is rounded up to whole blocks.
-    init(path: String, byteCount: Int = 4096) throws {
+    /// - Parameter byteCount: of each write.
+    init(path: String, _ mode: DiskFloor.Mode = .directSynchronous, byteCount: Int = 4096) throws {
         unlink(path)
-        try DiskFloor.fillWithZeros(path, byteCount: DiskFloor.fileByteCount)
-        file = benchmark_open_file(path, 1, 1)
-        let code = errno
         // It lives as long as it is open, however the run ends.
-        unlink(path)
-        guard file >= 0 else { throw BenchmarkError.system("open (O_DIRECT|O_DSYNC)", path, code: code) }
+        defer { unlink(path) }
+        if !mode.isGrowing {
+            try DiskFloor.fillWithZeros(
+                path, byteCount: DiskFloor.fileByteCount, isKeptInCache: mode == .cachedFdatasync)
+        }
+        let isDirect = mode == .directSynchronous
+        file = benchmark_open_file(path, isDirect ? 1 : 0, isDirect || mode == .synchronous ? 1 : 0)
+        guard file >= 0 else { throw BenchmarkError.system("open (\(mode.rawValue))", path) }
         self.path = path
-        self.byteCount = min((byteCount + 4095) & ~4095, DiskFloor.fileByteCount)
+        self.mode = mode
+        self.byteCount = mode == .growingBy100Bytes ? 100 : byteCount
         buffer = .allocate(byteCount: self.byteCount, alignment: 4096)
         memset(buffer, 0x5a, self.byteCount)
     }
@@ -30,9 +35,12 @@ final class BareLog {
     }
 
     func write() throws {
-        if offset + byteCount > DiskFloor.fileByteCount { offset = 0 }
+        if !mode.isGrowing, offset + byteCount > DiskFloor.fileByteCount { offset = 0 }
         guard pwrite(file, buffer, byteCount, off_t(offset)) == byteCount else {
-            throw BenchmarkError.system("write \(byteCount) bytes to", path)
+            throw BenchmarkError.system("write \(byteCount) bytes (\(mode.rawValue)) to", path)
+        }
+        if mode != .directSynchronous, mode != .synchronous, fdatasync(file) != 0 {
+            throw BenchmarkError.system("fdatasync", path)
         }
         offset += byteCount
     }

@@ -22,44 +22,53 @@ package final class BareStore {
     {
         let log = try BareLog(path: logPath)
         var histogram = LatencyHistogram()
-        try withCheckpoints(ofKeyCount: ratePerSecond) { checkpoint in
-            let start = monotonicNanoseconds()
-            let dues = stride(from: start, to: start + nanoseconds, by: 1_000_000_000 / ratePerSecond)
-            for (number, due) in dues.enumerated() {
-                if hasCheckpoints, number.isMultiple(of: ratePerSecond) { try checkpoint() }
-                let now = monotonicNanoseconds()
-                if now < due { usleep(UInt32((due - now) / 1000)) }
+        let start = monotonicNanoseconds()
+        // They keep their own time: the writer waits for none of them.
+        let checkpoints = try inBackground { [lmdb] in
+            for due in stride(from: start, to: start + nanoseconds, by: 1_000_000_000) where hasCheckpoints {
+                Self.sleep(until: due)
+                try lmdb.commit(keyCount: ratePerSecond)
+            }
+        }
+        let writes = Result {
+            for due in stride(from: start, to: start + nanoseconds, by: 1_000_000_000 / ratePerSecond) {
+                Self.sleep(until: due)
                 try log.write()
                 histogram.record(max(monotonicNanoseconds(), due) - due)
             }
         }
+        try checkpoints()
+        try writes.get()
         return histogram
     }
 
     /// Tasks that each wait for their write, and a thread that polls for them, writes for all of them at once, and resumes them.
     ///
-    /// - Returns: writes a second.
+    /// - Returns: writes a second. The last of them are in no checkpoint yet, like those of the store that it stands beside.
     package func manyWriters(count: Int, setByteCount: Int, nanoseconds: UInt64) async throws -> Double {
-        let log = try BareLog(path: logPath, byteCount: count * setByteCount)
+        let log = try BareLog(
+            path: logPath, byteCount: min((count * setByteCount + 4095) & ~4095, DiskFloor.fileByteCount))
         let writers = Writers()
         let groupCount = max(1, Self.checkpointKeyCount / count)
         var outcome = Result<Double, any Error>.success(0)
         let thread = try WorkerThread { [self] in
             defer { writers.resume(goesOn: false) }
+            var checkpoint: () throws -> Void = {}
             outcome = Result {
-                try withCheckpoints(ofKeyCount: groupCount * count) { checkpoint in
-                    let start = monotonicNanoseconds()
-                    var done = 0
-                    repeat {
-                        while writers.waitingCount < count { sched_yield() }
-                        try log.write()
-                        writers.resume(goesOn: true)
-                        done += 1
-                        if done.isMultiple(of: groupCount) { try checkpoint() }
-                    } while monotonicNanoseconds() - start < nanoseconds
-                    return Double(done * count) * 1e9 / Double(monotonicNanoseconds() - start)
-                }
+                let start = monotonicNanoseconds()
+                var done = 0
+                repeat {
+                    while writers.waitingCount < count { sched_yield() }
+                    try log.write()
+                    writers.resume(goesOn: true)
+                    done += 1
+                    guard done.isMultiple(of: groupCount) else { continue }
+                    try checkpoint()
+                    checkpoint = try inBackground { [lmdb] in try lmdb.commit(keyCount: groupCount * count) }
+                } while monotonicNanoseconds() - start < nanoseconds
+                return Double(done * count) * 1e9 / Double(monotonicNanoseconds() - start)
             }
+            if case .failure(let error) = Result(catching: checkpoint) { outcome = .failure(error) }
         }
         await withDiscardingTaskGroup { group in
             for _ in 0..<count { group.addTask { while await writers.write() {} } }
@@ -71,28 +80,24 @@ package final class BareStore {
     /// About as many as an embedded store has in a checkpoint.
     private static let checkpointKeyCount = 50_000
 
-    /// Lends `body` the beginning of a checkpoint, which waits for the one before: a thread puts so many random keys, and commits.
-    @discardableResult
-    private func withCheckpoints<Value>(
-        ofKeyCount keyCount: Int, _ body: (_ checkpoint: () throws -> Void) throws -> Value
-    ) throws -> Value {
-        var thread: WorkerThread?
+    /// Begins work on a thread that runs when nobody else does.
+    ///
+    /// - Returns: what waits for its end, and throws what it threw.
+    private func inBackground(_ work: @escaping () throws -> Void) throws -> () throws -> Void {
         var outcome = Result<Void, any Error>.success(())
-        func finish() throws {
-            thread?.join()
-            thread = nil
+        var thread: WorkerThread? = try WorkerThread {
+            WorkerThread.goLast()
+            outcome = Result(catching: work)
+        }
+        return {
+            thread.take()?.join()
             try outcome.get()
         }
-        defer { thread?.join() }
-        let value = try body {
-            try finish()
-            thread = try WorkerThread { [lmdb] in
-                WorkerThread.goLast()
-                outcome = Result { try lmdb.commit(keyCount: keyCount) }
-            }
-        }
-        try finish()
-        return value
+    }
+
+    private static func sleep(until due: UInt64) {
+        let now = monotonicNanoseconds()
+        if now < due { usleep(UInt32((due - now) / 1000)) }
     }
 
     private final class Writers: Sendable {

@@ -25,32 +25,9 @@ package enum DiskFloor {
     package static func measure(
         _ mode: Mode, byteCount: Int, directory: String, nanoseconds: UInt64
     ) throws -> LatencyHistogram {
-        let path = directory + "/disk-floor"
-        unlink(path)
-        defer { unlink(path) }
-        let isDirect = mode == .directSynchronous
-        let file = benchmark_open_file(path, isDirect ? 1 : 0, isDirect || mode == .synchronous ? 1 : 0)
-        guard file >= 0 else { throw BenchmarkError.system("open (\(mode.rawValue))", path) }
-        defer { close(file) }
-        if !mode.isGrowing {
-            try fillWithZeros(path, byteCount: fileByteCount, isKeptInCache: mode == .cachedFdatasync)
-        }
-        let buffer = UnsafeMutableRawPointer.allocate(byteCount: byteCount, alignment: 4096)
-        defer { buffer.deallocate() }
-        memset(buffer, 0x5a, byteCount)
-        let written = mode == .growingBy100Bytes ? 100 : byteCount
+        let log = try BareLog(path: directory + "/disk-floor", mode, byteCount: byteCount)
         var histogram = LatencyHistogram()
-        var offset = 0
-        try histogram.record(for: nanoseconds) {
-            guard pwrite(file, buffer, written, off_t(offset)) == written else {
-                throw BenchmarkError.system("write \(written) bytes (\(mode.rawValue)) to", path)
-            }
-            if mode == .fdatasync || mode == .cachedFdatasync || mode.isGrowing, Glibc.fdatasync(file) != 0 {
-                throw BenchmarkError.system("fdatasync", path)
-            }
-            offset += written
-            if !mode.isGrowing && offset + written > fileByteCount { offset = 0 }
-        }
+        try histogram.record(for: nanoseconds, log.write)
         return histogram
     }
 

@@ -10,7 +10,8 @@ import ZooKeeperWire
 ///
 /// One event loop carries all client connections and drives the engine, so a request crosses no thread on its way in:
 /// inputs of a turn are submitted as they are decoded, and `endOfInput` hands them to the log as one proposal; the log
-/// wakes the loop once per durable group, results become replies, and each connection writes once. Reads are answered at once.
+/// wakes the loop once per durable group, results become replies, and each connection writes once. A server alone
+/// answers reads at once.
 ///
 /// With many processors the sockets themselves lie on `ClientLoops`.
 ///
