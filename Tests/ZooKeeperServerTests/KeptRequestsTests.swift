@@ -1,4 +1,5 @@
 import CoreTypes
+import NIOCore
 import Testing
 
 @testable import ZooKeeperServer
@@ -10,7 +11,7 @@ struct KeptRequestsTests {
         var generator = SplitMix64(seed: seed)
         var kept = KeptRequests()
         var waiting: [[UInt8]] = []
-        var out: (body: KeptRequests.Body, bytes: [UInt8])?
+        var out: (body: ByteBuffer, bytes: [UInt8])?
         for step in 0..<1500 {
             // With even seeds it is seldom empty, so that megabytes are taken out of one run.
             let popsFrom = seed.isMultiple(of: 2) ? 4 : 1
@@ -25,12 +26,12 @@ struct KeptRequestsTests {
                 waiting.append(bytes)
             } else {
                 let (body, bytes) = (kept.popFirst(), waiting.removeFirst())
-                #expect([UInt8](copying: body.bytes) == bytes)
+                #expect([UInt8](copying: body.readableBytesSpan) == bytes)
                 out = choice > 195 ? (body, bytes) : nil
             }
             if let out {
                 let body = out.body
-                #expect([UInt8](copying: body.bytes) == out.bytes)
+                #expect([UInt8](copying: body.readableBytesSpan) == out.bytes)
             }
             #expect(kept.count == waiting.count && kept.byteCount == waiting.reduce(0) { $0 + 4 + $1.count })
         }

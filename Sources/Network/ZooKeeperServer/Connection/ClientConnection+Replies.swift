@@ -91,11 +91,11 @@ extension ClientConnection {
         }
         let body = kept.popFirst()
         if request.operation == .sync {
-            answer(sync: request, body: body.bytes)
+            answer(sync: request, body: body.readableBytesSpan)
         } else {
             guard hasRoomForAnswer() else { return }
             execute(
-                request.operation, xid: request.xid, body: body.bytes, receivedAt: request.receivedAt)
+                request.operation, xid: request.xid, body: body.readableBytesSpan, receivedAt: request.receivedAt)
         }
         proceed()
     }
@@ -137,7 +137,7 @@ extension ClientConnection {
                 let body = kept.popFirst()
                 guard hasRoomForAnswer() else { return }
                 execute(
-                    request.operation, xid: request.xid, body: body.bytes,
+                    request.operation, xid: request.xid, body: body.readableBytesSpan,
                     receivedAt: request.receivedAt)
             case .command, .barrier:
                 invariantBroken("a request that still waits was named ready", #fileID, #line)
