@@ -271,8 +271,27 @@ struct DurableLogTests {
         }
         #expect(SyncModeProbe.choose([result(.direct, 119), result(.syncCall, 100)]) == .direct)
         #expect(SyncModeProbe.choose([result(.direct, 130), result(.dataSync, 100)]) == .dataSync)
+        let lucky = SyncModeProbe.Result(mode: .dataSync, medianNanoseconds: 390, bestNanoseconds: 70)
+        #expect(SyncModeProbe.choose([result(.direct, 130), lucky]) == .direct)
         #expect(SyncModeProbe.choose([result(.syncCall, 100)]) == .syncCall)
         #expect(SyncModeProbe.choose([]) == .direct)
+    }
+
+    @Test("a few unlucky writes do not cost the preferred mode its place; being slower does")
+    func probeGoesOn() throws {
+        /// The preferred mode takes twice as long as the others in its first so many writes.
+        func outcome(slowCount: Int, nanoseconds: UInt64 = 100_000) throws -> (SyncMode, roundCount: Int) {
+            var count = 0
+            let results = try SyncModeProbe.compare { index in
+                if index == 0 { count += 1 }
+                return index == 0 && count <= slowCount ? 2 * nanoseconds : nanoseconds
+            }
+            return (SyncModeProbe.choose(results), count)
+        }
+        #expect(try outcome(slowCount: 0) == (.direct, 6))
+        #expect(try outcome(slowCount: 20) == (.direct, 21))
+        #expect(try outcome(slowCount: .max) == (.dataSync, 64))
+        #expect(try outcome(slowCount: .max, nanoseconds: 50_000_000) == (.dataSync, 2))
     }
 
     @Test("a mode that the file system refuses is not taken")

@@ -144,7 +144,7 @@ struct ShortageTests {
         let sequence = try again.append(promise: ballot(2))
         again.flush()
         #expect(again.durableSequence >= sequence)
-        #expect(!(try full.fileSystem.list(LogFixture.directory).contains("probe")))
+        #expect(!(try full.fileSystem.list(LogFixture.directory).contains("log-probe")))
     }
 
     @Test("on a full disk there is room for the promises of many starts, whatever filled the log")

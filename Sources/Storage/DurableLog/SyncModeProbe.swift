@@ -14,12 +14,12 @@ package enum SyncModeProbe {
 
     /// A name that nobody else's file has: one that is there is removed.
     private static let name = "log-probe"
-    private static let roundCount = 6
+    private static let roundCounts = 6...64
     /// Beyond this time two rounds are enough.
     private static let budgetNanoseconds: UInt64 = 60_000_000
+    private static let modes = [SyncMode.direct, .dataSync, .syncCall]
 
-    /// Writes to a small file of its own in a directory, and removes it. The modes take turns, so that a disk that is
-    /// busy for a moment is busy for all of them.
+    /// Writes to a small file of its own in a directory, and removes it.
     ///
     /// - Returns: the modes that work, in the order of preference; none if there is no room to find out, or no descriptor:
     ///   a log that is there is opened all the same.
@@ -40,64 +40,66 @@ package enum SyncModeProbe {
     private static func measure(_ fileSystem: any FileSystem, _ path: FilePath) throws(FileError) -> [Result] {
         let block = AlignedBuffer(byteCount: Layout.blockByteCount)
         let made = try fileSystem.open(path, [.write, .create])
-        for index in 0..<roundCount {
+        for index in modes.indices {
             try made.write(block.bytes(0..<Layout.blockByteCount), at: UInt64(index * Layout.blockByteCount))
         }
         try made.syncAll()
-        var candidates: [Candidate] = []
-        for mode in [SyncMode.direct, .dataSync, .syncCall] {
-            if let candidate = try Candidate(mode, fileSystem, path) { candidates.append(candidate) }
+        var files: [(any File)?] = []
+        for mode in modes {
+            files.append(try ifSupported { () throws(FileError) in try fileSystem.open(path, mode.fileOptions) })
         }
-        let start = MonotonicClock.nanoseconds
-        for round in 0..<roundCount {
-            if round >= 2, MonotonicClock.nanoseconds - start > budgetNanoseconds { break }
-            for place in candidates.indices { try candidates[place].write(block, round) }
+        return try compare { (index) throws(FileError) in
+            guard let file = files[index] else { return nil }
+            return try ifSupported { () throws(FileError) in
+                let before = MonotonicClock.nanoseconds
+                // A block for each: a direct write would pay for dropping what another mode has left in the page cache.
+                try file.write(block.bytes(0..<Layout.blockByteCount), at: UInt64(index * Layout.blockByteCount))
+                if modes[index] == .syncCall { try file.sync() }
+                return MonotonicClock.nanoseconds - before
+            }
         }
-        return candidates.compactMap(\.result)
     }
 
-    /// The fastest mode; of two that differ by less than a fifth, the one that is preferred. Where none was measured, the
-    /// most preferred: the writer finds out whether it works.
+    private static func ifSupported<Value>(_ call: () throws(FileError) -> Value) throws(FileError) -> Value? {
+        do {
+            return try call()
+        } catch {
+            guard error.errno == .invalidArgument else { throw error }
+            return nil
+        }
+    }
+
+    /// The modes take turns, so that a disk that is busy for a moment is busy for all of them. Rounds go on while the preferred
+    /// one is behind: the choice is for life, and a start is when others use the disk most.
+    ///
+    /// - Parameter write: makes a block durable in the mode of that place in the order of preference, and says how long it took;
+    ///   nil if the mode does not work.
+    static func compare(_ write: (Int) throws(FileError) -> UInt64?) throws(FileError) -> [Result] {
+        var times: [[UInt64]?] = modes.map { _ in [] }
+        var (results, spent) = ([Result](), UInt64(0))
+        for round in 1...roundCounts.upperBound {
+            for index in modes.indices where times[index] != nil {
+                let time = try write(index)
+                if let time { times[index]?.append(time) } else { times[index] = nil }
+                spent += time ?? 0
+            }
+            results = zip(modes, times).compactMap { mode, times in
+                guard let sorted = times?.sorted() else { return nil }
+                return Result(mode: mode, medianNanoseconds: sorted[sorted.count / 2], bestNanoseconds: sorted[0])
+            }
+            if round >= 2, spent > budgetNanoseconds { break }
+            if round >= roundCounts.lowerBound, choose(results) == results.first?.mode { break }
+        }
+        return results
+    }
+
+    /// The most preferred mode that is within a fifth of the fastest, by its best time or by its median: either alone is at the
+    /// mercy of a few writes. Where none was measured, the most preferred: the writer finds out whether it works.
     package static func choose(_ results: [Result]) -> SyncMode {
-        guard let fastest = results.map(\.bestNanoseconds).min() else { return .direct }
-        let limit = fastest + fastest / 5
-        return results.first { $0.bestNanoseconds <= limit }?.mode ?? .direct
-    }
-
-    /// A mode that is being measured.
-    private struct Candidate {
-        let mode: SyncMode
-        let file: any File
-        var times: [UInt64] = []
-        var isSupported = true
-
-        /// Nil if the file system does not open a file in this mode.
-        init?(_ mode: SyncMode, _ fileSystem: any FileSystem, _ path: FilePath) throws(FileError) {
-            self.mode = mode
-            do throws(FileError) {
-                file = try fileSystem.open(path, mode.fileOptions)
-            } catch {
-                if error.errno == .invalidArgument { return nil }
-                throw error
-            }
+        func keepsUp(_ result: Result, by time: (Result) -> UInt64) -> Bool {
+            results.allSatisfy { time(result) <= time($0) + time($0) / 5 }
         }
-
-        mutating func write(_ block: AlignedBuffer, _ round: Int) throws(FileError) {
-            guard isSupported else { return }
-            let before = MonotonicClock.nanoseconds
-            do throws(FileError) {
-                try file.write(block.bytes(0..<Layout.blockByteCount), at: UInt64(round * Layout.blockByteCount))
-                if mode == .syncCall { try file.sync() }
-            } catch {
-                guard error.errno == .invalidArgument else { throw error }
-                isSupported = false
-            }
-            times.append(MonotonicClock.nanoseconds - before)
-        }
-
-        var result: Result? {
-            guard isSupported, let best = times.min() else { return nil }
-            return Result(mode: mode, medianNanoseconds: times.sorted()[times.count / 2], bestNanoseconds: best)
-        }
+        return results.first { keepsUp($0, by: \.bestNanoseconds) || keepsUp($0, by: \.medianNanoseconds) }?.mode
+            ?? .direct
     }
 }
