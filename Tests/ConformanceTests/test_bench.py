@@ -150,9 +150,10 @@ def test_a_count_beyond_its_limit_fails(bench, tmp_path):
     assert [goal["holds"] for goal in goals] == [False, True]
 
 
-def test_every_goal_is_printed_with_its_bound(bench):
+def test_every_goal_is_printed_with_its_bound(bench, tmp_path):
     sizes = "--znodes 20000 --connections 20 --delay-microseconds 1000 --writers 4 --wait-percents 0"
-    goals = bench(f"goals --no-tuned {sizes} {BRIEF}")["findings"]["goals"]
+    goals = bench(f"goals --no-tuned {sizes} {BRIEF} --report {tmp_path}/report")["findings"]["goals"]
+    assert (tmp_path / "report/index.html").read_text().count("class='missed'") == sum(not goal["holds"] for goal in goals)
     assert [round(goal["bound"], 2) for goal in goals if "old values" not in goal["name"]] == [
         0.85, 0.8, 0.8, 0.65, 0.5, 1.1, 1.5, 0.5, 6, 0.25, 5, 2, 0.8, 0.33, 1.1, 0.85, 0.95,
     ]

@@ -63,7 +63,8 @@ package struct ReportPage {
     private static func html(_ table: TextTable) -> String {
         func row(_ cells: [String], _ tag: String) -> String {
             let marked = cells.enumerated().map { column, cell in
-                let kind = column < table.leftCount ? " class='name'" : cell == "NOT KEPT" ? " class='missed'" : ""
+                let kind =
+                    column < table.leftCount ? " class='name'" : cell.hasPrefix("NOT KEPT") ? " class='missed'" : ""
                 return "<\(tag)\(kind)>\((cell.hasSuffix(" us") ? cell.dropLast(2) + "µs" : cell).escaped)</\(tag)>"
             }
             return "<tr\(cells.first == "" ? "" : " class='first'")>\(marked.joined())</tr>\n"
