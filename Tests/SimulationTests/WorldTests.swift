@@ -45,6 +45,14 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
+    @Test("a replica whose start is refused when the faults end is told of its connections after the next")
+    func refusedStartAtTheEnd() {
+        var options = options(1_130_000_158, steps: 20_000)
+        options.isChanging = true
+        let report = World(options).run()
+        #expect(report.failure == nil && report.counters.refusedStarts == 1, "\(report)")
+    }
+
     @Test("five replicas, and one that has no vote")
     func manyReplicas() {
         var options = options(3)

@@ -10,6 +10,8 @@ import ZnodeTree
 extension World {
     /// Starts a replica on its disk; it may lose its power while it starts.
     func start(_ replica: SimulatedReplica) {
+        // No process inherits connections: the end of all faults connects also those whose start is still to succeed.
+        if replica.life > 0 { breakConnections(of: replica) }
         replica.life += 1
         replica.isTurnEndDue = false
         replica.isWriteDue = false
