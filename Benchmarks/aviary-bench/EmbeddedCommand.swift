@@ -18,7 +18,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
               get-delta    gets of znodes that were just written, from the delta / raw mdb_get
             and two rates: get-lmdb-rate and get-delta-rate, in gets a second of one thread. Paths have three \
             components, values 100 bytes, keys are chosen at random. The bare store beside them has tasks, a log and \
-            checkpoints into LMDB, and looks nothing up.
+            checkpoints into LMDB; only its lonely writer looks anything up.
 
             Example:
               aviary-bench embedded --require 'write1<=1.3' --require 'write64>=0.7' \\
@@ -93,12 +93,14 @@ struct EmbeddedCommand: AsyncParsableCommand {
         figures.bareWrite.append(
             try DiskFloor.measure(
                 .directSynchronous, byteCount: 4096, directory: directory, nanoseconds: measurement.nanoseconds))
+        let bare = BareStore(directory: directory, lmdb: lmdb)
+        figures.bareStoreWriter.append(try bare.oneWriter(nanoseconds: measurement.nanoseconds))
         figures.oneWriter.append(try await measurement.oneWriter(store, keys: 0..<keys, seed: seed + 1))
         let group = try DiskFloor.measure(
             .directSynchronous, byteCount: groupByteCount, directory: directory, nanoseconds: measurement.nanoseconds)
         figures.bareGroups.append(32e9 / group.mean)
         figures.bareStoreWriters.append(
-            try await BareStore(directory: directory, lmdb: lmdb).manyWriters(
+            try await bare.manyWriters(
                 count: writers, setByteCount: setByteCount,
                 nanoseconds: measurement.nanoseconds))
         let syncsBefore = try await store.status().syncCount

@@ -4,6 +4,8 @@ import BenchmarkSupport
 struct EmbeddedRounds {
     var bareWrite: [LatencyHistogram] = []
     var oneWriter: [LatencyHistogram] = []
+    /// The same of `BareStore`.
+    var bareStoreWriter: [LatencyHistogram] = []
     /// Writes a second of the bare loop.
     var bareGroups: [Double] = []
     /// The same of `BareStore`.
@@ -30,6 +32,8 @@ struct EmbeddedRounds {
         switch name {
         case "write1":
             Spread.ratio(of: Self.percentile(0.5, oneWriter), to: Self.percentile(0.5, bareWrite))
+        case "write1-bare":
+            Spread.ratio(of: Self.percentile(0.5, bareStoreWriter), to: Self.percentile(0.5, bareWrite))
         case "write64": Spread.ratio(of: manyWriters, to: bareGroups)
         case "write64-bare": Spread.ratio(of: bareStoreWriters, to: bareGroups)
         case "write64-own": Spread.ratio(of: ownWriters, to: bareGroups)
@@ -49,6 +53,10 @@ struct EmbeddedRounds {
         func rate(_ series: [Double]) -> String { Figures.rate(Spread(series).median) }
         let rows = [
             ("write1", "durable set, 1 writer", time(0.5, oneWriter), time(0.99, oneWriter), time(0.5, bareWrite)),
+            (
+                "write1-bare", "bare store, 1 writer", time(0.5, bareStoreWriter), time(0.99, bareStoreWriter),
+                time(0.5, bareWrite)
+            ),
             (
                 "write64-own", "durable set, \(writerCount) writers, own znodes", rate(ownWriters),
                 time(0.99, ownLatencies), rate(bareGroups)
@@ -95,6 +103,7 @@ struct EmbeddedRounds {
                 findings.add(subject, server, unit == .perSecond ? "rate" : "p50", unit, rounds)
             }
         }
+        findings.add(rows[0].0, "bare store", "p50", .nanoseconds, Self.percentile(0.5, bareStoreWriter))
         findings.add(rows[2].0, "bare store", "rate", .perSecond, bareStoreWriters)
         return findings
     }

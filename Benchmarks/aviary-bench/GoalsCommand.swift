@@ -88,7 +88,9 @@ struct GoalsCommand: AsyncParsableCommand {
         let figures = try await command.measure(in: directory)
         var findings = figures.findings(writerCount: command.writers)
         findings.goals = [
-            Goal("embedded, 1 writer: p50 / floor", figures.spread("write1"), .atMost(1.1)),
+            Goal(
+                "embedded, 1 writer: p50 / floor", figures.spread("write1"), .atMost(1.1),
+                bare: figures.spread("write1-bare")),
             Goal(
                 "embedded, 64 writers: rate / floor", figures.spread("write64"), .atLeast(0.85),
                 bare: figures.spread("write64-bare")),

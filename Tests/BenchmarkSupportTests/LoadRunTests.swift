@@ -30,9 +30,23 @@ struct LoadRunTests {
         }
         var plan = try passOfGets(server, keyCount: 200)
         plan.stallSeconds = 1
-        let stall = #expect(throws: LoadStall.self) { try LoadRun.run(plan) }
+        let stall = #expect(throws: BenchmarkError.self) { try LoadRun.run(plan) }
         server.finish()
-        #expect(stall?.inFlightCount == 1)
+        #expect(stall?.isStall == true)
+        #expect(stall?.description.contains("with 1 requests in flight") == true)
+    }
+
+    @Test("silence when a session is closed is a stall too, so that a comparison may make the round again")
+    func stallAtTheEnd() throws {
+        let server = try ScriptedServer(answersClose: false) { number, xid in
+            ScriptedServer.reply(xid: xid, body: ScriptedServer.value(key: number - 1, byteCount: 100))
+        }
+        var plan = try passOfGets(server, keyCount: 3)
+        plan.stallSeconds = 1
+        let stall = #expect(throws: BenchmarkError.self) { try LoadRun.run(plan) }
+        server.finish()
+        #expect(stall?.isStall == true)
+        #expect(stall?.description == "closing a session: no reply in time")
     }
 
     /// What is wrong with the 64th reply, and a word of the message that must name it.

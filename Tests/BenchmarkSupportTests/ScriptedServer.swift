@@ -7,8 +7,10 @@ final class ScriptedServer {
     let address: ServerAddress
     private let thread: WorkerThread
 
-    /// - Parameter reply: the whole reply frame for the n-th request (from 1), given its xid; nil closes the connection.
-    init(_ reply: @escaping (_ number: Int, _ xid: Int32) -> [UInt8]?) throws {
+    /// - Parameters:
+    ///   - answersClose: false if the request to close the session is met with silence.
+    ///   - reply: the whole reply frame for the n-th request (from 1), given its xid; nil closes the connection.
+    init(answersClose: Bool = true, _ reply: @escaping (_ number: Int, _ xid: Int32) -> [UInt8]?) throws {
         let (listener, port) = try Listener.open(port: 0)
         address = ServerAddress(host: "127.0.0.1", port: port)
         thread = try WorkerThread {
@@ -26,6 +28,7 @@ final class ScriptedServer {
             while let frame = try? socket.receiveFrame() {
                 let xid = frame[0..<4].reduce(0 as Int32) { $0 << 8 | Int32($1) }
                 let isClose = frame[4] == 0xff
+                if isClose, !answersClose { continue }
                 number += 1
                 guard let bytes = isClose ? Self.reply(xid: xid) : reply(number, xid) else { return }
                 try? socket.sendAll(bytes)

@@ -158,7 +158,7 @@ def test_every_goal_is_printed_with_its_bound(bench, tmp_path):
         0.85, 0.8, 0.8, 0.65, 0.5, 1.1, 1.5, 0.5, 6, 0.25, 5, 2, 0.8, 0.33, 1.1, 0.85, 0.95,
     ]
     bare = {round(goal["bound"], 2): goal["bare"]["median"] for goal in goals if "bare" in goal and "written" not in goal["name"]}
-    assert sorted(bare) == [0.5, 0.85, 2] and min(bare.values()) > 0
+    assert sorted(bare) == [0.5, 0.85, 1.1, 2] and min(bare.values()) > 0
     for goal in goals:
         if "measured" in goal:
             median = goal["measured"]["median"]

@@ -106,6 +106,20 @@ struct ZnodeTreeTests {
         #expect(try driver.children("/zookeeper") == ["config", "quota"])
     }
 
+    @Test("a set takes the second version if it is whole and of a quota, and else the first")
+    func versionOfSets() {
+        for (path, wanted) in [
+            ("/zookeeper/quota/a", 2), ("/zookeeper/quota/", 1), ("/zookeeper/quotas/a", 1), ("/", 1),
+        ] {
+            let body = ByteBuilder()
+            body.append(setDataRequest: path, data: [1], version: -1)
+            for count in 0...body.count {
+                let needed = CommandVersion.needed(by: OpCode.setData.rawValue, body.bytes.extracting(first: count))
+                #expect(Int(needed) == (count == body.count ? wanted : 1), "\(count) bytes for \(path)")
+            }
+        }
+    }
+
     @Test(
         "lists name logins from the fourth version on, and ask for it wherever they stand",
         arguments: ["x509", "sasl", "user"])

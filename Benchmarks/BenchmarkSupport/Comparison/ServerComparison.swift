@@ -139,7 +139,9 @@ package final class ServerComparison {
                 Progress.say("reading elsewhere what was written, \(server.name)")
                 let pairCount = max(1, server.addresses.count * (server.addresses.count - 1))
                 let readsPerPair = max(1, readCount / options.roundCount / pairCount)
-                try server.blamed { try found[index].measure(server, readsPerPair: readsPerPair) }
+                try again(server) {
+                    try server.blamed { try found[index].measure(server, readsPerPair: readsPerPair) }
+                }
             }
         }
         return found
@@ -147,18 +149,17 @@ package final class ServerComparison {
 
     /// Does `body`, which loads the server, once more if that stops answering and may.
     private func again<Result>(
-        _ server: MeasuredServer, _ workload: Workload, _ body: () throws -> Result
+        _ server: MeasuredServer, _ body: () throws -> Result
     ) throws -> Result {
         while true {
             do {
                 return try body()
-            } catch let stall as LoadStall {
-                let name = server.recipe.name
+            } catch let stall as BenchmarkError where stall.isStall {
                 guard server.recipe.mayStall, let index = servers.firstIndex(where: { $0 === server }),
                     stallCounts[index] < Self.stallCountMax
-                else { throw BenchmarkError("\(workload) on \(name): \(stall)") }
+                else { throw stall }
                 stallCounts[index] += 1
-                Progress.say("\(workload) \(name): \(stall); once more, with new sessions")
+                Progress.say("\(stall); once more, with new sessions")
             }
         }
     }
@@ -168,7 +169,7 @@ package final class ServerComparison {
         _ server: MeasuredServer, _ workload: Workload, round: Int, repeatCount: inout Int
     ) throws -> RoundFigures {
         for attempt in 0... {
-            let figures = try again(server, workload) {
+            let figures = try again(server) {
                 try measure(server, workload, seed: options.seed &+ UInt64(round))
             }
             let others = figures.value(.othersCPU) + figures.value(.stolenCPU)
@@ -194,7 +195,7 @@ package final class ServerComparison {
         var seconds = 0.0
         var seed = options.seed &+ 1_000_000
         while seconds < options.warmUpSecondsMax && !steadiness.isSteady {
-            let result = try again(server, workload) {
+            let result = try again(server) {
                 try load(server, workload, at: place, nanoseconds: 1_000_000_000, seed: seed)
             }
             steadiness.add(result.rate)
@@ -281,7 +282,7 @@ package final class ServerComparison {
             if workload.kind.grows { _ = try TreePreparation.sweep(result, of: plan, run: LoadRun.run) }
             return result
         } catch let error as BenchmarkError {
-            throw BenchmarkError("\(workload) on \(server.name): \(error)")
+            throw BenchmarkError("\(workload) on \(server.name)", error)
         }
     }
 }

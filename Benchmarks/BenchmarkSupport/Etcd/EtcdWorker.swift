@@ -80,7 +80,9 @@ final class EtcdWorker {
                 try send(now < deadline ? answers.count : 0, on: index)
             }
             let silence = (monotonicNanoseconds() - lastReplyAt) / 1_000_000_000
-            if silence >= plan.stallSeconds { throw LoadStall(seconds: silence, inFlightCount: inFlightCount) }
+            if silence >= plan.stallSeconds {
+                throw BenchmarkError.stall(seconds: silence, inFlightCount: inFlightCount)
+            }
         }
         result.elapsedNanoseconds = (plan.isUniform ? deadline : lastReplyAt) - startedAt
     }

@@ -2,7 +2,7 @@ import Glibc
 import Synchronization
 
 /// The least that a store made of a log and of LMDB does for a set: it is written to the log, and later put into LMDB by a
-/// thread that runs when nobody else does. No look-up before the answer, no tree, no checksum, no consensus, no result.
+/// thread that runs when nobody else does. No tree, no checksum, no consensus, no result.
 package final class BareStore {
     private let directory: String
     private let lmdb: LMDBFloor
@@ -14,6 +14,11 @@ package final class BareStore {
     }
 
     private var logPath: String { "\(directory)/bare-log" }
+
+    /// The times of one writer, which looks each key up for its answer: nothing else goes on meanwhile that could hide that.
+    package func oneWriter(nanoseconds: UInt64) throws -> LatencyHistogram {
+        try lmdb.timesOfGet(nanoseconds: nanoseconds, then: BareLog(path: logPath).write)
+    }
 
     /// Writes that are due at a rate, with their times from when they were due.
     ///

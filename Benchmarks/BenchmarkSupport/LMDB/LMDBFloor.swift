@@ -93,7 +93,20 @@ package final class LMDBFloor {
         }
     }
 
-    /// The same where the program has the keys as strings, as it has the paths of an embedded store: what it costs to
+    /// Looks a random key up before each of the steps, within one read transaction: the times of both together.
+    func timesOfGet(nanoseconds: UInt64, then step: () throws -> Void) throws -> LatencyHistogram {
+        let transaction = try lmdb.begin(readOnly: true)
+        defer { lmdb.abort(transaction) }
+        var histogram = LatencyHistogram()
+        try histogram.record(for: nanoseconds) {
+            aim(anyKey())
+            _ = try lmdb.get(transaction, key: key)
+            try step()
+        }
+        return histogram
+    }
+
+    /// Random look-ups where the program has the keys as strings, as it has the paths of an embedded store: what it costs to
     /// get at a string somewhere in memory is no merit of either.
     package func get(paths: [String], nanoseconds: UInt64) throws -> Figure {
         let transaction = try lmdb.begin(readOnly: true)

@@ -33,7 +33,7 @@ package struct LoadPlan: Sendable {
     /// From when time is counted, for a run that goes on where another one broke off.
     var originNanoseconds: UInt64?
     package var seed: UInt64 = 1
-    /// Without any reply for so long the run fails with a `LoadStall`.
+    /// Without any reply for so long the run fails with a stall.
     package var stallSeconds: UInt64 = 30
     /// False for a server that answers constants: then only order, length and error are checked.
     package var checksContent = true

@@ -90,12 +90,13 @@ package final class LoadRun {
         transports = []
         while let transport = open.popLast() {
             let socket = Socket(adopting: transport)
+            socket.setTimeout(milliseconds: Int(plan.stallSeconds) * 1_000)
             do {
                 try socket.sendAll(SessionFrames.close(xid: .max))
                 _ = try socket.receiveFrame()
             } catch {
                 for other in open { other.close() }
-                throw BenchmarkError("closing a session: \(error)")
+                throw BenchmarkError("closing a session", error)
             }
         }
     }

@@ -20,7 +20,7 @@ extension LoadWorker {
     private func checkForStall() throws {
         let silence = (monotonicNanoseconds() &- lastReplyAt) / 1_000_000_000
         guard silence >= plan.stallSeconds else { return }
-        throw LoadStall(seconds: silence, inFlightCount: inFlightCount)
+        throw BenchmarkError.stall(seconds: silence, inFlightCount: inFlightCount)
     }
 
     var inFlightCount: Int {

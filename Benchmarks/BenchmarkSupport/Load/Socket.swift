@@ -84,6 +84,7 @@ struct Socket: ~Copyable {
                 transport.receive(buffer.baseAddress.map { $0 + offset }, count - offset)
             }
             if got < 0 && errno == EINTR { continue }
+            if got < 0 && errno == EAGAIN { throw BenchmarkError.stall("no reply in time") }
             guard got != 0 else { throw BenchmarkError("the server closed the connection") }
             guard got > 0 else { throw BenchmarkError.system("receive", "\(count) bytes") }
             offset += got

@@ -109,7 +109,7 @@ package final class MeasuredServer {
 
     /// Names this server in the errors of `body`.
     func blamed<Value>(_ body: () throws -> Value) throws -> Value {
-        do { return try body() } catch { throw BenchmarkError("\(name): \(error)") }
+        do { return try body() } catch { throw BenchmarkError(name, error) }
     }
 
     func killLeader() throws {

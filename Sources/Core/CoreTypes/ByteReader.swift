@@ -17,7 +17,7 @@ package struct ByteReader: ~Escapable {
 
     /// Bytes not read yet.
     @inlinable
-    package var remaining: Int { span.byteCount - offset }
+    package var remaining: Int { span.byteCount &- offset }
 
     /// The bytes ended before the value did.
     @usableFromInline
@@ -40,19 +40,20 @@ package struct ByteReader: ~Escapable {
     ) throws(EndOfBytes) -> Value {
         let size = MemoryLayout<Value>.size
         guard remaining >= size else { throw EndOfBytes(offset: offset, wanted: size) }
-        let value = unsafe span.unsafeLoadUnaligned(fromByteOffset: offset, as: Value.self)
-        offset += size
+        let value = unsafe span.unsafeLoadUnaligned(fromUncheckedByteOffset: offset, as: Value.self)
+        offset &+= size
         return Value(littleEndian: value)
     }
 
     /// The next `count` bytes, not copied.
     @inlinable
+    @inline(__always)
     @_lifetime(self: copy self)
     @_lifetime(copy self)
     package mutating func bytes(_ count: Int) throws(EndOfBytes) -> RawSpan {
         guard count >= 0, remaining >= count else { throw EndOfBytes(offset: offset, wanted: count) }
-        let part = span.extracting(offset..<(offset + count))
-        offset += count
+        let part = unsafe span.extracting(unchecked: Range(uncheckedBounds: (offset, offset &+ count)))
+        offset &+= count
         return part
     }
 }

@@ -26,9 +26,10 @@ extension RawSpan {
 
 /// Comparing word by word: what `memcmp` would do, without the call.
 extension RawSpan {
+    /// Eight bytes that the caller knows to be there, in the machine's order.
     @inlinable
     @inline(__always)
-    func word(_ offset: Int) -> UInt64 {
+    @unsafe package func uncheckedWord(at offset: Int) -> UInt64 {
         unsafe unsafeLoadUnaligned(fromUncheckedByteOffset: offset, as: UInt64.self)
     }
 
@@ -39,11 +40,14 @@ extension RawSpan {
         let count = byteCount
         guard count == other.byteCount else { return false }
         var offset = 0
-        while offset + 8 <= count {
-            if word(offset) != other.word(offset) { return false }
-            offset += 8
+        if count >= 8 {
+            let last = count &- 8
+            while offset < last {
+                if unsafe uncheckedWord(at: offset) != other.uncheckedWord(at: offset) { return false }
+                offset &+= 8
+            }
+            return unsafe uncheckedWord(at: last) == other.uncheckedWord(at: last)
         }
-        if count >= 8 { return word(count - 8) == other.word(count - 8) }
         while offset < count {
             let left = unsafe unsafeLoad(fromUncheckedByteOffset: offset, as: UInt8.self)
             let right = unsafe other.unsafeLoad(fromUncheckedByteOffset: offset, as: UInt8.self)
@@ -72,7 +76,7 @@ extension RawSpan {
         let count = Swift.min(byteCount, other.byteCount)
         var offset = 0
         while offset + 8 <= count {
-            let (left, right) = (word(offset), other.word(offset))
+            let (left, right) = unsafe (uncheckedWord(at: offset), other.uncheckedWord(at: offset))
             if left != right { return left.bigEndian < right.bigEndian }
             offset += 8
         }

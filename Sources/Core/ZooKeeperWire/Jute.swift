@@ -29,7 +29,7 @@ package struct JuteReader: ~Escapable {
 
     /// Bytes not read yet.
     @inlinable
-    package var remaining: Int { span.byteCount - offset }
+    package var remaining: Int { span.byteCount &- offset }
 
     /// A 32-bit integer.
     @inlinable
@@ -128,8 +128,8 @@ package struct JuteReader: ~Escapable {
     @inline(__always)
     package mutating func bytes(_ count: Int) throws(JuteError) -> RawSpan {
         guard count >= 0, remaining >= count else { throw JuteError(.endOfBytes(wanted: count), offset: offset) }
-        let part = span.extracting(offset..<(offset + count))
-        offset += count
+        let part = unsafe span.extracting(unchecked: Range(uncheckedBounds: (offset, offset &+ count)))
+        offset &+= count
         return part
     }
 
@@ -148,8 +148,8 @@ package struct JuteReader: ~Escapable {
     ) throws(JuteError) -> Value {
         let size = MemoryLayout<Value>.size
         guard remaining >= size else { throw JuteError(.endOfBytes(wanted: size), offset: offset) }
-        let value = unsafe span.unsafeLoadUnaligned(fromByteOffset: offset, as: Value.self)
-        offset += size
+        let value = unsafe span.unsafeLoadUnaligned(fromUncheckedByteOffset: offset, as: Value.self)
+        offset &+= size
         return Value(bigEndian: value)
     }
 }

@@ -24,15 +24,22 @@ package enum PathRules {
         let slashes = ones &* UInt64(slash)
         // The high bit of each byte says whether something was seen there.
         var seen: UInt64 = 0
-        for step in stride(from: 0, to: count - 1, by: 8) {
-            let offset = min(step, count - 9)
-            let (bytes, next): (UInt64, UInt64) = (path.integer(at: offset), path.integer(at: offset + 1))
+        @inline(__always)
+        func look(at offset: Int) {
+            // Nine bytes from there on lie within the path.
+            let (bytes, next) = unsafe (path.uncheckedWord(at: offset), path.uncheckedWord(at: offset &+ 1))
             // Above 0x7F; 0x7F; below 0x20.
             seen |= next | (next &+ ones) | ~(next &+ ones &* 0x60)
             // A dot is a slash but for its lowest bit.
             let pairs = (bytes ^ slashes) | ((next | ones) ^ slashes)
             seen |= (pairs &- ones) & ~pairs
         }
+        var offset = 0
+        while offset < count &- 9 {
+            look(at: offset)
+            offset &+= 8
+        }
+        look(at: count &- 9)
         return seen & (ones &* 0x80) == 0
     }
 

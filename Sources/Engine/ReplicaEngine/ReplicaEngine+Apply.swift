@@ -186,6 +186,8 @@ extension ReplicaEngine {
         let sessionCount = output.sessionEvents.count
         var event = 0
         var session = 0
+        // Results of one attachment follow each other, and to look its gateway up retains it.
+        var (attachment, gateway) = (AttachmentID.none, gateways[.none])
         for result in output.results {
             while session < sessionCount, output.sessionEvents[session].commandIndex < result.commandIndex {
                 if event < eventCount { fire(from: &event, through: output.sessionEvents[session].commandIndex) }
@@ -194,7 +196,10 @@ extension ReplicaEngine {
             }
             if event < eventCount { fire(from: &event, through: result.commandIndex) }
             if result.outcome != .executed { count(result.outcome) }
-            answer(result, output)
+            if result.attachment != attachment {
+                (attachment, gateway) = (result.attachment, gateways[result.attachment])
+            }
+            if gateway != nil, takeAsAnswer(result) { gateway?.commandApplied(result, body: output.body(of: result)) }
         }
         for rest in output.sessionEvents[session...] {
             if event < eventCount { fire(from: &event, through: rest.commandIndex) }
@@ -221,17 +226,14 @@ extension ReplicaEngine {
         if outcome == .gap { counters.refusedGaps += 1 }
     }
 
-    /// Hands a result to whoever waits for it.
+    /// Whether somebody waits for a result; from now on nobody does.
     ///
     /// In a cluster a command may turn up more than once. The first execution is the answer; a repetition is none, and
     /// neither is a gap: what is missing comes again, and this command after it.
-    private func answer(_ result: CommandResult, _ output: ApplyOutput) {
-        guard let gateway = gateways[result.attachment] else { return }
-        if let peers {
-            if result.outcome == .gap || result.outcome == .repeated { return }
-            guard peers.outstanding.complete(result.attachment, result.sequence) else { return }
-        }
-        gateway.commandApplied(result, body: output.body(of: result))
+    private func takeAsAnswer(_ result: CommandResult) -> Bool {
+        guard let peers else { return true }
+        if result.outcome == .gap || result.outcome == .repeated { return false }
+        return peers.outstanding.complete(result.attachment, result.sequence)
     }
 
     private func fire(_ event: TreeEvent) {

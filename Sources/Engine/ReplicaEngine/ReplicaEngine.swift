@@ -109,6 +109,8 @@ package final class ReplicaEngine {
     var wantedCommandVersion: UInt16 = 1
     /// The zxid that was given out last.
     @safe @exclusivity(unchecked) package internal(set) var appliedZxid: Zxid
+    /// The same as replies carry it. Computed here: another module would check the access at run time.
+    package var appliedWireZxid: Int64 { appliedZxid.wireValue }
     @safe @exclusivity(unchecked) var barriers: Deque<PendingBarrier> = []
 
     @safe @exclusivity(unchecked) var tracker: SessionTracker

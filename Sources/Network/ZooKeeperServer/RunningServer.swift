@@ -170,7 +170,7 @@ package final class RunningServer: Sendable {
         }
         try await eventLoop.flatSubmit { [server] in server.value.drain() }.get()
         timeout.cancel()
-        try await eventLoop.flatSubmit { [server] in server.value.handOver() }.get()
+        try await eventLoop.flatSubmit { [server] in server.value.resign() }.get()
         try await eventLoop.flatSubmit { [server] in server.value.awaitRelease() }.get()
         try? await eventLoop.flatSubmit { [opening] in opening.value.stop() }.get()
         ticker.cancel()

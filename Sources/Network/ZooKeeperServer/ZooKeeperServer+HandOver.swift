@@ -1,15 +1,27 @@
 import CoreTypes
+import Logging
 import NIOCore
 import ReplicaEngine
 
 /// What one of several replicas leaves in order before it goes.
 extension ZooKeeperServer {
-    /// Gives the lead to another replica before this one goes, so that nobody waits for a time-out.
+    /// Gives the lead to another replica before this one goes, so that nobody waits for a time-out; and says how that went.
+    func resign() -> EventLoopFuture<Void> {
+        guard canHandOver else { return eventLoop.makeSucceededVoidFuture() }
+        return handOver().assumeIsolated().map { [self] in
+            logger.notice(
+                engine.mode == .leader ? "no other replica took the lead in time" : "the lead is given up")
+        }.nonisolated()
+    }
+
+    private var canHandOver: Bool { engine.mode == .leader && engine.voters.count > 1 }
+
+    /// Gives the lead to another replica.
     ///
     /// - Parameter knowsNext: whether to wait until this one knows who leads next.
     /// - Returns: completes when another one leads, or will not.
     func handOver(to replica: ReplicaID = .none, knowsNext: Bool = false) -> EventLoopFuture<Void> {
-        guard engine.mode == .leader, engine.voters.count > 1 else { return eventLoop.makeSucceededVoidFuture() }
+        guard canHandOver else { return eventLoop.makeSucceededVoidFuture() }
         asOneTurn { engine.transferLeadership(to: replica) }
         return wait(nanoseconds: Self.handOverNanoseconds) { [engine] in
             engine.mode != .leader && !(knowsNext && engine.mode == .electing)

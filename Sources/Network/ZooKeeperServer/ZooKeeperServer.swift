@@ -11,7 +11,7 @@ import ZooKeeperWire
 /// One event loop carries all client connections and drives the engine, so a request crosses no thread on its way in:
 /// inputs of a turn are submitted as they are decoded, and `endOfInput` hands them to the log as one proposal; the log
 /// wakes the loop once per durable group, results become replies, and each connection writes once. A server alone
-/// answers reads at once.
+/// answers the reads of few clients at once.
 ///
 /// With many processors the sockets themselves lie on `ClientLoops`.
 ///
@@ -62,7 +62,7 @@ package final class ZooKeeperServer {
         didSet { engine.isSlotEndAwaited = !resuming.isEmpty }
     }
     private let wideWrite = WideWrite<ClientConnection>()
-    @exclusivity(unchecked) private(set) var isTurnEndScheduled = false
+    @exclusivity(unchecked) private var isTurnEndScheduled = false
     /// When connections are looked at next.
     private var connectionCheckAt: Int64 = 0
     @exclusivity(unchecked) private var traffic = ClientTraffic()
@@ -115,7 +115,7 @@ package final class ZooKeeperServer {
     }
 
     /// The last zxid that is applied here: what replies to reads carry.
-    var appliedZxid: Int64 { engine.appliedZxid.wireValue }
+    var appliedZxid: Int64 { engine.appliedWireZxid }
 
     // MARK: Turns
 
@@ -160,6 +160,9 @@ package final class ZooKeeperServer {
         noteInput()
     }
 
+    /// Whether what a connection has just asked is answered now, and not at the end of the turn. The log's work comes first.
+    func takeAnswerAtOnce() -> Bool { !isTurnEndScheduled && traffic.takeAnswerAtOnce() }
+
     /// Messages of peers were taken in.
     func peersSpoke() {
         noteTime()
@@ -170,6 +173,7 @@ package final class ZooKeeperServer {
     func endTurn() {
         takeInput()
         isTurnEndScheduled = false
+        traffic.turnEnded(answeringCount: marked.count)
         let writesLog = mayWriteLog
         if writesLog { writeOutput() }
         if engine.endOfInput(writesLog: writesLog) { engine.processCompletions() }

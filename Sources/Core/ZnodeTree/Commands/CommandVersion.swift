@@ -15,6 +15,8 @@ package enum CommandVersion {
     package static func needed(by kind: Int32, _ body: RawSpan) -> UInt16 {
         var reader = JuteReader(body)
         let operation = OpCode(rawValue: kind)
+        // The most frequent write is read only if it may be of a quota: its path follows four bytes of length.
+        if operation == .setData, !body.extracting(droppingFirst: 4).isOfQuota { return 1 }
         guard operation == .multi else { return needed(by: operation, &reader) ?? 1 }
         var highest: UInt16 = 1
         while let header = try? MultiHeader(from: &reader), !header.isDone,

@@ -13,19 +13,33 @@ struct PathParts: ~Escapable {
     @_lifetime(copy path)
     @inline(__always)
     init?(_ path: RawSpan) {
-        var index = path.byteCount - 1
-        while index >= 0, unsafe path.unsafeLoad(fromUncheckedByteOffset: index, as: UInt8.self) != UInt8(ascii: "/") {
-            index -= 1
-        }
-        guard index >= 0 else { return nil }
+        guard let index = path.lastSlash else { return nil }
         parent = path.extracting(0..<max(index, 1))
         name = path.extracting((index + 1)..<path.byteCount)
         isReachable = index != 1 || !parent.isRootPath
     }
-
 }
 
 extension RawSpan {
+    /// Where the last slash stands; seen eight bytes at a time.
+    @inline(__always)
+    fileprivate var lastSlash: Int? {
+        let lows: UInt64 = 0x7F7F_7F7F_7F7F_7F7F
+        var end = byteCount
+        while end >= 8 {
+            let others = integer(at: end &- 8, UInt64.self) ^ 0x2F2F_2F2F_2F2F_2F2F
+            // The high bit of each byte that is 0. No carry crosses from byte to byte.
+            let slashes = ~(((others & lows) &+ lows) | others | lows)
+            if slashes != 0 { return end &- 1 &- slashes.leadingZeroBitCount / 8 }
+            end &-= 8
+        }
+        while end > 0 {
+            end &-= 1
+            if byte(at: end) == UInt8(ascii: "/") { return end }
+        }
+        return nil
+    }
+
     /// Whether it is "/".
     var isRootPath: Bool {
         byteCount == 1 && (unsafe unsafeLoad(fromUncheckedByteOffset: 0, as: UInt8.self)) == UInt8(ascii: "/")

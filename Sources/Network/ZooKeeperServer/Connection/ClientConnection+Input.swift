@@ -88,7 +88,7 @@ extension ClientConnection {
         // Nothing is written meanwhile.
         let isBehind = isBehindInReading
         // All of these requests came before this moment.
-        if readsAreLinearizable { machine.readsAreLinearizable = !server.engine.isFreshByLease() }
+        if readsAreLinearizable { machine.readsAreLinearizable = !engine.isFreshByLease() }
         while bytes.byteCount - offset >= FrameLength.byteCount {
             switch machine.phase {
             case .awaitingConnect: break
@@ -142,7 +142,7 @@ extension ClientConnection {
     /// - Returns: false if the connection ends instead.
     private func expect(frameOf byteCount: Int) -> Bool {
         guard byteCount > Limits.largeFrameByteCountMin, expectedByteCount == 0 else { return true }
-        let others = server.expectedByteCount + server.engine.waitingByteCount
+        let others = server.expectedByteCount + engine.waitingByteCount
         guard others + byteCount <= Limits.largeFramesByteCountMax else {
             cutOff(
                 "a request of \(byteCount) bytes while \(others) bytes of others are under way, and all may have \(Limits.largeFramesByteCountMax)"
@@ -187,9 +187,9 @@ extension ClientConnection {
     func act(_ action: ConnectionStateMachine.RequestAction, on header: RequestHeader, body: RawSpan) {
         switch action {
         case .submit(let sequence, let followsWaiting):
-            if followsWaiting, server.engine.batchNumber == lastBatchNumber { server.engine.endBatch() }
+            if followsWaiting, engine.batchNumber == lastBatchNumber { engine.endBatch() }
             submit(header, sequence: sequence, body: body)
-            lastBatchNumber = server.engine.batchNumber
+            lastBatchNumber = engine.batchNumber
         case .execute:
             execute(header.operation, xid: header.xid, body: body, receivedAt: server.now)
         case .keep:
@@ -197,8 +197,8 @@ extension ClientConnection {
         case .barrier(let token, let followsCommands):
             kept.append(body)
             server.noteInput()
-            lastBatchNumber = server.engine.batchNumber
-            server.engine.barrier(
+            lastBatchNumber = engine.batchNumber
+            engine.barrier(
                 attachment, token: token, followsCommands: followsCommands, mayUseLease: header.operation != .sync)
         case .fail(let error):
             fail(header.operation, xid: header.xid, error: error, receivedAt: server.now)
@@ -227,7 +227,7 @@ extension ClientConnection {
 
     private func submitCommand(_ header: RequestHeader, sequence: UInt64, body: RawSpan) {
         let identities = encodedIdentities
-        let result = server.engine.submit(
+        let result = engine.submit(
             kind: header.operation.rawValue, session: machine.session, attachment: attachment, sequence: sequence,
             identities: identities.bytes, body: body)
         server.noteInput()
@@ -254,7 +254,7 @@ extension ClientConnection {
         server.statistics.connectRequests += 1
         if login.isRequired, !server.doorkeeper.admit(self) { return }
         // Alone there is nobody who could know more.
-        readsAreLinearizable = server.configuration.readsAreLinearizable && server.engine.isClustered
+        readsAreLinearizable = server.configuration.readsAreLinearizable && engine.isClustered
         connect(request)
     }
 
@@ -262,8 +262,8 @@ extension ClientConnection {
     func connect(_ request: ConnectRequest) {
         var random = SystemRandomNumberGenerator()
         let action = machine.received(
-            connect: request, newPassword: SessionPassword(using: &random), appliedZxid: server.appliedZxid,
-            isClustered: server.engine.isClustered, timeoutBounds: server.timeoutBounds)
+            connect: request, newPassword: SessionPassword(using: &random), appliedZxid: engine.appliedWireZxid,
+            isClustered: engine.isClustered, timeoutBounds: server.timeoutBounds)
         switch action {
         case .open(let timeout):
             server.open(self, password: machine.password, timeoutMilliseconds: timeout)

@@ -17,7 +17,7 @@ extension ClientConnection {
 
     /// The most frequent request is answered in place, without a copy. Nothing else is added to the output meanwhile.
     func getData(xid: Int32, body: RawSpan, receivedAt: Int64) {
-        let (start, zxid) = (output.count, server.appliedZxid)
+        let (start, zxid) = (output.count, engine.appliedWireZxid)
         output.append(replyTo: xid, zxid: zxid, error: .ok, bodyByteCount: 0)
         let answer: LocalAnswer
         do {
@@ -36,7 +36,7 @@ extension ClientConnection {
     }
 
     private func reply(_ operation: OpCode, xid: Int32, with answer: LocalAnswer, body: RawSpan, receivedAt: Int64) {
-        let zxid = server.appliedZxid
+        let zxid = engine.appliedWireZxid
         switch answer {
         case .body:
             reply(operation, xid: xid, zxid: zxid, body: body, receivedAt: receivedAt)
@@ -126,7 +126,7 @@ extension ClientConnection {
         _ body: (inout ZnodeTree, _ identities: RawSpan) throws(TreeFailure) -> Result
     ) throws(TreeFailure) -> Result {
         let identities = encodedIdentities
-        return try server.engine.shared.withLock { tree throws(TreeFailure) in try body(&tree, identities.bytes) }
+        return try tree.withLock { tree throws(TreeFailure) in try body(&tree, identities.bytes) }
     }
 
     @inline(__always)
@@ -141,7 +141,7 @@ extension ClientConnection {
         let (start, identities) = (bytes.count, encodedIdentities)
         let byteCount: Int
         do throws(TreeFailure) {
-            byteCount = try server.engine.shared.getData(path, identities: identities.bytes, into: bytes)
+            byteCount = try tree.getData(path, identities: identities.bytes, into: bytes)
         } catch {
             guard error == .refused(.noNode), let features = features(at: path) else { throw error }
             bytes.append(juteBytes: features)
@@ -158,7 +158,7 @@ extension ClientConnection {
     /// - Parameter start: where the tree's answer begins.
     private func sayServers(in bytes: ByteBuilder, from start: Int) {
         var reader = JuteReader(bytes.bytes.extracting(last: Stat.byteCount))
-        guard let servers = server.engine.servers, var stat = try? Stat(from: &reader) else { return }
+        guard let servers = engine.servers, var stat = try? Stat(from: &reader) else { return }
         let text = servers.text + "\nversion=0".utf8
         stat.dataLength = Int32(text.count)
         bytes.truncate(to: start)
@@ -170,7 +170,7 @@ extension ClientConnection {
     /// Keeper's operations there is nothing to tell.
     private func features(at path: RawSpan) -> [UInt8]? {
         let isOfVersion = path.equals(KeeperFeatures.versionPath)
-        guard isOfVersion || path.equals(KeeperFeatures.path), server.engine.begins(version: CommandVersion.second)
+        guard isOfVersion || path.equals(KeeperFeatures.path), engine.begins(version: CommandVersion.second)
         else {
             return nil
         }
@@ -285,7 +285,7 @@ extension ClientConnection {
         var reader = JuteReader(body)
         let prefix = [UInt8](copying: try PathRequest(from: &reader, hasWatch: false).path)
         let session = machine.session
-        let paths = server.engine.shared.withLock { $0.ephemeralPaths(of: session) }.filter { $0.starts(with: prefix) }
+        let paths = tree.withLock { $0.ephemeralPaths(of: session) }.filter { $0.starts(with: prefix) }
         bytes.append(juteVectorCount: paths.count)
         for path in paths { bytes.append(juteBytes: path) }
         return .body

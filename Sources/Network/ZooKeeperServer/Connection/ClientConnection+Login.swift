@@ -113,7 +113,7 @@ extension ClientConnection {
     private func authenticate(_ header: RequestHeader, scheme: [UInt8], _ credentials: [UInt8]) {
         // No identity, but what every client can say of a session, and says again wherever it connects.
         if scheme == ReadSetting.scheme, let reads = ReadSetting(credentials) {
-            readsAreLinearizable = reads == .linearizable && server.engine.isClustered
+            readsAreLinearizable = reads == .linearizable && engine.isClustered
             machine.readsAreLinearizable = readsAreLinearizable
             return accept(header)
         }

@@ -40,7 +40,7 @@ extension ClientConnection {
         case (.auth, _), (_, .authFailed), (_, .sessionClosedRequireSASLAuth): zxid = 0
         // As ZooKeeper answers what it does not know.
         case (_, .unimplemented) where RequestKind(operation) == .unknown: zxid = -1
-        default: zxid = server.appliedZxid
+        default: zxid = engine.appliedWireZxid
         }
         reply(operation, xid: xid, zxid: zxid, error: error, body: RawSpan(), receivedAt: receivedAt)
     }
@@ -109,7 +109,7 @@ extension ClientConnection {
         scratch.removeAll()
         scratch.append(juteString: sync.path)
         reply(
-            .sync, xid: request.xid, zxid: server.appliedZxid, body: scratch.bytes, receivedAt: request.receivedAt)
+            .sync, xid: request.xid, zxid: engine.appliedWireZxid, body: scratch.bytes, receivedAt: request.receivedAt)
     }
 
     private static let unreadAnswerByteCountMax = 1 << 30

@@ -8,10 +8,10 @@ import ZooKeeperWire
 extension ClientConnection {
     /// Sets a watch, unless the connection has as many as it may have.
     func watch(_ path: RawSpan, _ kind: WatchKind) -> LocalAnswer {
-        guard server.engine.watches.count(of: attachment) < server.configuration.watchesPerConnectionMax else {
+        guard engine.watches.count(of: attachment) < server.configuration.watchesPerConnectionMax else {
             return .tooManyWatches
         }
-        server.engine.watches.add(attachment, kind, path: path)
+        engine.watches.add(attachment, kind, path: path)
         return .body
     }
 
@@ -66,14 +66,14 @@ extension ClientConnection {
         var reader = JuteReader(body)
         let request = try PathNumberRequest(from: &reader)
         guard let type = WatcherType(rawValue: request.number) else { return .failed(.marshallingError) }
-        return server.engine.watches.contains(attachment, type, path: request.path) ? .body : .failed(.noWatcher)
+        return engine.watches.contains(attachment, type, path: request.path) ? .body : .failed(.noWatcher)
     }
 
     func removeWatches(_ body: RawSpan) throws -> LocalAnswer {
         var reader = JuteReader(body)
         let request = try PathNumberRequest(from: &reader)
         guard let type = WatcherType(rawValue: request.number) else { return .failed(.marshallingError) }
-        return server.engine.watches.remove(attachment, type, path: request.path) ? .body : .failed(.noWatcher)
+        return engine.watches.remove(attachment, type, path: request.path) ? .body : .failed(.noWatcher)
     }
 
     /// Adds an event to what leaves with this turn, before any reply that comes after it.
@@ -89,7 +89,7 @@ extension ClientConnection {
         let identities = identities.encoded
         do throws(TreeFailure) {
             return rearming(
-                try server.engine.shared.withLock { tree throws(TreeFailure) in
+                try tree.withLock { tree throws(TreeFailure) in
                     try tree.statForWatch(path, identities: identities.bytes)
                 })
         } catch {

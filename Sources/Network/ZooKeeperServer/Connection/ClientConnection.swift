@@ -23,6 +23,9 @@ final class ClientConnection: ChannelDuplexHandler {
     typealias OutboundOut = ByteBuffer
 
     let server: ZooKeeperServer
+    /// The server's, and its tree: from here a request has them without retaining them.
+    let engine: ReplicaEngine
+    let tree: SharedTree
     let address: SocketAddress?
     @exclusivity(unchecked) var identities: ClientIdentities
     /// That of `identities`, which stays the same object: from here a request has it without retaining it.
@@ -88,6 +91,8 @@ final class ClientConnection: ChannelDuplexHandler {
 
     init(server: ZooKeeperServer, address: SocketAddress?, now: Int64) {
         self.server = server
+        engine = server.engine
+        tree = server.engine.shared
         self.address = address
         let identities = ClientIdentities(address: address?.addressBytes ?? [])
         self.identities = identities
@@ -112,7 +117,7 @@ final class ClientConnection: ChannelDuplexHandler {
         server.noteTime()
         var incoming = unwrapInboundIn(data)
         server.statistics.receivedByteCount += UInt64(incoming.readableBytes)
-        if server.engine.isClustered, machine.phase == .served {
+        if engine.isClustered, machine.phase == .served {
             if unread.readableBytes == 0 { unread = incoming } else { unread.writeBuffer(&incoming) }
             return server.noteInput(of: self)
         }
@@ -129,11 +134,11 @@ final class ClientConnection: ChannelDuplexHandler {
     }
 
     /// Replies leave at once, while socket and bytes are in the cache, and the client goes on while others are read from. Unless
-    /// the turn has work for its end: the log's comes first, and client loops are handed all replies together.
+    /// the server has a reason to wait for the end of the turn; and client loops are handed all replies together.
     private func answerInput() {
         isMarked = false
         guard output.count > 0 || isFinished else { return }
-        if server.isTurnEndScheduled || relayed != nil { server.mark(self) } else { flush() }
+        if relayed == nil, server.takeAnswerAtOnce() { flush() } else { server.mark(self) }
     }
 
     /// The channel wants to read on. It waits while as many requests are under way as may be.
