@@ -1,5 +1,6 @@
 """Requests of up to 64 MB, for those who ask for them with `jute.maxbuffer`."""
 
+import contextlib
 import struct
 
 import pytest
@@ -8,7 +9,7 @@ from support.clients import kazoo
 from support.cluster import Cluster
 from support.jute import Writer
 from support.server import wait_until
-from support.wire import Op, Wire
+from support.wire import Op, Wire, multi_get, multi_set
 
 MOST = 64 * 1_048_576
 LARGE = 60_000_000
@@ -33,6 +34,28 @@ def test_one_server(server):
     with kazoo(server, timeout=30) as client:
         assert client.get("/large")[0] == value(b"b")
         assert len(client.get_children("/")) == 102
+
+
+def test_a_long_turn_goes_to_the_log_in_parts(server):
+    """Many clients have sent 3 KB each when the server wakes: that is more than one proposal, and each keeps its order."""
+    server.start()
+    with contextlib.ExitStack() as stack:
+        wires = [stack.enter_context(Wire(server.port, seconds=20)) for _ in range(48)]
+        for number, wire in enumerate(wires):
+            wire.connect(timeout=30_000)
+            wire.create(f"/n{number}")
+        # The server takes it all in one read of each socket only when its buffers have grown.
+        for done in range(0, 12, 3):
+            before = server.figure("proposal_count")
+            server.pause()
+            for number, wire in enumerate(wires):
+                sets = [multi_set(f"/n{number}", value(b"%c" % (done + step), 1_000)) for step in range(3)]
+                wire.submit_together(*sets, multi_get(f"/n{number}"))
+            server.resume()
+            for wire in wires:
+                assert [wire.receive().body.version for _ in range(3)] == [done + 1, done + 2, done + 3]
+                assert wire.receive().body[0] == value(b"%c" % (done + 2), 1_000)
+        assert server.figure("proposal_count") - before >= 2
 
 
 @pytest.mark.slow

@@ -40,6 +40,8 @@ package final class ZooKeeperServer {
     @exclusivity(unchecked) var outstandingCount = 0
     /// Of large requests that have begun to arrive.
     @exclusivity(unchecked) var expectedByteCount = 0
+    /// Of the requests that were submitted since the log was last handed any.
+    @exclusivity(unchecked) var takenByteCount = 0
     /// Scratch for encoding one reply; used and emptied within one call.
     let scratch = ByteBuilder(capacity: 4_096)
 
@@ -79,11 +81,11 @@ package final class ZooKeeperServer {
     private var drained: EventLoopPromise<Void>?
 
     private(set) var audit: AuditLog?
-    private var foreignNote = RateLimitedNote()
+    var foreignNote = RateLimitedNote()
     private var rejectNote = RateLimitedNote()
     var endings = ConnectionEndings()
-    private var diskFullNote = RateLimitedNote()
-    private var faultNote = RateLimitedNote()
+    var diskFullNote = RateLimitedNote()
+    var faultNote = RateLimitedNote()
     var reconfigNote = RateLimitedNote()
     /// The version of the list of servers, and when it was first seen here.
     var seenList = (version: UInt64(0), at: Int64(0))
@@ -163,6 +165,18 @@ package final class ZooKeeperServer {
     /// Whether what a connection has just asked is answered now, and not at the end of the turn. The log's work comes first.
     func takeAnswerAtOnce() -> Bool { !isTurnEndScheduled && traffic.takeAnswerAtOnce() }
 
+    /// A server alone has read from a socket. The disk begins with the first part of a long turn while the rest is read: else loop
+    /// and disk take turns, with nearly all clients in one group.
+    func inputTaken() { if takenByteCount >= Self.partByteCount { handToLog() } }
+
+    /// So much takes a disk longer to write than to sync, so that another group costs little. Smaller parts lengthen the tail.
+    private static let partByteCount = 96 << 10
+
+    private func handToLog() {
+        takenByteCount = 0
+        engine.endOfInput()
+    }
+
     /// Messages of peers were taken in.
     func peersSpoke() {
         noteTime()
@@ -176,6 +190,7 @@ package final class ZooKeeperServer {
         traffic.turnEnded(answeringCount: marked.count)
         let writesLog = mayWriteLog
         if writesLog { writeOutput() }
+        takenByteCount = 0
         if engine.endOfInput(writesLog: writesLog) { engine.processCompletions() }
         writeOutput()
     }
@@ -219,7 +234,11 @@ package final class ZooKeeperServer {
 
     /// Another thread finished something for the engine.
     func processCompletions() {
-        asOneTurn { engine.processCompletions() }
+        asOneTurn {
+            // What was read just before is written while this is applied.
+            if takenByteCount > 0 { handToLog() }
+            engine.processCompletions()
+        }
     }
 
     /// Time passed; called many times a second.
@@ -273,7 +292,7 @@ package final class ZooKeeperServer {
         let isScheduled = isTurnEndScheduled
         isTurnEndScheduled = true
         body()
-        engine.endOfInput()
+        handToLog()
         writeOutput()
         isTurnEndScheduled = isScheduled
         // A client took its answers while they were written, and has asked for more.
@@ -394,62 +413,6 @@ package final class ZooKeeperServer {
             engine.detach(connection.attachment)
         }
         if isStopping, connections.count == 0 { drained?.succeed() }
-    }
-
-    // MARK: Notes
-
-    @inline(__always)
-    func noteReply(_ connection: ClientConnection, isWrite: Bool, receivedAt: Int64) {
-        let nanoseconds = now - receivedAt
-        statistics.sent += 1
-        statistics.latency.add(nanoseconds: nanoseconds)
-        if isWrite {
-            statistics.writeLatency.add(nanoseconds: nanoseconds)
-            statistics.writeTimes.add(nanoseconds: UInt64(max(nanoseconds, 0)))
-        } else {
-            statistics.readLatency.add(nanoseconds: nanoseconds)
-            statistics.readTimes.add(nanoseconds: UInt64(max(nanoseconds, 0)))
-        }
-        connection.statistics.latency.add(nanoseconds: nanoseconds)
-        connection.statistics.lastLatencyNanoseconds = nanoseconds
-        connection.statistics.lastReplyAt = now
-    }
-
-    func noteEvent() {
-        statistics.sent += 1
-        statistics.events += 1
-    }
-
-    /// What a read that the tree did not answer is answered with.
-    func code(of failure: TreeFailure) -> ErrorCode {
-        switch failure {
-        case .refused(let error): return error
-        case .fault(let fault):
-            if let suppressed = faultNote.admit(at: now) {
-                logger.error(
-                    "a read failed: \(fault)", metadata: ["suppressed": "\(suppressed)"])
-            }
-            if engine.isClustered {
-                // Not from inside the connection that reads.
-                eventLoop.assumeIsolated().execute { self.asOneTurn { self.engine.storeFailed("\(fault)") } }
-            }
-            return .systemError
-        }
-    }
-
-    func noteForeign(_ connection: ClientConnection, protocolName: String) {
-        guard let suppressed = foreignNote.admit(at: now) else { return }
-        logger.warning(
-            "\(protocolName) on the ZooKeeper client port",
-            metadata: ["client": "\(connection.endpoint)", "suppressed": "\(suppressed)"])
-    }
-
-    func noteDiskFull() {
-        guard let suppressed = diskFullNote.admit(at: now) else { return }
-        let reason = engine.status.shortage ?? "the disk is full"
-        logger.error(
-            "writes are refused: \(reason); they are taken again as soon as there is room",
-            metadata: ["suppressed": "\(suppressed)"])
     }
 
     // MARK: The end

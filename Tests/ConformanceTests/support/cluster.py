@@ -2,7 +2,6 @@
 
 import pathlib
 import random
-import signal
 import socket
 
 from .server import Aviary, four_letter_word, wait_until
@@ -38,7 +37,6 @@ class Replica(Aviary):
         self.name = f"replica {number}"
         self.output_path = self.folder / "aviaryd.out"
         self.cluster, self.number, self.peer_port, self.observes = cluster, number, peer_port, observes
-        self.is_stopped = False
         #: Started in place of the program under test.
         self.program: pathlib.Path | None = None
         #: Further options of the command line.
@@ -93,25 +91,6 @@ class Replica(Aviary):
             wait_until(serves, seconds, f"{self.name} serves on port {self.port}", pause=0.01)
         except AssertionError as failure:
             raise AssertionError(f"{failure}; it says {self.mode}\n{self.cluster.outputs()}") from None
-
-    def pause(self):
-        """SIGSTOP: it stands still when this returns, and its connections stay."""
-        self.process.send_signal(signal.SIGSTOP)
-        self.is_stopped = True
-        # Its threads stop one by one: until the last has, it may still read a request and ask the others.
-        wait_until(self.stands_still, 5, f"{self.name} stands still", pause=0.001)
-
-    def stands_still(self) -> bool:
-        """Whether every thread of it is stopped."""
-        threads = pathlib.Path(f"/proc/{self.process.pid}/task").iterdir()
-        try:
-            return all((thread / "stat").read_text().rpartition(")")[2].split()[0] == "T" for thread in threads)
-        except OSError:
-            return False  # One ended meanwhile.
-
-    def resume(self):
-        self.process.send_signal(signal.SIGCONT)
-        self.is_stopped = False
 
     def kill(self):
         self.is_stopped = False

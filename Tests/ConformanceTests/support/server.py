@@ -65,6 +65,7 @@ class Server:
 
     def __init__(self, folder: pathlib.Path, port: int | None = None):
         self.folder = pathlib.Path(folder)
+        self.is_stopped = False
         self.folder.mkdir(parents=True, exist_ok=True)
         self.port = port or free_port()
         self.output_path = self.folder / f"{self.name}.out"
@@ -144,6 +145,25 @@ class Server:
     @property
     def is_running(self) -> bool:
         return self.process is not None and self.process.poll() is None
+
+    def pause(self):
+        """SIGSTOP: it stands still when this returns, and its connections stay."""
+        self.process.send_signal(signal.SIGSTOP)
+        self.is_stopped = True
+        # Its threads stop one by one: until the last has, it may still read a request and ask the others.
+        wait_until(self.stands_still, 5, f"{self.name} stands still", pause=0.001)
+
+    def stands_still(self) -> bool:
+        """Whether every thread of it is stopped."""
+        threads = pathlib.Path(f"/proc/{self.process.pid}/task").iterdir()
+        try:
+            return all((thread / "stat").read_text().rpartition(")")[2].split()[0] == "T" for thread in threads)
+        except OSError:
+            return False  # One ended meanwhile.
+
+    def resume(self):
+        self.process.send_signal(signal.SIGCONT)
+        self.is_stopped = False
 
     def stop(self) -> int:
         """Ends it with SIGTERM and gives its exit status."""

@@ -234,6 +234,7 @@ extension ClientConnection {
         switch result {
         case .accepted:
             server.outstandingCount += 1
+            server.takenByteCount += body.byteCount
         case .diskFull:
             if case .fail(let error) = machine.submitRefused(with: .systemError) {
                 fail(header.operation, xid: header.xid, error: error, receivedAt: server.now)

@@ -130,6 +130,7 @@ final class ClientConnection: ChannelDuplexHandler {
             unread.writeBuffer(&incoming)
             consumeUnread()
         }
+        server.inputTaken()
         if !wasMarked { answerInput() }
     }
 

@@ -1,0 +1,63 @@
+import CoreTypes
+import Logging
+import NIOCore
+import ReplicaEngine
+import ZnodeTree
+import ZooKeeperWire
+
+/// What connections have counted and logged.
+extension ZooKeeperServer {
+    @inline(__always)
+    func noteReply(_ connection: ClientConnection, isWrite: Bool, receivedAt: Int64) {
+        let nanoseconds = now - receivedAt
+        statistics.sent += 1
+        statistics.latency.add(nanoseconds: nanoseconds)
+        if isWrite {
+            statistics.writeLatency.add(nanoseconds: nanoseconds)
+            statistics.writeTimes.add(nanoseconds: UInt64(max(nanoseconds, 0)))
+        } else {
+            statistics.readLatency.add(nanoseconds: nanoseconds)
+            statistics.readTimes.add(nanoseconds: UInt64(max(nanoseconds, 0)))
+        }
+        connection.statistics.latency.add(nanoseconds: nanoseconds)
+        connection.statistics.lastLatencyNanoseconds = nanoseconds
+        connection.statistics.lastReplyAt = now
+    }
+
+    func noteEvent() {
+        statistics.sent += 1
+        statistics.events += 1
+    }
+
+    /// What a read that the tree did not answer is answered with.
+    func code(of failure: TreeFailure) -> ErrorCode {
+        switch failure {
+        case .refused(let error): return error
+        case .fault(let fault):
+            if let suppressed = faultNote.admit(at: now) {
+                logger.error(
+                    "a read failed: \(fault)", metadata: ["suppressed": "\(suppressed)"])
+            }
+            if engine.isClustered {
+                // Not from inside the connection that reads.
+                eventLoop.assumeIsolated().execute { self.asOneTurn { self.engine.storeFailed("\(fault)") } }
+            }
+            return .systemError
+        }
+    }
+
+    func noteForeign(_ connection: ClientConnection, protocolName: String) {
+        guard let suppressed = foreignNote.admit(at: now) else { return }
+        logger.warning(
+            "\(protocolName) on the ZooKeeper client port",
+            metadata: ["client": "\(connection.endpoint)", "suppressed": "\(suppressed)"])
+    }
+
+    func noteDiskFull() {
+        guard let suppressed = diskFullNote.admit(at: now) else { return }
+        let reason = engine.status.shortage ?? "the disk is full"
+        logger.error(
+            "writes are refused: \(reason); they are taken again as soon as there is room",
+            metadata: ["suppressed": "\(suppressed)"])
+    }
+}
