@@ -325,30 +325,6 @@ struct ClusterTests {
         cluster.wait("the write", milliseconds: 3_000) { writer.replies == ["executed 0"] }
     }
 
-    @Test("a write that is lost on its way to the leader comes again while others are answered")
-    func lostAmongOthers() throws {
-        let cluster = try TestCluster.serving()
-        let follower = try #require(cluster.replicas.first { $0 !== cluster.leader })
-        var lostCount = 0
-        cluster.loses = { sender, _, body in
-            guard lostCount == 0, sender == follower.identity.replica,
-                case .forward? = try? PeerWire.decode(body.span.bytes).message
-            else { return false }
-            lostCount += 1
-            return true
-        }
-        follower.create("/lost")
-        for _ in 0..<20 {
-            cluster.pass(milliseconds: 100)
-            // Somebody else opens a session there.
-            let engine = try #require(follower.engine)
-            _ = engine.openSession(
-                engine.makeAttachment(for: follower), timeoutMilliseconds: 10_000, password: EngineDriver.password)
-        }
-        #expect(lostCount == 1)
-        #expect(follower.replies == ["executed 0"])
-    }
-
     @Test("a client moves from one replica to another with its session")
     func move() throws {
         let cluster = try TestCluster.serving()

@@ -53,6 +53,13 @@ struct WorldTests {
         #expect(report.failure == nil && report.counters.refusedStarts == 1, "\(report)")
     }
 
+    @Test("a write that is lost on a slow link comes again, although the link never rests")
+    func lostOnSlowLink() {
+        let options = options(1_230_001_123, steps: 20_000)
+        let report = World(options).run()
+        #expect(report.failure == nil, "\(report)")
+    }
+
     @Test("five replicas, and one that has no vote")
     func manyReplicas() {
         var options = options(3)

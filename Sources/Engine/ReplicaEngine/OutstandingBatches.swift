@@ -16,6 +16,11 @@ struct OutstandingBatches {
     private var sentByteCount = 0
     /// The oldest batch when `takeProgress` was asked last.
     private var lookedAtNumber: UInt64?
+    /// The batch that was the oldest when a command behind it was seen in a slot, since it was sent last.
+    private var overtakenNumber: UInt64?
+
+    /// Less than this holds up no link for long, and costs little if it is sent twice.
+    private static let transferByteCountMin = 16_384
 
     var isEmpty: Bool { batches.isEmpty }
 
@@ -27,6 +32,12 @@ struct OutstandingBatches {
 
     /// The number of the oldest batch of which something is awaited.
     var firstAwaitedNumber: UInt64? { batches.first { !$0.isDone }?.number }
+
+    /// Whether a link that is busy may be so with the oldest batch, or with others that would be sent again along with it.
+    ///
+    /// A link can be busy for ever with what comes later: that must not keep a lost batch from being sent again. It keeps
+    /// the order, so a batch that was overtaken is not on it.
+    var mayBeInTransfer: Bool { sentByteCount >= Self.transferByteCountMin && overtakenNumber != firstNumber }
 
     mutating func append(_ batch: ProposalBatch) {
         batches.append(batch)
@@ -53,7 +64,11 @@ struct OutstandingBatches {
     mutating func rewind() {
         sentCount = 0
         sentByteCount = 0
+        overtakenNumber = nil
     }
+
+    /// A command was refused for the want of an earlier one.
+    mutating func noteGap() { overtakenNumber = firstAwaitedNumber }
 
     /// Whether the oldest batch is another one than when this was asked last.
     ///
@@ -69,7 +84,14 @@ struct OutstandingBatches {
     /// - Returns: false if it was not awaited: it had been seen before.
     /// - Complexity: O(1) when commands are applied in the order in which they were submitted.
     mutating func complete(_ attachment: AttachmentID, _ sequence: UInt64) -> Bool {
-        for batch in batches where batch.complete(attachment, sequence) { return true }
+        var awaitedNumber: UInt64?
+        for batch in batches {
+            if batch.complete(attachment, sequence) {
+                if let awaitedNumber { overtakenNumber = awaitedNumber }
+                return true
+            }
+            if awaitedNumber == nil, !batch.isDone { awaitedNumber = batch.number }
+        }
         return false
     }
 

@@ -232,6 +232,7 @@ extension ReplicaEngine {
     /// neither is a gap: what is missing comes again, and this command after it.
     private func takeAsAnswer(_ result: CommandResult) -> Bool {
         guard let peers else { return true }
+        if result.outcome == .gap { peers.outstanding.noteGap() }
         if result.outcome == .gap || result.outcome == .repeated { return false }
         return peers.outstanding.complete(result.attachment, result.sequence)
     }

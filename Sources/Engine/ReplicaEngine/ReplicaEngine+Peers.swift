@@ -108,6 +108,16 @@ extension ReplicaEngine {
         interpretEffects()
     }
 
+    /// Part of something large passed between this replica and a peer; see `ConsensusReplica.transferGotOn`.
+    package func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
+        guard stopReason == nil, let peers else { return }
+        consensus.transferGotOn(direction, with: replica)
+        // What the leader is being sent need not be sent again for want of an answer.
+        if direction == .outgoing, replica == peers.target, peers.outstanding.mayBeInTransfer {
+            peers.repeatTick = max(peers.repeatTick, now.adding(milliseconds: peers.repeatMilliseconds))
+        }
+    }
+
     /// Asks for the lead; for tests.
     package func campaign() {
         effects.removeAll()

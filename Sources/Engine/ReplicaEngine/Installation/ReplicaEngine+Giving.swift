@@ -1,5 +1,5 @@
-package import Consensus
-package import CoreTypes
+internal import Consensus
+internal import CoreTypes
 internal import PeerWire
 
 /// Snapshots of this replica for peers that are too far behind for values.
@@ -121,17 +121,5 @@ extension PeerMessage {
     /// that, and a replica that does not know what it means ignores it. So the offset must not be 0.
     static func atWork(_ slot: Slot, doneByteCount: UInt64, byteCount: UInt64) -> PeerMessage {
         .snapshotPiece(SnapshotName(slot: slot, byteCount: byteCount, checksum: 0), offset: max(doneByteCount, 1))
-    }
-}
-
-extension ReplicaEngine {
-    /// Part of something large passed between this replica and a peer; see `ConsensusReplica.transferGotOn`.
-    package func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
-        guard stopReason == nil, let peers else { return }
-        consensus.transferGotOn(direction, with: replica)
-        // What the leader is being sent need not be sent again for want of an answer.
-        if direction == .outgoing, replica == peers.target {
-            peers.repeatTick = max(peers.repeatTick, now.adding(milliseconds: peers.repeatMilliseconds))
-        }
     }
 }

@@ -89,6 +89,7 @@ extension World {
         guard let number = clients[index].connection else { return }
         clients[index].lastSentAt = now
         let connection = connections[number]
+        tellStory(message, on: connection)
         let arrival = now.adding(microseconds: 20 + generator.next() % 400)
         connection.lastArrivalThere = max(connection.lastArrivalThere, arrival)
         schedule(.toReplica(connection: number, message), at: connection.lastArrivalThere)
@@ -132,6 +133,7 @@ extension World {
     func receive(_ message: ReplicaMessage, on connection: SimulatedConnection) {
         let index = connection.client
         guard clients[index].connection == connection.number else { return }
+        tellStory(message, on: connection)
         switch message {
         case .connected(let session): served(index, session)
         case .refused:

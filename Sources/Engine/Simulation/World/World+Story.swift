@@ -16,6 +16,28 @@ extension World {
         tellStory("\(direction): \(Self.plain("\(message)"))\(payload)")
     }
 
+    /// A client says something.
+    func tellStory(_ message: ClientMessage, on connection: SimulatedConnection) {
+        guard listener != nil else { return }
+        let text =
+            switch message {
+            case .operation(let operation): history.describe(operation)
+            case .connect(let session, password: _, timeoutMilliseconds: _): "connect, session \(session.rawValue)"
+            default: Self.plain("\(message)")
+            }
+        tellStory("client \(connection.client) to \(connection.replica + 1): \(text)")
+    }
+
+    /// A client hears something.
+    func tellStory(_ message: ReplicaMessage, on connection: SimulatedConnection) {
+        guard listener != nil else { return }
+        let text =
+            if case .answer(let operation, _, _) = message { "answer to #\(operation)" } else {
+                Self.plain("\(message)")
+            }
+        tellStory("client \(connection.client) from \(connection.replica + 1): \(text)")
+    }
+
     /// Without the names of types that hold a number and nothing else, and without those of modules.
     private static func plain(_ text: String) -> String {
         text.replacing(/[A-Za-z0-9]+\.(?=[A-Z])/, with: "")

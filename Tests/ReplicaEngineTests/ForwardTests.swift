@@ -1,0 +1,63 @@
+import Consensus
+import CoreTypes
+import PeerWire
+import Testing
+import ZnodeTree
+import ZooKeeperWire
+
+@testable import ReplicaEngine
+
+@Suite("Writes on their way to the leader")
+struct ForwardTests {
+    /// What a follower is sent behind a write that gets lost.
+    enum Sequel: CaseIterable {
+        case nothing
+        /// They are applied.
+        case sessionsOfOthers
+        /// They are refused: one before them is missing.
+        case writesOfTheSame
+    }
+
+    /// Loses the first batch that a follower forwards, and lets two seconds pass.
+    ///
+    /// - Returns: the follower's first reply.
+    private func lose(byteCount: Int, then sequel: Sequel, isLinkBusy: Bool) throws -> String? {
+        let cluster = try TestCluster.serving()
+        let leader = try #require(cluster.leader)
+        let follower = try #require(cluster.replicas.first { $0 !== leader })
+        let engine = try #require(follower.engine)
+        var lostCount = 0
+        cluster.loses = { sender, _, body in
+            guard lostCount == 0, sender == follower.identity.replica,
+                case .forward? = try? PeerWire.decode(body.span.bytes).message
+            else { return false }
+            lostCount += 1
+            return true
+        }
+        follower.create("/lost", data: Array(repeating: 7, count: byteCount))
+        for number in 0..<20 {
+            cluster.pass(milliseconds: 100)
+            if isLinkBusy { engine.transferGotOn(.outgoing, with: leader.identity.replica) }
+            switch sequel {
+            case .nothing: break
+            case .sessionsOfOthers:
+                _ = engine.openSession(
+                    engine.makeAttachment(for: follower), timeoutMilliseconds: 10_000, password: EngineDriver.password)
+            case .writesOfTheSame: follower.create("/n\(number)")
+            }
+        }
+        #expect(lostCount == 1)
+        return follower.replies.first
+    }
+
+    @Test("a small one that is lost comes again, whatever else happens", arguments: Sequel.allCases, [false, true])
+    func small(sequel: Sequel, isLinkBusy: Bool) throws {
+        #expect(try lose(byteCount: 10, then: sequel, isLinkBusy: isLinkBusy) == "executed 0")
+    }
+
+    @Test("so does a large one, unless it may still be on a busy link", arguments: Sequel.allCases, [false, true])
+    func large(sequel: Sequel, isLinkBusy: Bool) throws {
+        let reply = try lose(byteCount: 17_000, then: sequel, isLinkBusy: isLinkBusy)
+        #expect(reply == (isLinkBusy && sequel == .nothing ? nil : "executed 0"))
+    }
+}
