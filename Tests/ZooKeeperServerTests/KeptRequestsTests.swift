@@ -1,5 +1,4 @@
 import CoreTypes
-import NIOCore
 import Testing
 
 @testable import ZooKeeperServer
@@ -11,7 +10,7 @@ struct KeptRequestsTests {
         var generator = SplitMix64(seed: seed)
         var kept = KeptRequests()
         var waiting: [[UInt8]] = []
-        var out: (body: ByteBuffer, bytes: [UInt8])?
+        var out: (body: ArraySlice<UInt8>, bytes: [UInt8])?
         for step in 0..<1500 {
             // With even seeds it is seldom empty, so that megabytes are taken out of one run.
             let popsFrom = seed.isMultiple(of: 2) ? 4 : 1
@@ -26,13 +25,10 @@ struct KeptRequestsTests {
                 waiting.append(bytes)
             } else {
                 let (body, bytes) = (kept.popFirst(), waiting.removeFirst())
-                #expect([UInt8](copying: body.readableBytesSpan) == bytes)
+                #expect(Array(body) == bytes)
                 out = choice > 195 ? (body, bytes) : nil
             }
-            if let out {
-                let body = out.body
-                #expect([UInt8](copying: body.readableBytesSpan) == out.bytes)
-            }
+            if let out { #expect(Array(out.body) == out.bytes) }
             #expect(kept.count == waiting.count && kept.byteCount == waiting.reduce(0) { $0 + 4 + $1.count })
         }
     }

@@ -7,10 +7,10 @@ package struct TimeHistogram: Sendable {
 
     package init() {}
 
-    package mutating func add(nanoseconds: UInt64) {
-        counts[Self.bucket(nanoseconds)] += 1
-        count += 1
-        sumNanoseconds &+= nanoseconds
+    package mutating func add(nanoseconds: UInt64, times: UInt64 = 1) {
+        counts[Self.bucket(nanoseconds)] += times
+        count += times
+        sumNanoseconds &+= nanoseconds &* times
         maxNanoseconds = max(maxNanoseconds, nanoseconds)
     }
 

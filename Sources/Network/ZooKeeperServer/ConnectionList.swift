@@ -1,18 +1,31 @@
 import NIOCore
+import PosixIO
+import SystemPackage
 
 /// The connections of a server, and how many each address has.
 struct ConnectionList {
     private(set) var all: [ClientConnection] = []
     private var countByAddress: [[UInt8]: Int] = [:]
+    /// Of `all`, in the same order.
+    private var sockets = SocketPoll()
 
     var count: Int { all.count }
 
     /// How many connections an address has.
     func count(of address: [UInt8]) -> Int { countByAddress[address] ?? 0 }
 
+    /// Those whose sockets lie on this loop, and have input or have ended.
+    mutating func readable() -> [ClientConnection] {
+        var found: [ClientConnection] = []
+        found.reserveCapacity(sockets.look())
+        for index in all.indices where sockets.isReadable(at: index) { found.append(all[index]) }
+        return found
+    }
+
     mutating func add(_ connection: ClientConnection) {
         connection.listIndex = all.count
         all.append(connection)
+        sockets.append(connection.descriptor?.rawValue)
         countByAddress[connection.identities.address, default: 0] += 1
     }
 
@@ -23,6 +36,7 @@ struct ConnectionList {
         all.swapAt(index, all.count - 1)
         all[index].listIndex = index
         all.removeLast()
+        sockets.remove(at: index)
         let address = connection.identities.address
         let left = (countByAddress[address] ?? 1) - 1
         countByAddress[address] = left == 0 ? nil : left

@@ -8,6 +8,8 @@ struct ServerStatistics {
     /// Replies and events.
     var sent: UInt64 = 0
     var receivedByteCount: UInt64 = 0
+    /// Reads from sockets past their channels (`DirectReads`).
+    var directReadCount: UInt64 = 0
     var sentByteCount: UInt64 = 0
     var latency = LatencySummary()
     var readLatency = LatencySummary()
@@ -51,10 +53,10 @@ struct LatencySummary {
     private var maxNanoseconds: Int64 = 0
 
     @inline(__always)
-    mutating func add(nanoseconds: Int64) {
+    mutating func add(nanoseconds: Int64, times: UInt64) {
         let time = max(nanoseconds, 0)
-        count += 1
-        sumNanoseconds &+= UInt64(time)
+        count += times
+        sumNanoseconds &+= UInt64(time) &* times
         if time < minNanoseconds { minNanoseconds = time }
         if time > maxNanoseconds { maxNanoseconds = time }
     }

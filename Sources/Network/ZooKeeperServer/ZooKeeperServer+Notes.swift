@@ -8,18 +8,18 @@ import ZooKeeperWire
 /// What connections have counted and logged.
 extension ZooKeeperServer {
     @inline(__always)
-    func noteReply(_ connection: ClientConnection, isWrite: Bool, receivedAt: Int64) {
+    func noteReply(_ connection: ClientConnection, isWrite: Bool, receivedAt: Int64, count: UInt64) {
         let nanoseconds = now - receivedAt
-        statistics.sent += 1
-        statistics.latency.add(nanoseconds: nanoseconds)
+        statistics.sent += count
+        statistics.latency.add(nanoseconds: nanoseconds, times: count)
         if isWrite {
-            statistics.writeLatency.add(nanoseconds: nanoseconds)
-            statistics.writeTimes.add(nanoseconds: UInt64(max(nanoseconds, 0)))
+            statistics.writeLatency.add(nanoseconds: nanoseconds, times: count)
+            statistics.writeTimes.add(nanoseconds: UInt64(max(nanoseconds, 0)), times: count)
         } else {
-            statistics.readLatency.add(nanoseconds: nanoseconds)
-            statistics.readTimes.add(nanoseconds: UInt64(max(nanoseconds, 0)))
+            statistics.readLatency.add(nanoseconds: nanoseconds, times: count)
+            statistics.readTimes.add(nanoseconds: UInt64(max(nanoseconds, 0)), times: count)
         }
-        connection.statistics.latency.add(nanoseconds: nanoseconds)
+        connection.statistics.latency.add(nanoseconds: nanoseconds, times: count)
         connection.statistics.lastLatencyNanoseconds = nanoseconds
         connection.statistics.lastReplyAt = now
     }

@@ -51,7 +51,7 @@ package final class ZooKeeperServer {
     /// Of the request that is being answered: what its lists went through.
     var seenZnodeCount = 0
 
-    private(set) var connections = ConnectionList()
+    @exclusivity(unchecked) private(set) var connections = ConnectionList()
     private var connectionByAttachment: [AttachmentID: ClientConnection] = [:]
     /// Results of one connection follow each other.
     @exclusivity(unchecked) private var recent: ClientConnection?
@@ -63,6 +63,7 @@ package final class ZooKeeperServer {
     var resuming: [ClientConnection] = [] {
         didSet { engine.isSlotEndAwaited = !resuming.isEmpty }
     }
+    let directReads = DirectReads()
     private let wideWrite = WideWrite<ClientConnection>()
     @exclusivity(unchecked) private var isTurnEndScheduled = false
     /// When connections are looked at next.
@@ -210,6 +211,9 @@ package final class ZooKeeperServer {
 
     func writeOutput() {
         guard !marked.isEmpty else { return }
+        if directReads.takeTurn(afterAnswering: marked.count, of: connections.count, at: now) {
+            eventLoop.assumeIsolated().execute { self.directReads.read(self.connections.readable(), self) }
+        }
         if marked.count >= WideWrite<ClientConnection>.connectionCountMin { writeWidely() }
         // Writing can end connections and so mark others: those are taken too.
         var index = 0

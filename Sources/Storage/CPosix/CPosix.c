@@ -71,6 +71,11 @@ int aviary_write_at(int descriptor, const void *bytes, size_t count, uint64_t of
     return 0;
 }
 
+int aviary_poll(struct pollfd *entries, size_t count) {
+    int ready = RETRY(poll(entries, count, 0));
+    return ready < 0 ? -errno : ready;
+}
+
 // A failed sync is not repeated, EINTR included: after it nobody knows which pages were written.
 int aviary_sync_data(int descriptor) { return fdatasync(descriptor) == 0 ? 0 : -errno; }
 

@@ -112,9 +112,12 @@ extension ClientConnection {
                 break
             }
             expectNothing()
+            hasTaken = true
+            let answeredByteCount = answerGets(in: bytes.extracting(droppingFirst: offset))
+            offset += answeredByteCount
+            guard answeredByteCount == 0 else { continue }
             offset = start + count
             take(frame: bytes.extracting(start..<offset))
-            hasTaken = true
         }
         if hasTaken { server.heard(from: machine.session, attachment) }
         return offset
@@ -169,12 +172,7 @@ extension ClientConnection {
         guard let header = try? RequestHeader(from: &reader) else {
             return cutOff("a frame of \(frame.byteCount) bytes, too short for a request")
         }
-        let body = frame.extracting(RequestHeader.byteCount..<frame.byteCount)
-        // The most frequent request takes the shortest way.
-        if header.operation == .getData, !login.isRequired, inPlace(&machine, { $0.executesReadsAtOnce }) {
-            return getData(xid: header.xid, body: body, receivedAt: server.now)
-        }
-        take(header, body: body)
+        take(header, body: frame.extracting(RequestHeader.byteCount..<frame.byteCount))
     }
 
     private func take(_ header: RequestHeader, body: RawSpan) {

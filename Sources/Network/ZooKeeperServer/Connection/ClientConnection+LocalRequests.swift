@@ -15,8 +15,8 @@ extension ClientConnection {
         reply(operation, xid: xid, with: answer, body: scratch.bytes, receivedAt: receivedAt)
     }
 
-    /// The most frequent request is answered in place, without a copy. Nothing else is added to the output meanwhile.
-    func getData(xid: Int32, body: RawSpan, receivedAt: Int64) {
+    /// Answered in place, without a copy. Nothing else is added to the output meanwhile.
+    private func getData(xid: Int32, body: RawSpan, receivedAt: Int64) {
         let (start, zxid) = (output.count, engine.appliedWireZxid)
         output.append(replyTo: xid, zxid: zxid, error: .ok, bodyByteCount: 0)
         let answer: LocalAnswer
@@ -30,9 +30,7 @@ extension ClientConnection {
             output.truncate(to: start)
             return reply(.getData, xid: xid, with: answer, body: RawSpan(), receivedAt: receivedAt)
         }
-        let length = output.count - start - FrameLength.byteCount
-        output.overwrite(at: start, bigEndian: Int32(truncatingIfNeeded: length))
-        replied(.getData, xid: xid, zxid: zxid, bodyByteCount: length - ReplyHeader.byteCount, receivedAt: receivedAt)
+        replied(.getData, xid: xid, zxid: zxid, bodyByteCount: output.endReply(at: start), receivedAt: receivedAt)
     }
 
     private func reply(_ operation: OpCode, xid: Int32, with answer: LocalAnswer, body: RawSpan, receivedAt: Int64) {
@@ -151,6 +149,12 @@ extension ClientConnection {
         }
         if path.equals(KeeperFeatures.path) { isOfKeeperClient = true }
         if byteCount == 0, path.equals("/zookeeper/config") { sayServers(in: bytes, from: start) }
+    }
+
+    /// Whether `readData` may do more for a path than ask the tree.
+    @inline(__always)
+    static func hasAnswerOfItsOwn(_ path: RawSpan) -> Bool {
+        path.equals(KeeperFeatures.path) || path.equals(KeeperFeatures.versionPath) || path.equals("/zookeeper/config")
     }
 
     /// Before the first change the tree has no list of servers: each server says what it was configured with.

@@ -20,16 +20,17 @@ extension ClientConnection {
         replied(operation, xid: xid, zxid: zxid, bodyByteCount: body.byteCount, receivedAt: receivedAt)
     }
 
-    /// Counts a reply that stands in the output.
+    /// Counts a reply that stands in the output, or several of which this is the last.
     @inline(__always)
-    func replied(_ operation: OpCode, xid: Int32, zxid: Int64, bodyByteCount: Int, receivedAt: Int64) {
+    func replied(_ operation: OpCode, xid: Int32, zxid: Int64, bodyByteCount: Int, receivedAt: Int64, count: UInt64 = 1)
+    {
         answerByteCount += bodyByteCount
         if operation != .ping { statistics.lastOperation = operation }
         statistics.lastXid = xid
         statistics.lastZxid = zxid
-        statistics.sent += 1
+        statistics.sent += count
         let isWrite = if operation != .getData, case .write = RequestKind(operation) { true } else { false }
-        server.noteReply(self, isWrite: isWrite, receivedAt: receivedAt)
+        server.noteReply(self, isWrite: isWrite, receivedAt: receivedAt, count: count)
         server.mark(self)
     }
 
@@ -91,11 +92,11 @@ extension ClientConnection {
         }
         let body = kept.popFirst()
         if request.operation == .sync {
-            answer(sync: request, body: body.readableBytesSpan)
+            answer(sync: request, body: body.span.bytes)
         } else {
             guard hasRoomForAnswer() else { return }
             execute(
-                request.operation, xid: request.xid, body: body.readableBytesSpan, receivedAt: request.receivedAt)
+                request.operation, xid: request.xid, body: body.span.bytes, receivedAt: request.receivedAt)
         }
         proceed()
     }
@@ -137,7 +138,7 @@ extension ClientConnection {
                 let body = kept.popFirst()
                 guard hasRoomForAnswer() else { return }
                 execute(
-                    request.operation, xid: request.xid, body: body.readableBytesSpan,
+                    request.operation, xid: request.xid, body: body.span.bytes,
                     receivedAt: request.receivedAt)
             case .command, .barrier:
                 invariantBroken("a request that still waits was named ready", #fileID, #line)
@@ -281,6 +282,15 @@ extension ByteBuilder {
             place.storeBytes(of: zxid.bigEndian, toByteOffset: 8, as: Int64.self)
             place.storeBytes(of: error.rawValue.bigEndian, toByteOffset: 16, as: Int32.self)
         }
+    }
+
+    /// Puts the length before a reply whose body was not known when it was begun.
+    ///
+    /// - Returns: how many bytes the body has.
+    @inline(__always)
+    func endReply(at start: Int) -> Int {
+        overwrite(at: start, bigEndian: Int32(truncatingIfNeeded: count - start - 4))
+        return count - start - 20
     }
 
     /// A watch event: length, header, record.

@@ -116,16 +116,23 @@ final class ClientConnection: ChannelDuplexHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         server.noteTime()
         var incoming = unwrapInboundIn(data)
-        server.statistics.receivedByteCount += UInt64(incoming.readableBytes)
-        if engine.isClustered, machine.phase == .served {
-            if unread.readableBytes == 0 { unread = incoming } else { unread.writeBuffer(&incoming) }
-            return server.noteInput(of: self)
+        guard engine.isClustered, machine.phase == .served else {
+            if descriptor != nil, !engine.isClustered { server.directReads.channelWasRead(at: server.now) }
+            return take(input: &incoming)
         }
+        server.statistics.receivedByteCount += UInt64(incoming.readableBytes)
+        if unread.readableBytes == 0 { unread = incoming } else { unread.writeBuffer(&incoming) }
+        server.noteInput(of: self)
+    }
+
+    /// Takes the requests in what was read from the socket, and keeps a copy of the rest.
+    func take(input incoming: inout ByteBuffer) {
+        server.statistics.receivedByteCount += UInt64(incoming.readableBytes)
         let wasMarked = isMarked
         isMarked = true
         if unread.readableBytes == 0 {
             consume(&incoming)
-            if incoming.readableBytes > 0 { unread = incoming }
+            if incoming.readableBytes > 0 { unread = ByteBuffer(buffer: incoming) }
         } else {
             unread.writeBuffer(&incoming)
             consumeUnread()

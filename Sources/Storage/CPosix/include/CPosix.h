@@ -1,6 +1,7 @@
 #ifndef AVIARY_CPOSIX_H
 #define AVIARY_CPOSIX_H
 
+#include <poll.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>
@@ -21,6 +22,8 @@ int aviary_close(int descriptor);
 ssize_t aviary_read_at(int descriptor, void *bytes, size_t count, uint64_t offset);
 // Writes all `count` bytes; returns 0. `*written` says how many went out, also on failure.
 int aviary_write_at(int descriptor, const void *bytes, size_t count, uint64_t offset, size_t *written);
+// Does not wait; returns how many of the entries have something to say.
+int aviary_poll(struct pollfd *entries, size_t count);
 int aviary_sync_data(int descriptor);
 int aviary_sync_all(int descriptor);
 // Does nothing where the system cannot.

@@ -1,0 +1,77 @@
+import CoreTypes
+import ReplicaEngine
+import ZnodeTree
+import ZooKeeperWire
+
+/// The most frequent request takes the shortest way: gets that follow one another share the tree's lock and the counting.
+extension ClientConnection {
+    /// Answers the frames at the beginning as `take(frame:)` would, as long as they are gets that need not wait and set no watch.
+    ///
+    /// - Returns: how many bytes were used up.
+    @inline(__always)
+    func answerGets(in bytes: RawSpan) -> Int {
+        let codeOffset = FrameLength.byteCount + 4
+        guard bytes.byteCount > codeOffset + 4,
+            bytes.integer(bigEndianAt: codeOffset, Int32.self) == OpCode.getData.rawValue, !login.isRequired,
+            inPlace(&machine, { $0.executesReadsAtOnce })
+        else { return 0 }
+        var run = GetRun(zxid: engine.appliedWireZxid, frameByteCountMax: server.configuration.frameByteCountMax)
+        let (output, identities) = (output, encodedIdentities)
+        tree.withLock { tree in
+            while output.count < Self.outputByteCountPause,
+                run.answerNext(of: bytes, from: &tree, identities: identities.bytes, into: output)
+            {}
+        }
+        guard run.count > 0 else { return 0 }
+        statistics.received += run.count
+        server.statistics.received += run.count
+        replied(
+            .getData, xid: run.xid, zxid: run.zxid, bodyByteCount: run.answerByteCount, receivedAt: server.now,
+            count: run.count)
+        return run.offset
+    }
+}
+
+private struct GetRun {
+    let zxid: Int64
+    let frameByteCountMax: Int
+    /// Of the next frame.
+    var offset = 0
+    var count: UInt64 = 0
+    /// Of the last one.
+    var xid: Int32 = 0
+    /// Of all answers, without their headers.
+    var answerByteCount = 0
+
+    /// - Returns: false if the frame is left to the usual way; then nothing was added.
+    @inline(__always)
+    mutating func answerNext(
+        of bytes: RawSpan, from tree: inout ZnodeTree, identities: RawSpan, into output: ByteBuilder
+    ) -> Bool {
+        let start = offset + FrameLength.byteCount
+        guard start <= bytes.byteCount,
+            case .body(let byteCount) = FrameLength(
+                bytes.integer(bigEndianAt: offset, Int32.self), byteCountMax: frameByteCountMax),
+            byteCount <= bytes.byteCount - start
+        else { return false }
+        var reader = JuteReader(bytes.extracting(start..<start + byteCount))
+        guard let header = try? RequestHeader(from: &reader), header.operation == .getData,
+            let request = try? PathRequest(from: &reader, hasWatch: true), !request.wantsWatch,
+            !ClientConnection.hasAnswerOfItsOwn(request.path)
+        else { return false }
+        let replyOffset = output.count
+        output.append(replyTo: header.xid, zxid: zxid, error: .ok, bodyByteCount: 0)
+        do throws(TreeFailure) {
+            try tree.getData(request.path, identities: identities, into: output)
+        } catch {
+            output.truncate(to: replyOffset)
+            guard case .refused(let code) = error else { return false }
+            output.append(replyTo: header.xid, zxid: zxid, error: code, bodyByteCount: 0)
+        }
+        xid = header.xid
+        answerByteCount += output.endReply(at: replyOffset)
+        offset = start + byteCount
+        count += 1
+        return true
+    }
+}
