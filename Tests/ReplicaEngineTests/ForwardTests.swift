@@ -60,4 +60,27 @@ struct ForwardTests {
         let reply = try lose(byteCount: 17_000, then: sequel, isLinkBusy: isLinkBusy)
         #expect(reply == (isLinkBusy && sequel == .nothing ? nil : "executed 0"))
     }
+
+    @Test("what left before a batch was sent again does not overtake it")
+    func sentAgain() {
+        var outstanding = OutstandingBatches()
+        for number in 1...3 {
+            let batch = ProposalBatch()
+            let bytes = [UInt8](repeating: 0, count: 10_000)
+            batch.append(commands: bytes.span.bytes, count: 1)
+            batch.number = UInt64(number)
+            batch.expect(AttachmentID(rawValue: 4), UInt64(number))
+            outstanding.append(batch)
+        }
+        while outstanding.nextUnsent() != nil {}
+        outstanding.noteGap()
+        #expect(!outstanding.mayBeInTransfer)
+        outstanding.rewind()
+        while outstanding.nextUnsent() != nil {}
+        outstanding.noteGap()
+        #expect(outstanding.mayBeInTransfer)
+        // More than can have been under way: the copy is lost, too.
+        for _ in 0..<3 { outstanding.noteGap() }
+        #expect(!outstanding.mayBeInTransfer)
+    }
 }

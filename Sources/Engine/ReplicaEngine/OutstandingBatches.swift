@@ -18,6 +18,8 @@ struct OutstandingBatches {
     private var lookedAtNumber: UInt64?
     /// The batch that was the oldest when a command behind it was seen in a slot, since it was sent last.
     private var overtakenNumber: UInt64?
+    /// So many commands may still be seen that left before the oldest batch was sent again: they overtake nothing.
+    private var earlierCommandCount = 0
 
     /// Less than this holds up no link for long, and costs little if it is sent twice.
     private static let transferByteCountMin = 16_384
@@ -62,13 +64,18 @@ struct OutstandingBatches {
 
     /// Everything must be sent again.
     mutating func rewind() {
+        earlierCommandCount += batches.prefix(sentCount).reduce(0) { $0 + $1.commandCount }
         sentCount = 0
         sentByteCount = 0
         overtakenNumber = nil
     }
 
     /// A command was refused for the want of an earlier one.
-    mutating func noteGap() { overtakenNumber = firstAwaitedNumber }
+    mutating func noteGap() { if let firstAwaitedNumber { noteCommand(behind: firstAwaitedNumber) } }
+
+    private mutating func noteCommand(behind number: UInt64) {
+        if earlierCommandCount > 0 { earlierCommandCount -= 1 } else { overtakenNumber = number }
+    }
 
     /// Whether the oldest batch is another one than when this was asked last.
     ///
@@ -87,7 +94,7 @@ struct OutstandingBatches {
         var awaitedNumber: UInt64?
         for batch in batches {
             if batch.complete(attachment, sequence) {
-                if let awaitedNumber { overtakenNumber = awaitedNumber }
+                if let awaitedNumber { noteCommand(behind: awaitedNumber) }
                 return true
             }
             if awaitedNumber == nil, !batch.isDone { awaitedNumber = batch.number }
@@ -120,6 +127,7 @@ struct OutstandingBatches {
     mutating func popDone() -> ProposalBatch? {
         guard let first = batches.first, first.isDone else { return nil }
         batches.removeFirst()
+        earlierCommandCount = 0
         byteCount -= first.bytes.count
         if sentCount > 0 {
             sentCount -= 1
