@@ -102,9 +102,12 @@ extension MetadataStore {
         if isReplica || CallLimit.deadline != nil {
             return try await limitedWrite(operation, path, mode: mode, in: session, fill)
         }
+        var isToYield = false
         let outcome = await withUnsafeContinuation { writer in
-            driver.submit(kind: operation.rawValue, session: session, completion: .writer(writer), body: fill)
+            isToYield = driver.submit(
+                kind: operation.rawValue, session: session, completion: .writer(writer), body: fill)
         }
+        if isToYield { await driver.yield() }
         return try outcome.body(of: path, mode: mode)
     }
 
@@ -115,10 +118,12 @@ extension MetadataStore {
     ) async throws(AviaryError) -> ResultBody {
         if CallLimit.isOver { throw CallLimit.error(path.short) }
         let mayDrive = CallLimit.deadline == nil
+        var isToYield = false
         let result = await LimitedCall.run(grace: CallLimit.graceOfWrites, holding: session) { call in
-            driver.submit(
+            isToYield = driver.submit(
                 kind: operation.rawValue, session: session, completion: .limited(call), mayDrive: mayDrive, body: fill)
         }
+        if isToYield { await driver.yield() }
         return try (result ?? .unknown("it has no result yet, and \(CallLimit.reason)")).body(of: path, mode: mode)
     }
 

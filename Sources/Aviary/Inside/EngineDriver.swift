@@ -31,6 +31,9 @@ final class EngineDriver: @unchecked Sendable {
     private let thread = Mutex<DedicatedThread?>(nil)
     /// Whether a writer may be the driver: the last turn had one write at most, and the disk is fast.
     private let isForWriters = Atomic<Bool>(false)
+    /// A writer lets other tasks run. Those that write meanwhile must not drive: tasks on one thread would take turns, each with
+    /// a durable write of its own.
+    private let isWriterYielding = Atomic<Bool>(false)
 
     private let driverLock = Lock()
     private var taken = Inbox()
@@ -67,7 +70,7 @@ final class EngineDriver: @unchecked Sendable {
     /// program's tasks, and beside such a disk the hops cost little.
     private static let fastSyncNanoseconds: UInt64 = 1_000_000
 
-    /// After so many turns driven by writers the store's thread drives one.
+    /// After so many turns driven by writers one of them lets other tasks run.
     private static let writerTurnCountMax = 16
     /// The least commands in a slot, and about the most slots in a turn.
     private static let slotCommandCountMin = 16
@@ -98,17 +101,29 @@ final class EngineDriver: @unchecked Sendable {
     /// Hands a command over. The driver, which may be the calling thread, resumes `completion`.
     ///
     /// - Parameter mayDrive: the calling thread may wait for the disk.
+    /// - Returns: whether the caller must `yield`: a task that drives never suspends, and would keep others from its thread.
     func submit(
         kind: Int32, session: LocalSession, completion: WriteCompletion, mayDrive: Bool = true,
         body: (ByteBuilder) -> Void
-    ) {
+    ) -> Bool {
         switch mailbox.append(kind: kind, session: session, completion: completion, body: body) {
         case .refused: completion.resume(returning: .stopped(EmbeddedGateway.closedReason))
         case .tooLarge: completion.resume(returning: .tooLarge)
         case .willBeSeen: break
         case .completesGroup: engine.expectWrite()
-        case .needsWaking: if mayDrive, isForWriters.load(ordering: .relaxed) { drive() } else { wake.signal() }
+        case .needsWaking:
+            if mayDrive, isForWriters.load(ordering: .relaxed), !isWriterYielding.load(ordering: .relaxed) {
+                return drive()
+            }
+            wake.signal()
         }
+        return false
+    }
+
+    /// For a writer whom `submit` told to.
+    func yield() async {
+        await Task.yield()
+        isWriterYielding.store(false, ordering: .relaxed)
     }
 
     /// Runs `job` on the driver, between two commands.
@@ -146,15 +161,18 @@ final class EngineDriver: @unchecked Sendable {
     }
 
     /// Makes the calling thread the driver for one turn, unless another one is.
-    private func drive() {
-        guard driverLock.tryLock() else { return }
+    ///
+    /// - Returns: as `submit`.
+    private func drive() -> Bool {
+        guard driverLock.tryLock() else { return false }
         turn(writesLog: true)
         writerTurnCount += 1
-        // A task that never suspends would keep others from running on its thread.
-        if writerTurnCount % Self.writerTurnCountMax == 0 { isForWriters.store(false, ordering: .relaxed) }
+        let isToYield = writerTurnCount.isMultiple(of: Self.writerTurnCountMax)
+        if isToYield { isWriterYielding.store(true, ordering: .relaxed) }
         mailbox.endPolling()
         driverLock.unlock()
         if isWorkLeft { wake.signal() }
+        return isToYield
     }
 
     // MARK: The thread
