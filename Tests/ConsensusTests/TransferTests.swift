@@ -74,11 +74,13 @@ import Testing
         }
     }
 
-    @Test("a value that was lost is sent again when a later one is acknowledged, however busy the link is")
-    func lostBeforeOthers() {
+    @Test(
+        "a value that was lost is sent again when a later one is acknowledged, however busy the link is",
+        arguments: ["ab", "abc"])
+    func lostBeforeOthers(names: String) {
         var leader = SingleReplica()
         let ballot = leader.lead()
-        for name in "ab" { leader.step(.propose(.named(name))) }
+        for name in names { leader.step(.propose(.named(name))) }
         for peer in [2, 3] as [UInt8] {
             leader.receive(.accepted(ballot: ballot, first: 2, last: 2), from: peer)
         }

@@ -53,9 +53,11 @@ struct WorldTests {
         #expect(report.failure == nil && report.counters.refusedStarts == 1, "\(report)")
     }
 
-    @Test("a write that is lost on a slow link comes again, although the link never rests")
-    func lostOnSlowLink() {
-        let options = options(1_230_001_123, steps: 20_000)
+    @Test(
+        "what is lost on a slow link comes again, although the link never rests",
+        arguments: [1_230_001_123, 70_829_532])
+    func lostOnSlowLink(seed: UInt64) {
+        let options = options(seed, steps: 20_000)
         let report = World(options).run()
         #expect(report.failure == nil, "\(report)")
     }

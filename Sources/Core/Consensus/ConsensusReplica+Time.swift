@@ -86,11 +86,31 @@ extension ConsensusReplica {
                 !peers[index].sent.isEmpty
                 && peers[index].sendingTick.map { $0.rawValue + wait > now.rawValue } ?? false
             let hasVoted = membership.index(of: peers[index].replica).map { votes & (1 << UInt64($0)) != 0 } ?? true
-            guard let heard = peers[index].lastHeard, heard.rawValue + wait > now.rawValue, !isSending,
-                isSilent || !hasVoted
+            guard let heard = peers[index].lastHeard, heard.rawValue + wait > now.rawValue, isSilent || !hasVoted
             else { continue }
+            if isSending {
+                if !hasVoted { fillHoles(of: index, into: &effects) }
+                continue
+            }
             peers[index].rewind(to: firstOpenSlot, now: now)
             sendAccepts(to: index, into: &effects)
+        }
+    }
+
+    /// Sends a peer the open slots that it skipped. A link keeps the order, so they are not on it, and it may be busy with later
+    /// ones for long. Once only: from then on they may be on their way.
+    private mutating func fillHoles(of index: Int, into effects: inout Effects) {
+        guard let end = peers[index].sent.first?.slot else { return }
+        var slot = max(firstOpenSlot, peers[index].filledThrough.next)
+        while slot < end {
+            let place = memberships[ruleIndex(at: slot)].membership.index(of: peers[index].replica)
+            if let place, window[slot].votes & (1 << UInt64(place)) == 0 {
+                let accept = Accept(
+                    ballot: leadership.ballot, slot: slot, value: window[slot].value, chosenThrough: chosenThrough)
+                effects.send.append(Envelope(to: peers[index].replica, .accept(accept)))
+            }
+            peers[index].filledThrough = slot
+            slot = slot.next
         }
     }
 

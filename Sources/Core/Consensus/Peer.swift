@@ -32,6 +32,8 @@ struct Peer: Hashable, Sendable {
     var progressTick = Tick(rawValue: 0)
     /// The last slot that it accepted in the present ballot.
     var acceptedThrough = Slot.none
+    /// What it lacked up to here was sent once more while the link was busy.
+    var filledThrough = Slot.none
     /// The chosen slot that the peer was last told.
     var announcedThrough = Slot.none
 
@@ -53,6 +55,7 @@ struct Peer: Hashable, Sendable {
     mutating func begin(at slot: Slot, now: Tick) {
         rewind(to: slot, now: now)
         acceptedThrough = .none
+        filledThrough = .none
         announcedThrough = .none
         answeredRound = 0
         echoRound = 0
