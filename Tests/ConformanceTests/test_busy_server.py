@@ -56,7 +56,7 @@ def test_each_is_answered_in_its_order(server):
     assert server.figure("direct_read_count") > 0
 
 
-def test_gets_in_one_piece_are_answered_like_single_ones(server):
+def test_gets_in_one_piece_are_answered_like_those_that_wait(server):
     server.start()
     with Wire(server.port) as wire:
         wire.connect()
@@ -65,14 +65,17 @@ def test_gets_in_one_piece_are_answered_like_single_ones(server):
         wire.create("/closed", b"2", acl=[(31, "ip", "192.0.2.1")])
         paths = ["/a", "/none", "/null", "/closed", "/", "no/path", "/zookeeper/config", "/keeper/api_version", "/a"]
         requests = [multi_get(path) for path in paths] + [(Op.GET_DATA, b"\0\0"), multi_get("/a", watch=True), multi_get("/a")]
-        single = [wire.call(*request) for request in requests]
-        assert {0, NO_NODE, NO_AUTH, MARSHALLING_ERROR} <= {reply.error for reply in single}
+        # Behind a write they wait, and take the usual way.
+        wire.submit_together(multi_set("/a", b"1"), *requests)
+        assert wire.receive().error == 0
+        usual = [wire.receive() for _ in requests]
+        assert {0, NO_NODE, NO_AUTH, MARSHALLING_ERROR} <= {reply.error for reply in usual}
         assert server.figure("watch_count") == 1
         before = server.figure("packets_received"), server.figure("packets_sent")
         wire.submit_together(*requests)
         together = [wire.receive() for _ in requests]
         assert [(reply.error, reply.body and reply.body[0]) for reply in together] == [
-            (reply.error, reply.body and reply.body[0]) for reply in single
+            (reply.error, reply.body and reply.body[0]) for reply in usual
         ]
         assert (server.figure("packets_received"), server.figure("packets_sent")) == tuple(n + len(requests) for n in before)
         wire.submit_together(multi_get("/a"), multi_get("/null", watch=True), multi_get("/a"))
