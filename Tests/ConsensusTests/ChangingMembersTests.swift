@@ -73,6 +73,24 @@ import Testing
         #expect(replica.step(.transferLeadership(.none)).send.map(\.receiver.rawValue) == [3])
     }
 
+    @Test("only a leader without a vote hands over to one who is shunned", arguments: [false, true])
+    func handOverToShunned(hasVote: Bool) {
+        var replica = SingleReplica(voters: [1: [1, 2, 3], 2: hasVote ? [1, 2] : [2]])
+        replica.core.shunned = [ReplicaID(rawValue: 2)]
+        let ballot = replica.lead()
+        replica.receive(.heartbeatReply(ballot: ballot, round: 1, tick: Tick(rawValue: 1)), from: 2)
+        #expect(replica.step(.transferLeadership(.none)).messages.contains(.lead(ballot: ballot)) == !hasVote)
+    }
+
+    @Test("who is shunned takes the lead only from a leader without a vote", arguments: [false, true])
+    func shunnedTakesLead(hasVote: Bool) {
+        var replica = SingleReplica(voters: [1: [1, 2, 3], 2: hasVote ? [1, 2] : [1]])
+        replica.core.shunned = [ReplicaID(rawValue: 1)]
+        replica.receive(SingleReplica.accept(1, .of(1, 2), "A"), from: 2)
+        replica.receive(.lead(ballot: .of(1, 2)), from: 2)
+        #expect((replica.core.promised > .of(1, 2)) == !hasVote)
+    }
+
     @Test("a slot that cannot be meant is not taken for chosen")
     func implausibleStanding() {
         var replica = SingleReplica()

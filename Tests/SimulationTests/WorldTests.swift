@@ -62,6 +62,14 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
+    @Test("a change ends although the leader has lost its vote and the only voter is never to lead")
+    func leaderWithoutVote() {
+        var options = options(1_420_000_072, steps: 20_000)
+        options.isChanging = true
+        let report = World(options).run()
+        #expect(report.failure == nil, "\(report)")
+    }
+
     @Test("five replicas, and one that has no vote")
     func manyReplicas() {
         var options = options(3)

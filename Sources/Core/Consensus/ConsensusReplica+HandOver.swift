@@ -29,10 +29,11 @@ extension ConsensusReplica {
         }
     }
 
-    /// The leader hands over. Who lags far behind or has no room does not take the lead: all writes would wait for it.
+    /// The leader hands over. Who lags far behind or has no room does not take the lead: all writes would wait for it. Who
+    /// is shunned takes it only from a leader without a vote.
     mutating func receiveLead(_ ballot: Ballot, from sender: ReplicaIdentity, into effects: inout Effects) {
-        guard ballot == promised, ballot.replica == sender.replica, role == .follower, hasRoom, mayLead,
-            !isFar(chosenThrough, behind: catchUp.target)
+        guard ballot == promised, ballot.replica == sender.replica, role == .follower, hasRoom,
+            mayLead || mayVote && !isVoter(sender.replica), !isFar(chosenThrough, behind: catchUp.target)
         else { return }
         campaign(into: &effects)
     }
@@ -60,12 +61,16 @@ extension ConsensusReplica {
     }
 
     /// The voter heard lately that has acknowledged most, and has not just let a hand-over pass.
+    ///
+    /// A leader without a vote turns to the shunned if there is nobody else: only a voter changes the membership, and it is a
+    /// change that gives others a vote.
     private var mostAdvancedPeer: ReplicaID? {
         let since = now.rawValue - min(now.rawValue, configuration.electionTimeoutMilliseconds)
-        let able = peers.indices.filter {
-            $0 != ownIndex && hasVote(peers[$0]) && !shunned.contains(peers[$0].replica)
-                && (peers[$0].lastHeard?.rawValue ?? 0) >= since
+        let heard = peers.indices.filter {
+            $0 != ownIndex && hasVote(peers[$0]) && (peers[$0].lastHeard?.rawValue ?? 0) >= since
         }
+        var able = heard.filter { !shunned.contains(peers[$0].replica) }
+        if able.isEmpty, !isVoter(configuration.identity.replica) { able = heard }
         func isBetter(_ left: Peer, _ right: Peer) -> Bool {
             let refuser = leadership.transferRefuser
             if left.replica == refuser || right.replica == refuser { return right.replica == refuser }
