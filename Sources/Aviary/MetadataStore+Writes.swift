@@ -99,7 +99,7 @@ extension MetadataStore {
         _ operation: OpCode, _ path: String, mode: NodeMode? = nil, in session: LocalSession,
         _ fill: (ByteBuilder) -> Void
     ) async throws(AviaryError) -> ResultBody {
-        if isReplica || CallLimit.deadline != nil {
+        if isReplica || CallLimit.isSet {
             return try await limitedWrite(operation, path, mode: mode, in: session, fill)
         }
         var isToYield = false
@@ -117,7 +117,7 @@ extension MetadataStore {
         _ operation: OpCode, _ path: String, mode: NodeMode?, in session: LocalSession, _ fill: (ByteBuilder) -> Void
     ) async throws(AviaryError) -> ResultBody {
         if CallLimit.isOver { throw CallLimit.error(path.short) }
-        let mayDrive = CallLimit.deadline == nil
+        let mayDrive = !CallLimit.isSet
         var isToYield = false
         let result = await LimitedCall.run(grace: CallLimit.graceOfWrites, holding: session) { call in
             isToYield = driver.submit(

@@ -254,7 +254,7 @@ final class EngineDriver: @unchecked Sendable {
         engine.processCompletions()
         if gateway.goOn(with: engine) { engine.endOfInput() }
         let resumedCount = gateway.takeResumedCount()
-        let isLonely = writeCount <= 1 && resumedCount <= 1
+        let (isLonely, isDiskFast) = (writeCount <= 1 && resumedCount <= 1, isDiskFast)
         isForWriters.store(canWritersDrive && isLonely && isDiskFast, ordering: .relaxed)
         let isGathering = replica == nil && isDiskFast && gathering.waits(afterReleasing: resumedCount)
         releasedCount = isGathering ? resumedCount : 0

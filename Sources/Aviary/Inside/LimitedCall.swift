@@ -123,6 +123,14 @@ package final class CallLimit: Sendable {
 
     package static var isOver: Bool { deadline.map { $0 <= .now } ?? false }
 
+    /// Whether there is a `deadline`. Who asks so handles no instant, whose size only the run time knows: that would cost
+    /// each write 0.2 µs.
+    @inline(never)
+    static var isSet: Bool { current != nil && hasDeadline }
+
+    @inline(never)
+    private static var hasDeadline: Bool { deadline != nil }
+
     nonisolated(nonsending) static func run<Value>(
         _ timeout: Duration, _ body: () async throws -> Value
     ) async rethrows -> Value {

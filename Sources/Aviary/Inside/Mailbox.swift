@@ -117,7 +117,7 @@ struct Inbox {
     /// Forgets what was taken and keeps the memory.
     mutating func removeAll() {
         writes.removeAll(keepingCapacity: true)
-        jobs.removeAll(keepingCapacity: true)
+        if !jobs.isEmpty { jobs.removeAll(keepingCapacity: true) }
         bytes.removeAll()
     }
 }

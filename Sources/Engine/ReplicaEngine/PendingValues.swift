@@ -56,10 +56,13 @@ struct PendingValues {
     mutating func hold(_ value: PendingValue, in slot: Slot) {
         invariant(slot > base, "slot \(slot.rawValue) is applied")
         let index = Int(slot.rawValue - base.rawValue) - 1
-        while entries.count <= index { entries.append(nil) }
-        commandCount += Int(value.value.commandCount) - Int(entries[index]?.value.commandCount ?? 0)
-        byteCount += Int(value.value.byteCount) - Int(entries[index]?.value.byteCount ?? 0)
-        entries[index] = value
+        commandCount += Int(value.value.commandCount)
+        byteCount += Int(value.value.byteCount)
+        while entries.count < index { entries.append(nil) }
+        guard index < entries.count else { return entries.append(value) }
+        let former = exchange(&entries[index], with: value)?.value
+        commandCount -= Int(former?.commandCount ?? 0)
+        byteCount -= Int(former?.byteCount ?? 0)
     }
 
     /// Notes where in the log the value of a slot stands.

@@ -9,11 +9,13 @@ extension ReplicaEngine {
     package func processCompletions() {
         processMaintenance()
         guard stopReason == nil else { return }
-        appendRecords()
+        if !records.isTaken { appendRecords() }
         recordMembership()
         takeDurable()
-        peers?.outbox?.flush()
-        switchIfRecorded()
+        if let peers {
+            peers.outbox?.flush()
+            switchIfRecorded()
+        }
         applyChosen()
         if let failure = log.failure { stop("the log failed: \(failure)") }
         scheduleMaintenance()
@@ -195,7 +197,7 @@ extension ReplicaEngine {
                 session += 1
             }
             if event < eventCount { fire(from: &event, through: result.commandIndex) }
-            if result.outcome != .executed { count(result.outcome) }
+            count(result.outcome)
             if result.attachment != attachment {
                 (attachment, gateway) = (result.attachment, gateways[result.attachment])
             }
@@ -222,8 +224,8 @@ extension ReplicaEngine {
     }
 
     private func count(_ outcome: CommandOutcome) {
-        if outcome == .repeated { counters.repeatedCommands += 1 }
-        if outcome == .gap { counters.refusedGaps += 1 }
+        if case .repeated = outcome { counters.repeatedCommands += 1 }
+        if case .gap = outcome { counters.refusedGaps += 1 }
     }
 
     /// Whether somebody waits for a result; from now on nobody does.

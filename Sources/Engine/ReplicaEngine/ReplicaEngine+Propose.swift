@@ -76,6 +76,12 @@ extension ReplicaEngine {
     /// - Returns: nil if they are lost: then nothing may be said of them.
     private func hold(_ record: PersistRecord) -> RecordQueue.Held? {
         guard case .accept(let accept) = record else { return RecordQueue.Held(record: record, batch: nil) }
+        // An own proposal, as `propose` left it.
+        if let held = pending[accept.slot], let batch = held.batch, held.sequence == .none,
+            held.ballot == accept.ballot, held.value == accept.value
+        {
+            return RecordQueue.Held(record: record, batch: batch)
+        }
         let batch = source(of: accept)
         if batch == nil, accept.value.kind != .noOp { return nil }
         if accept.slot > appliedSlot {

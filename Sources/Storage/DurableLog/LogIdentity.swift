@@ -30,8 +30,9 @@ package struct LogBase: Hashable, Sendable {
 }
 
 /// The number of a record in this life of the log, from 1. What is durable is a prefix of it.
+@usableFromInline
 package struct LogSequence: RawRepresentable, Hashable, Comparable, Sendable {
-    package var rawValue: UInt64
+    @usableFromInline package var rawValue: UInt64
 
     @inlinable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
@@ -42,4 +43,14 @@ package struct LogSequence: RawRepresentable, Hashable, Comparable, Sendable {
 
     @inlinable
     package static func < (left: LogSequence, right: LogSequence) -> Bool { left.rawValue < right.rawValue }
+
+    // Written out, as for `Slot`.
+    @inlinable
+    package static func == (left: LogSequence, right: LogSequence) -> Bool { left.rawValue == right.rawValue }
+
+    @inlinable
+    package static func <= (left: LogSequence, right: LogSequence) -> Bool { left.rawValue <= right.rawValue }
+
+    @inlinable
+    package static func >= (left: LogSequence, right: LogSequence) -> Bool { left.rawValue >= right.rawValue }
 }

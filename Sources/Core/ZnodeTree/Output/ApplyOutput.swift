@@ -36,8 +36,9 @@ package final class ApplyOutput {
     /// Forgets everything and keeps the memory.
     package func removeAll() {
         results.removeAll(keepingCapacity: true)
-        events.removeAll(keepingCapacity: true)
-        sessionEvents.removeAll(keepingCapacity: true)
+        // Asking first is cheaper: an array that never held anything is made anew each time.
+        if !events.isEmpty { events.removeAll(keepingCapacity: true) }
+        if !sessionEvents.isEmpty { sessionEvents.removeAll(keepingCapacity: true) }
         bytes.removeAll()
         if !longLists.isEmpty { longLists = HashTable() }
         executedCount = 0

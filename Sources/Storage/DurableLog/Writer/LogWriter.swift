@@ -219,7 +219,7 @@ final class LogWriter: @unchecked Sendable {
             shared.counters.syncTime.add(nanoseconds: took)
             shared.activeByteCountLeft = position.byteCountLeft
             shared.durableGroup = position.groupOrdinal - 1
-            shared.writerShortage = nil
+            if shared.writerShortage != nil { shared.writerShortage = nil }
         }
     }
 
