@@ -18,7 +18,8 @@ struct EmbeddedCommand: AsyncParsableCommand {
               get-delta    gets of znodes that were just written, from the delta / raw mdb_get
             and two rates: get-lmdb-rate and get-delta-rate, in gets a second of one thread. Paths have three \
             components, values 100 bytes, keys are chosen at random. The bare store beside them has tasks, a log and \
-            checkpoints into LMDB; only its lonely writer looks anything up.
+            checkpoints into LMDB; only its lonely writer looks anything up. Bare writes with empty code between them, in \
+            lines of 64 bytes, show what it costs a lonely writer to fetch its instructions.
 
             Example:
               aviary-bench embedded --require 'write1<=1.3' --require 'write64>=0.7' \\
@@ -96,6 +97,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
         let bare = BareStore(directory: directory, lmdb: lmdb)
         figures.bareStoreWriter.append(try bare.oneWriter(nanoseconds: measurement.nanoseconds))
         figures.oneWriter.append(try await measurement.oneWriter(store, keys: 0..<keys, seed: seed + 1))
+        figures.emptyCode.append(try CodeFloor.measure(directory: directory, nanoseconds: measurement.nanoseconds))
         let group = try DiskFloor.measure(
             .directSynchronous, byteCount: groupByteCount, directory: directory, nanoseconds: measurement.nanoseconds)
         figures.bareGroups.append(32e9 / group.mean)

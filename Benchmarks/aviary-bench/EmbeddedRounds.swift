@@ -6,6 +6,8 @@ struct EmbeddedRounds {
     var oneWriter: [LatencyHistogram] = []
     /// The same of `BareStore`.
     var bareStoreWriter: [LatencyHistogram] = []
+    /// What `CodeFloor` gave.
+    var emptyCode: [[Double]] = []
     /// Writes a second of the bare loop.
     var bareGroups: [Double] = []
     /// The same of `BareStore`.
@@ -45,6 +47,13 @@ struct EmbeddedRounds {
         }
     }
 
+    private var emptyCodeNote: String {
+        let parts = CodeFloor.lineCounts.enumerated().map { index, count in
+            "\(Figures.ratio(Spread(emptyCode.map { $0[index] }).median)) with \(count)"
+        }
+        return "a bare write with so many lines of empty code, beside one without: " + parts.joined(separator: ", ")
+    }
+
     /// The table, and what must be known to read it.
     func lines(writerCount: Int) -> [String] {
         func time(_ share: Double, _ series: [LatencyHistogram]) -> String {
@@ -82,6 +91,7 @@ struct EmbeddedRounds {
             table.text,
             "\(writerCount) writers, all znodes: \(Figures.decimal(syncs > 0 ? 1 / syncs : 0, 1)) sets to a durable write;"
                 + " bare write: p99 \(time(0.99, bareWrite))",
+            emptyCodeNote,
         ]
         let others = Spread(othersCPU).median
         if others > ServerComparison.Options().othersMax {
@@ -105,6 +115,7 @@ struct EmbeddedRounds {
         }
         findings.add(rows[0].0, "bare store", "p50", .nanoseconds, Self.percentile(0.5, bareStoreWriter))
         findings.add(rows[2].0, "bare store", "rate", .perSecond, bareStoreWriters)
+        findings.notes.append(emptyCodeNote)
         return findings
     }
 
@@ -121,6 +132,7 @@ struct EmbeddedRounds {
             series("ownWritersRate", ownWriters), series("ownWritersP99", Self.percentile(0.99, ownLatencies)),
             series("syncsPerWrite", syncsPerWrite), series("rawGetsRate", rawGets),
             series("storeGetsRate", storeGets), series("deltaGetsRate", deltaGets), series("othersCPU", othersCPU),
+            ("emptyCodeRatios", .array(emptyCode.map { .array($0.map { .number($0) }) })),
         ])
     }
 }

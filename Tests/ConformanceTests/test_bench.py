@@ -172,6 +172,8 @@ def test_embedded_has_its_ratios(bench):
     document = bench("embedded --keys 1000 --delta-keys 100 --rounds 1 --seconds 0.1 --require get-lmdb-rate<=0", status=2)
     assert len(document["ratios"]) == 7 and document["ratios"]["get-lmdb-rate"] > 0
     assert [one["holds"] for one in document["requirements"]] == [False]
+    (empty_code,) = document["rounds"]["emptyCodeRatios"]
+    assert len(empty_code) == 2 and min(empty_code) > 0
 
 
 def test_recovery_looks_at_every_znode(bench):

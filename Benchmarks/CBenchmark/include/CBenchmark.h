@@ -1,5 +1,5 @@
 // What the benchmark needs of Linux and Swift's Glibc module does not show: epoll, the packed event of which Swift
-// cannot lay out itself, the flags of direct input and output, and OpenSSL.
+// cannot lay out itself, the flags of direct input and output, OpenSSL, and code that is laid out by hand.
 #ifndef CBENCHMARK_H
 #define CBENCHMARK_H
 
@@ -53,6 +53,11 @@ int benchmark_spawn(const char *path, char *const arguments[], int output);
 
 /// The magic number of the file system that holds `path`, or 0.
 uint64_t benchmark_file_system_kind(const char *path);
+
+#define BENCHMARK_EMPTY_BLOCK_COUNT 13
+
+/// Jumps through so many blocks, each of a hundred lines of 64 bytes, and does nothing else.
+void benchmark_pass_empty_code(int blockCount);
 
 struct benchmark_tls_context;
 struct benchmark_tls;
