@@ -49,7 +49,9 @@ struct EmbeddedRounds {
 
     private var emptyCodeNote: String {
         let parts = CodeFloor.lineCounts.enumerated().map { index, count in
-            "\(Figures.ratio(Spread(emptyCode.map { $0[index] }).median)) with \(count)"
+            let ratio = Spread(emptyCode.map { $0[index] })
+            return "\(Figures.ratio(ratio.median)) (\(Figures.ratio(ratio.lowest)) .. \(Figures.ratio(ratio.highest)))"
+                + " with \(count)"
         }
         return "a bare write with so many lines of empty code, beside one without: " + parts.joined(separator: ", ")
     }

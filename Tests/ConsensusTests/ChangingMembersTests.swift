@@ -73,22 +73,47 @@ import Testing
         #expect(replica.step(.transferLeadership(.none)).send.map(\.receiver.rawValue) == [3])
     }
 
-    @Test("only a leader without a vote hands over to one who is shunned", arguments: [false, true])
-    func handOverToShunned(hasVote: Bool) {
-        var replica = SingleReplica(voters: [1: [1, 2, 3], 2: hasVote ? [1, 2] : [2]])
-        replica.core.shunned = [ReplicaID(rawValue: 2)]
-        let ballot = replica.lead()
-        replica.receive(.heartbeatReply(ballot: ballot, round: 1, tick: Tick(rawValue: 1)), from: 2)
-        #expect(replica.step(.transferLeadership(.none)).messages.contains(.lead(ballot: ballot)) == !hasVote)
+    /// Among the voters 1 to 3, of which one has another life from slot 2 on: 1 is the same one, 0 none.
+    private func replica(whereVoter number: UInt8, hasLife life: UInt64) -> SingleReplica {
+        let members = (1...3).compactMap { (voter: UInt8) -> Member? in
+            if voter == number, life == 0 { return nil }
+            return Member(identity: identity(voter, life: voter == number ? life : 1), isVoter: true)
+        }
+        let next = Membership(members).map { [ScheduledMembership(firstSlot: 2, membership: $0)] } ?? []
+        return SingleReplica({ $0.memberships += next })
     }
 
-    @Test("who is shunned takes the lead only from a leader without a vote", arguments: [false, true])
-    func shunnedTakesLead(hasVote: Bool) {
-        var replica = SingleReplica(voters: [1: [1, 2, 3], 2: hasVote ? [1, 2] : [1]])
+    @Test("only a leader without a vote hands over to one who is shunned", arguments: [0, 1, 2] as [UInt64])
+    func handOverToShunned(life: UInt64) {
+        var replica = replica(whereVoter: 1, hasLife: life)
+        replica.core.shunned = [ReplicaID(rawValue: 2), ReplicaID(rawValue: 3)]
+        let ballot = replica.lead()
+        replica.idle(through: 100)
+        #expect(replica.step(.transferLeadership(.none)).messages.contains(.lead(ballot: ballot)) == (life != 1))
+    }
+
+    @Test("it asks the others first, and the shunned when one of those has let it pass")
+    func handOverAfterRefusal() {
+        var replica = replica(whereVoter: 1, hasLife: 0)
+        replica.core.shunned = [ReplicaID(rawValue: 2)]
+        let ballot = replica.lead()
+        func asked() -> [UInt8] {
+            let sent = replica.step(.transferLeadership(.none)).send
+            return sent.filter { $0.message == .lead(ballot: ballot) }.map(\.receiver.rawValue)
+        }
+        replica.idle(through: 100)
+        #expect(asked() == [3])
+        replica.idle(through: 2_000)
+        #expect(asked() == [2])
+    }
+
+    @Test("who is shunned takes the lead only from a leader without a vote", arguments: [0, 1, 2] as [UInt64])
+    func shunnedTakesLead(life: UInt64) {
+        var replica = replica(whereVoter: 2, hasLife: life)
         replica.core.shunned = [ReplicaID(rawValue: 1)]
         replica.receive(SingleReplica.accept(1, .of(1, 2), "A"), from: 2)
         replica.receive(.lead(ballot: .of(1, 2)), from: 2)
-        #expect((replica.core.promised > .of(1, 2)) == !hasVote)
+        #expect((replica.core.promised > .of(1, 2)) == (life != 1))
     }
 
     @Test("a slot that cannot be meant is not taken for chosen")

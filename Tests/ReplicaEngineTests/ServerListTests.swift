@@ -60,8 +60,8 @@ struct ServerListTests {
         #expect(MembershipCodec.decode([2] + members + [2]) == nil)
     }
 
-    @Test("who leaves is not released while a quorum of those who stay lacks what it helped to choose")
-    func release() throws {
+    /// Three voters whose servers can be changed.
+    private func changeableCluster() throws -> TestCluster {
         let servers = try ServerList([]).changed(by: ServerChange(joining: ["1=h:1", "2=h:2", "3=h:3"]))
         let cluster = try TestCluster.serving { $0.cluster?.servers = servers }
         for replica in cluster.replicas {
@@ -70,6 +70,26 @@ struct ServerListTests {
             }
         }
         cluster.pass(milliseconds: 500)
+        return cluster
+    }
+
+    @Test("a leader can be removed by a change that fills the list")
+    func fullList() throws {
+        let cluster = try changeableCluster()
+        let leader = try #require(cluster.leader?.engine)
+        cluster.loses = { _, receiver, _ in receiver.rawValue > 3 }
+        var change = ServerChange(joining: (4...Membership.memberCountMax + 1).map { "\($0)=h:\($0):observer" })
+        change.leaving = ["\(leader.options.replica.rawValue)"]
+        leader.submit(try leader.plan(change))
+        cluster.wait("the end of the change") {
+            leader.isLeftOut && cluster.replicas.allSatisfy { $0.engine?.changeUnderWay == nil }
+        }
+        #expect(cluster.leader?.engine?.members.count == Membership.memberCountMax)
+    }
+
+    @Test("who leaves is not released while a quorum of those who stay lacks what it helped to choose")
+    func release() throws {
+        let cluster = try changeableCluster()
         let leader = try #require(cluster.leader?.engine)
         let others = leader.voters.filter { $0 != leader.options.replica }
         cluster.loses = { _, receiver, body in

@@ -2,10 +2,10 @@ internal import CBenchmark
 
 /// What code costs a lonely writer although it does nothing: one jump in each line of 64 bytes, between durable writes.
 ///
-/// The kernel's way to the disk and the program's own share the processor's caches for instructions, their addresses and their
-/// branches. The lines lie as those of an embedded write do: in runs of two or three, seven to a page.
+/// The processor's caches for instructions, their addresses and their branches hold only so much. The lines lie as those of an
+/// embedded write do: in runs of two or three, seven to a page.
 package enum CodeFloor {
-    /// The lines that the tree, LMDB and the log run for a set; and all that an embedded set runs.
+    /// About the lines that the tree, LMDB and the log run for a set, and all that an embedded set runs (article *Performance*).
     package static let lineCounts = [600, 100 * Int(BENCHMARK_EMPTY_BLOCK_COUNT)]
 
     /// - Returns: for each of `lineCounts`, the median time of a write with its pass beside that of a write alone.

@@ -33,7 +33,7 @@ extension ConsensusReplica {
     /// is shunned takes it only from a leader without a vote.
     mutating func receiveLead(_ ballot: Ballot, from sender: ReplicaIdentity, into effects: inout Effects) {
         guard ballot == promised, ballot.replica == sender.replica, role == .follower, hasRoom,
-            mayLead || mayVote && !isVoter(sender.replica), !isFar(chosenThrough, behind: catchUp.target)
+            mayLead || mayVote && !hasVote(sender), !isFar(chosenThrough, behind: catchUp.target)
         else { return }
         campaign(into: &effects)
     }
@@ -56,23 +56,30 @@ extension ConsensusReplica {
     /// In the incarnation last heard: one whose directory is new may acknowledge, and cannot lead.
     private func hasVote(_ peer: Peer) -> Bool {
         guard let incarnation = peer.incarnation else { return isVoter(peer.replica) }
-        let identity = ReplicaIdentity(replica: peer.replica, incarnation: incarnation)
-        return memberships.last?.membership.voterIndex(of: identity) != nil
+        return hasVote(ReplicaIdentity(replica: peer.replica, incarnation: incarnation))
+    }
+
+    private func hasVote(_ identity: ReplicaIdentity) -> Bool {
+        memberships.last?.membership.voterIndex(of: identity) != nil
     }
 
     /// The voter heard lately that has acknowledged most, and has not just let a hand-over pass.
     ///
-    /// A leader without a vote turns to the shunned if there is nobody else: only a voter changes the membership, and it is a
-    /// change that gives others a vote.
+    /// A leader without a vote turns to the shunned if there is nobody else, or one of the others has let it pass: only a voter
+    /// changes the membership, and it is a change that gives others a vote.
     private var mostAdvancedPeer: ReplicaID? {
         let since = now.rawValue - min(now.rawValue, configuration.electionTimeoutMilliseconds)
         let heard = peers.indices.filter {
             $0 != ownIndex && hasVote(peers[$0]) && (peers[$0].lastHeard?.rawValue ?? 0) >= since
         }
+        let refuser = leadership.transferRefuser
         var able = heard.filter { !shunned.contains(peers[$0].replica) }
-        if able.isEmpty, !isVoter(configuration.identity.replica) { able = heard }
+        if !hasVote(configuration.identity), able.count < heard.count,
+            able.isEmpty || able.contains(where: { peers[$0].replica == refuser })
+        {
+            able = heard.filter { shunned.contains(peers[$0].replica) }
+        }
         func isBetter(_ left: Peer, _ right: Peer) -> Bool {
-            let refuser = leadership.transferRefuser
             if left.replica == refuser || right.replica == refuser { return right.replica == refuser }
             if left.acceptedThrough != right.acceptedThrough { return left.acceptedThrough > right.acceptedThrough }
             return left.replica < right.replica
