@@ -116,6 +116,37 @@ import Testing
         #expect((replica.core.promised > .of(1, 2)) == (life != 1))
     }
 
+    @Test("the only voter takes what it lost from one without a vote, but nothing of an older ballot")
+    func lostByOnlyVoter() {
+        var replica = SingleReplica({
+            $0.memberships = [ScheduledMembership(firstSlot: 1, membership: .of([1]))]
+            $0.promised = .of(2, 2)
+            $0.accepted = [RecoveredEntry(slot: 1, ballot: .of(2, 2), value: .named("A"), isWhole: false)]
+        })
+        replica.step(.peerConnected(ReplicaID(rawValue: 2)))
+        replica.step(.campaign)
+        #expect(replica.persistAll().messages.contains(.fetchAccepted(first: 1, last: 1)))
+        #expect(replica.receive(.held(slot: 1, ballot: .of(1, 2), value: .named("B")), from: 2).acceptedValues == [])
+        let effects = replica.receive(.held(slot: 1, ballot: .of(2, 2), value: .named("A")), from: 2)
+        #expect(effects.acceptedValues == [.named("A")])
+    }
+
+    @Test(
+        "a leader proposes from its own copy what the only voter of a later slot has lost",
+        arguments: [1, 2] as [UInt64])
+    func lostByNextVoter(round: UInt64) {
+        var replica = SingleReplica({
+            $0.memberships.append(ScheduledMembership(firstSlot: 2, membership: .of([2])))
+            $0.promised = .of(2, 3)
+            $0.accepted = [RecoveredEntry(slot: 2, ballot: .of(round, 3), value: .named("A"))]
+        })
+        let ballot = replica.lead(with: [
+            PromiseEntry(slot: 2, ballot: .of(2, 3), value: .named(round == 2 ? "A" : "B"), isWhole: false)
+        ])
+        #expect(replica.core.isLeader && replica.core.promised == ballot)
+        #expect(replica.effects.acceptedValues == [.noOp] + (round == 2 ? [.named("A")] : []))
+    }
+
     @Test("a slot that cannot be meant is not taken for chosen")
     func implausibleStanding() {
         var replica = SingleReplica()

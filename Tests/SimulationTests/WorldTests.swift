@@ -62,9 +62,11 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
-    @Test("a change ends although the leader has lost its vote and the only voter is never to lead")
-    func leaderWithoutVote() {
-        var options = options(1_420_000_072, steps: 20_000)
+    /// In the first the leader has lost its vote, and the only voter is never to lead. In the second the first value on which a
+    /// replica votes alone is torn.
+    @Test("a cluster that was brought down to one voter goes on", arguments: [1_420_000_072, 1_510_000_317])
+    func lastVoter(seed: UInt64) {
+        var options = options(seed, steps: 20_000)
         options.isChanging = true
         let report = World(options).run()
         #expect(report.failure == nil, "\(report)")

@@ -67,7 +67,15 @@ extension ConsensusReplica {
             guard slot <= lastGovernedSlot, slot <= leadership.promisedThrough, window.contains(slot) else { break }
             switch decision(for: slot) {
             case .free: place(.noOp, source: leadership.ballot, into: &effects)
-            case .wait: return askForHeld(slot, holder: nil, into: &effects)
+            case .wait:
+                let (lost, entry) = (ballotLostByOnlyVoter(of: slot), window[slot])
+                if let lost, entry.hasBytes, entry.ballot >= lost {
+                    place(entry.value, source: entry.ballot, into: &effects)
+                } else if let lost, let held, held.slot == slot, held.ballot >= lost {
+                    place(held.value, source: held.ballot, into: &effects)
+                } else {
+                    return askForHeld(slot, holder: nil, into: &effects)
+                }
             case .propose(let value, let holder):
                 let entry = window[slot]
                 if value.kind == .noOp {
@@ -83,6 +91,21 @@ extension ConsensusReplica {
         }
         advanceChosen(into: &effects)
         updateServing(into: &effects)
+    }
+
+    /// The ballot of the newest record of a slot on which one replica votes alone, if that has lost its bytes. Those without a
+    /// vote may have them.
+    ///
+    /// Nothing was chosen under a higher ballot, which the voter would have accepted, and it has promised. So whatever was
+    /// proposed under that ballot or a later one is the chosen value, if there is one (*Paxos Made Simple*, P2c).
+    private func ballotLostByOnlyVoter(of slot: Slot) -> Ballot? {
+        let membership = memberships[ruleIndex(at: slot)].membership
+        guard membership.voterMask.nonzeroBitCount == 1,
+            let promise = leadership.replies.first(where: { membership.voterIndex(of: $0.identity) != nil })?.promise,
+            slot > promise.chosenThrough, !promise.unknown.contains(where: { $0.contains(slot) }),
+            let newest = promise.entries(at: slot).max(by: { $0.ballot < $1.ballot }), !newest.isWhole
+        else { return nil }
+        return newest.ballot
     }
 
     private func decision(for slot: Slot) -> RecoveryDecision {
@@ -116,6 +139,11 @@ extension ConsensusReplica {
         let last = max(slot, min(leadership.inheritedThrough, lastGovernedSlot, limit))
         leadership.heldAskedThrough = last
         let ask = Message.fetchAccepted(first: slot, last: last)
+        if ballotLostByOnlyVoter(of: slot) != nil {
+            for index in peers.indices where index != ownIndex {
+                effects.send.append(Envelope(to: peers[index].replica, ask))
+            }
+        }
         for reply in leadership.replies where reply.identity != configuration.identity {
             if reply.identity == holder || reply.promise.unknown.contains(where: { $0.contains(slot) })
                 || isRepeated && reply.promise.entries(at: slot).contains(where: \.isWhole)

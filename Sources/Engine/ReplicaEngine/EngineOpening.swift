@@ -385,7 +385,7 @@ struct EngineOpening {
             nextSessionNumber: nextSessionNumber, replay: report)
         parts.replay.openNanoseconds = MonotonicClock.nanoseconds - startNanoseconds
         let engine = ReplicaEngine(parts)
-        engine.shared.withLock { engine.adoptMembership(of: $0, recorded: recovered.membership) }
+        engine.shared.withLock { engine.adoptMembership(of: $0, recovered: recovered) }
         engine.replaceMissingSnapshot(behind: recovered.baseSlot)
         directory.archiveIdentity(with: log)
         if options.cluster == nil { try engine.lead() } else { engine.follow() }

@@ -184,9 +184,10 @@ extension ReplicaEngine {
         guard able.count(where: { wanted.voters.contains($0.replica) }) > wanted.voters.count / 2 else { return nil }
         // A full list and this leader are one too many: the next leader adds who is left out.
         if members.count > Membership.memberCountMax,
-            let newcomer = members.lastIndex(where: { present.index(of: $0.identity.replica) == nil })
+            let leftOut = members.lastIndex(where: { !$0.isVoter })
+                ?? members.lastIndex(where: { present.index(of: $0.identity.replica) == nil })
         {
-            members.remove(at: newcomer)
+            members.remove(at: leftOut)
         }
         return Membership(members)
     }

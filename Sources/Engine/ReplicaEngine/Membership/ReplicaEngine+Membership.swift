@@ -32,14 +32,19 @@ extension ReplicaEngine {
     /// Takes over what the tree says without a command having been applied here: at the start, and after another state
     /// took the place of the own one. Consensus is told by the caller.
     ///
-    /// - Parameter recorded: what the log has as the newest membership.
-    func adoptMembership(of tree: borrowing ZnodeTree, recorded: [UInt8] = []) {
+    /// - Parameter recovered: the log, at the start.
+    func adoptMembership(of tree: borrowing ZnodeTree, recovered: RecoveredLog? = nil) {
         membershipFirstSlot = tree.membershipFirstSlot
         seenServerChangeCount = tree.serverChangeCount
         notedChosenSlot = max(notedChosenSlot, tree.appliedSlot)
         guard let row = tree.membership else { return }
         noteVotingAlone(MembershipCodec.decode(row.previous), MembershipCodec.decode(row.newest))
-        guard row.newest != recorded else { return }
+        if let recovered {
+            if row.newest == recovered.membership, !recovered.isMembershipUncertain { return }
+            // Behind the damage others may have got a vote: the log must not take this replica for the only voter.
+            let isHeldBack = tree.appliedSlot < recovered.chosenThrough && !recovered.report.damages.isEmpty
+            if willVoteAlone, isHeldBack { return }
+        }
         record(membership: row.newest)
     }
 
@@ -108,7 +113,8 @@ extension ReplicaEngine {
         guard let bytes = unrecordedMembership else { return }
         // Nobody else can say of the slots before that they are chosen.
         if hasVotedAlone { _ = try append(chosenThrough: chosenSlot) }
-        let sequence = try unsafe log.append(membership: bytes.span.bytes)
+        // A torn group is judged by the membership in the groups before it.
+        let sequence = try unsafe log.append(membership: bytes.span.bytes, endsGroup: willVoteAlone)
         appliedSequence = max(appliedSequence, sequence)
         unrecordedMembership = nil
     }

@@ -179,12 +179,12 @@ struct LogRecovery {
         if !table.addLost(log.chosenThrough.next, through: header.highestSlot, header.promised) {
             log.mayMissRecords = true
         }
-        log.isStateUncertain = true
+        log.isMembershipUncertain = true
     }
 
     /// The records of one group are gone.
     private mutating func lose(_ summary: GroupSummary) {
-        if summary.holdsState { log.isStateUncertain = true }
+        if summary.holdsState { log.isMembershipUncertain = true }
         guard !summary.isEmpty else { return }
         if !table.addLost(summary.lowestSlot, through: summary.highestSlot, summary.ballot) {
             log.mayMissRecords = true
@@ -197,7 +197,7 @@ struct LogRecovery {
     ) throws(LogError) {
         let wasDurable = durableThrough >= group.header.ordinal
         var policy = policy
-        if !wasDurable, !group.areRecordsWhole, !log.isStateUncertain, isOnlyVoter?(log.membership) == true {
+        if !wasDurable, !group.areRecordsWhole, !log.isMembershipUncertain, isOnlyVoter?(log.membership) == true {
             policy = .alone
         }
         let facts = GroupFacts(
@@ -262,7 +262,9 @@ struct LogRecovery {
 
     private mutating func apply(_ change: ScannedGroup.StateChange) {
         switch change {
-        case .membership(let membership): log.membership = membership
+        case .membership(let membership):
+            log.membership = membership
+            log.isMembershipUncertain = false
         case .base(let base):
             log.base = base
             log.baseSlot = max(log.baseSlot, base.slot)
@@ -270,8 +272,8 @@ struct LogRecovery {
             log.membership = state.membership
             log.base = state.base
             log.baseSlot = max(log.baseSlot, state.base?.slot ?? .none)
-            log.isStateUncertain = false
-        case .damaged: log.isStateUncertain = true
+            log.isMembershipUncertain = false
+        case .damaged: log.isMembershipUncertain = true
         }
     }
 

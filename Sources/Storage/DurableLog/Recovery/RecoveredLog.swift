@@ -19,8 +19,8 @@ package struct RecoveredLog: Sendable {
     /// Groups were destroyed that may have held more slots than can be listed: any slot that is not chosen, up to
     /// `highestSlot`, may have been accepted there, and must be treated as faulty.
     package var mayMissRecords = false
-    /// Records of membership or base may be among what is damaged; what stands here can be outdated.
-    package var isStateUncertain = false
+    /// A later record of the membership may be among what is damaged: what stands here can be outdated.
+    package var isMembershipUncertain = false
     package var report = RecoveryReport()
 
     /// How far the log stands: no store of its directory stands beyond it. The record of the last base may be damaged; the
