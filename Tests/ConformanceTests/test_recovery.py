@@ -7,6 +7,7 @@ until it had everything; and the bytes that it took.
 import contextlib
 import random
 import shutil
+import socket
 import subprocess
 import time
 
@@ -269,13 +270,15 @@ def test_a_store_damaged_while_it_serves_is_replaced(cluster, report):
             opened.write(b"!")
             place = data.find(DATA, place + 1)
     begun = time.monotonic()
-    with Bystander(cluster.leader().port):
+    with Bystander(cluster.leader().port), socket.create_connection(("127.0.0.1", victim.port), 20) as monitor:
         with Wire(victim.port) as wire:
             wire.connect()
             with contextlib.suppress(Closed):
                 answer = wire.get("/load/7")
                 assert answer.error != 0 or answer.body[0].endswith(DATA), "a damaged value was read"
         await_figure(victim, "zk_snapshots_installed", "1")
+        monitor.sendall(b"srvr")
+        assert monitor.recv(4096), "a connection without a session was cut off"
         victim.wait_until_serving()
         elapsed = time.monotonic() - begun
     report(f"a store damaged while it served: replaced after {elapsed:.2f} s")

@@ -43,7 +43,11 @@ extension ZooKeeperServer: ClientGateway {
     }
 
     package func servingChanged(_ isServing: Bool) {
-        if !isServing { cutOffAll("the replica takes a snapshot of another one") }
+        guard !isServing else { return }
+        // Who has asked for no session yet is judged when it does: it may be a monitor with a four-letter word.
+        for connection in connections.all where connection.machine.phase != .awaitingConnect {
+            connection.cutOff("the replica takes a snapshot of another one")
+        }
     }
 
     package func batchEnded() {
