@@ -38,7 +38,6 @@ struct SimulatedClient {
 
 /// What is known of a session from its client's side.
 struct KnownSession {
-    var client: Int
     /// The last step at which its client was told something: it lived then.
     var lastAnswer: Step
     var closeAsked: Step?

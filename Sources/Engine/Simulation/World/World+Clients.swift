@@ -158,7 +158,7 @@ extension World {
         if clients[index].session == .none { counters.sessionsOpened += 1 }
         clients[index].session = session
         clients[index].phase = .served
-        if options.mutant == .attachUnseen { noteSession(session, of: index) }
+        if options.mutant == .attachUnseen { noteSession(session) }
         giveUpWatches(index)
         let watches = clients[index].watches
         if !watches.isEmpty, options.mutant != .watchesForgotten {

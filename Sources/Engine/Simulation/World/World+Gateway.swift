@@ -102,7 +102,7 @@ extension World {
     func sessionEvent(_ event: SessionEvent, on connection: SimulatedConnection) {
         switch event.kind {
         case .opened, .attached:
-            noteSession(event.session, of: connection.client)
+            noteSession(event.session)
             guard connection.phase == .connecting else { return }
             serve(connection, event.session, event.timeoutMilliseconds)
         case .refused:

@@ -18,6 +18,7 @@ extension World {
         }
         if let engine = replica.engine { noteDigest(of: engine, at: replica, slot) }
         for result in output.results where result.outcome == .executed { noteExecution(result, at: replica) }
+        for event in output.sessionEvents where event.kind == .opened { noteOpening(of: event.session) }
         for event in output.sessionEvents where event.kind == .closed || event.kind == .expired { noteEnd(event) }
         expectTime(of: proposal, slot)
         applyLong(slot, output, at: replica)
@@ -62,12 +63,18 @@ extension World {
         history.note(end)
     }
 
-    /// A session was opened, as a replica executed it: also one of which its client never heard.
-    func noteSession(_ session: SessionID, of client: Int) {
+    /// The first replica to apply an opening makes the session known. The client's own replica may lag so far that the
+    /// others apply the session's expiry before it applies the opening.
+    private func noteOpening(of session: SessionID) {
         let hash = mixedBits(session.rawValue)
+        guard sessions.value(hash: hash, matches: { $0 == session }) == nil else { return }
+        sessions.insert(hash: hash, key: session, value: KnownSession(lastAnswer: nextHistoryStep()))
+    }
+
+    /// The client's replica has opened or attached the session.
+    func noteSession(_ session: SessionID) {
+        noteOpening(of: session)
         let step = nextHistoryStep()
-        if !sessions.update(hash: hash, matches: { $0 == session }, { $0.lastAnswer = step }) {
-            sessions.insert(hash: hash, key: session, value: KnownSession(client: client, lastAnswer: step))
-        }
+        sessions.update(hash: mixedBits(session.rawValue), matches: { $0 == session }) { $0.lastAnswer = step }
     }
 }
