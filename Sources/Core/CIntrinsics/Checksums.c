@@ -74,22 +74,33 @@ uint32_t aviary_crc32c(uint32_t crc, const void *bytes, size_t count) {
     return aviary_crc32c_table(crc, bytes, count);
 }
 
-#elif defined(__aarch64__) && defined(__ARM_FEATURE_CRC32)
+#elif defined(__aarch64__)
 
-#include <arm_acle.h>
+#include <sys/auxv.h>
 
-uint32_t aviary_crc32c(uint32_t crc, const void *bytes, size_t count) {
+// The CRC instructions are optional in ARMv8.0, so the default target lacks them and the kernel says whether they exist.
+static int has_instruction;
+
+__attribute__((constructor(102))) static void detect_instruction(void) {
+    has_instruction = (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0;
+}
+
+__attribute__((target("crc"))) static uint32_t crc32c_instruction(uint32_t crc, const void *bytes, size_t count) {
     const uint8_t *at = bytes;
     crc = ~crc;
     while (count >= 8) {
         uint64_t word;
         memcpy(&word, at, 8);
-        crc = __crc32cd(crc, word);
+        crc = __builtin_arm_crc32cd(crc, word);
         at += 8;
         count -= 8;
     }
-    while (count-- > 0) crc = __crc32cb(crc, *at++);
+    while (count-- > 0) crc = __builtin_arm_crc32cb(crc, *at++);
     return ~crc;
+}
+
+uint32_t aviary_crc32c(uint32_t crc, const void *bytes, size_t count) {
+    return has_instruction ? crc32c_instruction(crc, bytes, count) : aviary_crc32c_table(crc, bytes, count);
 }
 
 #else
