@@ -4,35 +4,34 @@
 
 import PackageDescription
 
+/// A deprecation in a dependency's next release must not stop an unchanged commit from building. `Tools/test` fails on it.
+let warnings: [SwiftSetting] = [.treatAllWarnings(as: .error), .treatWarning("DeprecatedDeclaration", as: .warning)]
+
 /// What every target of the house is compiled with.
-let house: [SwiftSetting] = [
-    .swiftLanguageMode(.v6),
-    .enableUpcomingFeature("ExistentialAny"),
-    .enableUpcomingFeature("InternalImportsByDefault"),
-    .enableUpcomingFeature("MemberImportVisibility"),
-    .enableExperimentalFeature("Lifetimes"),
-    .treatAllWarnings(as: .error),
-]
+let house: [SwiftSetting] =
+    [
+        .swiftLanguageMode(.v6),
+        .enableUpcomingFeature("ExistentialAny"),
+        .enableUpcomingFeature("InternalImportsByDefault"),
+        .enableUpcomingFeature("MemberImportVisibility"),
+        .enableExperimentalFeature("Lifetimes"),
+    ] + warnings
 
 /// Below the network every unsafe expression says so.
 let strict: [SwiftSetting] = house + [.strictMemorySafety()]
 
 let nioCore: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
+let nioEmbedded: Target.Dependency = .product(name: "NIOEmbedded", package: "swift-nio")
 let nioHTTP: Target.Dependency = .product(name: "NIOHTTP1", package: "swift-nio")
 let system: Target.Dependency = .product(name: "SystemPackage", package: "swift-system")
-let crypto: Target.Dependency = .product(name: "Crypto", package: "swift-crypto")
-let cryptoExtras: Target.Dependency = .product(name: "CryptoExtras", package: "swift-crypto")
-let nioSSL: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl")
-let nioTLS: Target.Dependency = .product(name: "NIOTLS", package: "swift-nio")
-let x509: Target.Dependency = .product(name: "X509", package: "swift-certificates")
 let asn1: Target.Dependency = .product(name: "SwiftASN1", package: "swift-asn1")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let metrics: Target.Dependency = .product(name: "CoreMetrics", package: "swift-metrics")
 let argumentParser: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let serviceLifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let unixSignals: Target.Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
-/// What replicas need to reach each other over TCP: two thirds of what an embedding program builds.
+/// What replicas need to reach each other over TCP, including SwiftNIO and OpenSSL.
 let overNetwork: Target.Dependency = .target(name: "PeerTransport", condition: .when(traits: ["Network"]))
 let overTLS: Target.Dependency = .target(name: "TLS", condition: .when(traits: ["Network"]))
 let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
@@ -104,17 +103,18 @@ let engine: [Target] = [
 ]
 
 let network: [Target] = [
-    .target(name: "CCertificates", dependencies: [nioSSL], path: "Sources/Network/CCertificates"),
+    .target(
+        name: "COpenSSL", path: "Sources/Network/COpenSSL",
+        linkerSettings: [.linkedLibrary("ssl"), .linkedLibrary("crypto")]),
+    .target(
+        name: "Cryptography", dependencies: ["COpenSSL"], path: "Sources/Network/Cryptography", swiftSettings: house),
     .target(
         name: "TLS",
-        dependencies: [
-            "CCertificates", "CoreTypes", "PosixIO", nioCore, nioPosix, nioSSL, nioTLS, asn1, crypto, logging, system,
-        ],
+        dependencies: ["COpenSSL", "Cryptography", "CoreTypes", "PosixIO", nioCore, nioPosix, asn1, logging, system],
         path: "Sources/Network/TLS", swiftSettings: house),
     .target(name: "CKerberos", path: "Sources/Network/CKerberos"),
     .target(
-        name: "Login", dependencies: ["CKerberos", crypto, cryptoExtras], path: "Sources/Network/Login",
-        swiftSettings: house),
+        name: "Login", dependencies: ["CKerberos", "Cryptography"], path: "Sources/Network/Login", swiftSettings: house),
     .target(
         name: "Clustering",
         dependencies: ["CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", logging],
@@ -122,10 +122,8 @@ let network: [Target] = [
     .target(
         name: "PeerTransport",
         dependencies: [
-            "CoreTypes", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", "Clustering", "TLS", crypto, system,
-            nioCore,
-            nioPosix,
-            logging,
+            "CoreTypes", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", "Clustering", "TLS", "Cryptography",
+            system, nioCore, nioPosix, logging,
         ],
         path: "Sources/Network/PeerTransport", swiftSettings: house),
     .target(
@@ -139,25 +137,27 @@ let network: [Target] = [
         name: "ZooKeeperServer",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO", "ReplicaEngine",
-            "PeerTransport", "Clustering", "ControlSocket", "HTTPPort", "TLS", "Login", crypto, nioCore, nioPosix,
-            logging, system,
+            "PeerTransport", "Clustering", "ControlSocket", "HTTPPort", "TLS", "Login", "Cryptography", nioCore,
+            nioPosix, logging, system,
         ],
         path: "Sources/Network/ZooKeeperServer", swiftSettings: house),
 ]
 
 let facade: [Target] = [
     .target(
+        name: "AviaryCommon", dependencies: ["CoreTypes", "ZooKeeperWire", deque], path: "Sources/AviaryCommon",
+        swiftSettings: house),
+    .target(
         name: "Aviary",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "PosixIO", "DurableLog", "ZnodeStore",
-            "SnapshotFile", "ReplicaEngine", "DirectoryTools", "Clustering", overNetwork, overTLS, system, deque,
-            logging,
-            metrics,
+            "SnapshotFile", "ReplicaEngine", "DirectoryTools", "Clustering", "AviaryCommon", overNetwork, overTLS,
+            system, deque, logging, metrics,
         ],
         path: "Sources/Aviary", swiftSettings: house),
     .target(
         name: "AviaryClient",
-        dependencies: ["Aviary", "CoreTypes", "ZooKeeperWire", "TLS", nioCore, nioPosix, logging, deque],
+        dependencies: ["AviaryCommon", "CoreTypes", "ZooKeeperWire", "TLS", nioCore, nioPosix, logging, deque],
         path: "Sources/AviaryClient", swiftSettings: house),
     .target(
         name: "AviaryService", dependencies: ["Aviary", serviceLifecycle], path: "Sources/AviaryService",
@@ -176,8 +176,7 @@ let tools: [Target] = [
         name: "aviaryctl",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "DurableLog", "ReplicaEngine", "DirectoryTools",
-            "ControlSocket", "Aviary", "AviaryClient", "Login", "PosixIO", x509, asn1, crypto,
-            argumentParser, system,
+            "ControlSocket", "Aviary", "AviaryClient", "Login", "PosixIO", "TLS", argumentParser, system,
         ],
         path: "Tools/aviaryctl",
         swiftSettings: house),
@@ -206,7 +205,7 @@ func tests(_ module: String, _ more: Target.Dependency..., data: String? = nil) 
 
 let verification: [Target] = [
     .target(
-        name: "TestSupport", dependencies: ["CoreTypes", "PosixIO", system], path: "Tests/TestSupport",
+        name: "TestSupport", dependencies: ["CoreTypes", "PosixIO", "LMDB", system], path: "Tests/TestSupport",
         swiftSettings: house),
     tests("CoreTypes"),
     tests("ZooKeeperWire", "CoreTypes", data: "Golden"),
@@ -234,7 +233,7 @@ let verification: [Target] = [
     // Small programs as people write them, which a test kills too.
     .executableTarget(
         name: "sample-programs", dependencies: ["Aviary", "AviaryClient"], path: "Tests/SamplePrograms",
-        swiftSettings: [.swiftLanguageMode(.v6), .treatAllWarnings(as: .error)]),
+        swiftSettings: [.swiftLanguageMode(.v6)] + warnings),
     tests(
         "ZnodeStore", "store-workload", "lmdb-workload", "LMDB", "SnapshotFile", "PosixIO", "ZnodeTree",
         "ZooKeeperWire", "CoreTypes", system, data: "Golden"),
@@ -249,24 +248,26 @@ let verification: [Target] = [
         "PeerTransport", "CoreTypes", "Clustering", "Consensus", "PeerWire", "PosixIO", nioCore, nioPosix, logging),
     tests("ControlSocket", "PosixIO", system, nioCore, nioPosix),
     tests("HTTPPort", nioCore, nioPosix),
-    tests("TLS", nioSSL, logging, data: "Golden"),
+    tests("Cryptography"),
+    tests("TLS", "CoreTypes", "PosixIO", nioCore, nioEmbedded, logging, system, data: "Golden"),
     tests("Login"),
     tests("Clustering", "CoreTypes", "Consensus", "PeerWire", "ReplicaEngine", logging),
     tests("Simulation", "CoreTypes", "ZooKeeperWire", "Consensus"),
     tests(
         "ZooKeeperServer", "CoreTypes", "ZooKeeperWire", "ReplicaEngine", "ZnodeTree", nioCore, nioPosix,
         logging, system),
+    tests("AviaryCommon", "CoreTypes", "ZooKeeperWire"),
     tests("Aviary", "CoreTypes", "ZooKeeperWire", "ReplicaEngine", "PosixIO", system),
     // Programs that embed a store, built as their authors would build them.
     .testTarget(
         name: "ProgramTests",
         dependencies: ["Aviary", "TestSupport"],
         path: "Tests/ProgramTests",
-        swiftSettings: [.swiftLanguageMode(.v6), .treatAllWarnings(as: .error)]),
+        swiftSettings: [.swiftLanguageMode(.v6)] + warnings),
     // Checks the client against a server that a test has started.
     .executableTarget(
-        name: "client-check", dependencies: ["Aviary", "AviaryClient"], path: "Tests/ClientCheck", swiftSettings: house),
-    tests("AviaryClient", "Aviary"),
+        name: "client-check", dependencies: ["AviaryClient"], path: "Tests/ClientCheck", swiftSettings: house),
+    tests("AviaryClient"),
     tests("AviaryService", "Aviary", logging, metrics, serviceLifecycle),
     tests("BenchmarkSupport", "CoreTypes", "ZooKeeperWire"),
     tests("house"),
@@ -274,7 +275,6 @@ let verification: [Target] = [
 
 let package = Package(
     name: "aviary",
-    platforms: [.macOS(.v26)],
     products: [
         .library(name: "Aviary", targets: ["Aviary"]),
         .library(name: "AviaryClient", targets: ["AviaryClient"]),
@@ -288,9 +288,6 @@ let package = Package(
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
-        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
-        .package(url: "https://github.com/apple/swift-crypto", from: "4.5.0"),
-        .package(url: "https://github.com/apple/swift-certificates", from: "1.21.0"),
         .package(url: "https://github.com/apple/swift-asn1", from: "1.7.0"),
         .package(url: "https://github.com/apple/swift-system", from: "1.8.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
@@ -299,7 +296,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/swiftlang/swift-docc-plugin", from: "1.4.0"),
-        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
+        .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", .upToNextMinor(from: "0.2.0")),
     ],
     targets: core + storage + engine + network + facade + tools + verification
 )

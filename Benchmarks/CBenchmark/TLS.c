@@ -1,5 +1,5 @@
 // A client of TLS on the system's OpenSSL 3. The library is loaded when it is first needed, and the few declarations
-// stand here, so that the package builds without OpenSSL's headers.
+// stand here, so that the benchmarks build without OpenSSL's headers.
 #include "CBenchmark.h"
 
 #include <dlfcn.h>

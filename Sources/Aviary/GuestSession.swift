@@ -44,7 +44,7 @@ public final class GuestSession: CoordinationStore {
     }
 
     /// The data and the Stat of a znode.
-    public func get(_ path: String) throws(AviaryError) -> Znode { try store.get(path, as: identities) }
+    public func get(_ path: String) throws(AviaryError) -> AviaryCommon.Znode { try store.get(path, as: identities) }
 
     /// The Stat of a znode; nil if there is none.
     public func exists(_ path: String) throws(AviaryError) -> NodeStat? { try store.exists(path, as: identities) }

@@ -9,9 +9,9 @@ extension MetadataStore {
     /// The data and the Stat of a znode.
     ///
     /// - Throws: `AviaryError`: `noNode`; `damaged` if the store's row is.
-    public func get(_ path: String) throws(AviaryError) -> Znode { try get(path, as: Identities.owner) }
+    public func get(_ path: String) throws(AviaryError) -> AviaryCommon.Znode { try get(path, as: Identities.owner) }
 
-    func get(_ path: String, as identities: [UInt8]) throws(AviaryError) -> Znode {
+    func get(_ path: String, as identities: [UInt8]) throws(AviaryError) -> AviaryCommon.Znode {
         let (data, stat) = try reading(path) { tree, bytes throws(TreeFailure) in
             try tree.node(bytes, identities: identities.span.bytes)
         }
@@ -128,7 +128,7 @@ extension MetadataStore {
     /// - Throws: `AviaryError`: `timedOut`, `cancelled`, `stopped`, `closed`.
     public func sync() async throws(AviaryError) { try await sync(mayUseLease: false) }
 
-    func sync(mayUseLease: Bool) async throws(AviaryError) {
+    package func sync(mayUseLease: Bool) async throws(AviaryError) {
         let isTaken: Bool? = await LimitedCall.run { [driver] in
             await withUnsafeContinuation { done in
                 let isTaken = driver.perform { engine, gateway in
@@ -216,6 +216,15 @@ private struct FoundChildren {
             return ChildrenPage.Child(
                 name: String(decoding: name, as: UTF8.self), stat: NodeStat(entry.stat),
                 data: entry.data.map { [UInt8](copying: bytes.bytes.extracting($0)) })
+        }
+    }
+}
+
+extension AviaryError {
+    init(_ failure: TreeFailure, path: String) {
+        switch failure {
+        case .refused(let code): self.init(code, path: path)
+        case .fault(let fault): self.init(.damaged, fault.description)
         }
     }
 }

@@ -1,18 +1,6 @@
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// What a watch waits for.
-public enum WatchScope: Hashable, Sendable {
-    /// The znode's next creation, deletion or change of data; then the sequence ends.
-    case nextChange
-    /// The next creation or deletion of a child, or the deletion of the znode itself; then the sequence ends.
-    case nextChildrenChange
-    /// All changes of the znode and of its list of children.
-    case node
-    /// All creations, deletions and changes of data of the znode and of everything below it.
-    case subtree
-}
-
 extension MetadataStore {
     /// Watches a znode, which need not exist.
     ///
@@ -38,10 +26,9 @@ extension MetadataStore {
         let driver = driver
         let events = ZnodeEvents(owner: self)
         let attachment = try await onEngine { engine, gateway in
-            var stream = WatchStream(events, firesOnce: firesOnce)
-            stream.guest = guest
+            let stream = WatchStream(events, firesOnce: firesOnce)
             if guest?.isOver == true { stream.end(nil) }
-            return gateway.watch(bytes, kind, stream, on: engine)
+            return gateway.watch(bytes, kind, LocalWatch(stream: stream, guest: guest), on: engine)
         }
         events.onEnd {
             _ = driver.perform { engine, gateway in gateway.unwatch(attachment, on: engine) }

@@ -142,3 +142,36 @@ extension MetadataStore {
         }
     }
 }
+
+extension MetadataStore {
+    /// Builds and commits a transaction: all of its operations take effect, or none.
+    ///
+    /// - Returns: what each operation came to, in order.
+    /// - Throws: what `build` throws, and then nothing was done; or `AviaryError` of the operation that failed, with its
+    ///   path: as for the single operations.
+    @discardableResult
+    public nonisolated(nonsending) func transaction(_ build: (inout Transaction) throws -> Void) async throws
+        -> [Transaction.Outcome]
+    {
+        var transaction = Transaction()
+        try build(&transaction)
+        return try await commit(transaction, in: own)
+    }
+
+    func commit(_ transaction: Transaction, in session: LocalSession) async throws(AviaryError) -> [Transaction.Outcome]
+    {
+        for case .create(let path, let data, _, _) in transaction.operations { try checkSize(data, path) }
+        for case .set(let path, let data, _) in transaction.operations { try checkSize(data, path) }
+        guard transaction.operations.count <= Limits.multiOperationCountMax else {
+            throw AviaryError(
+                .badArguments,
+                "a transaction of \(transaction.operations.count) operations; the limit is "
+                    + "\(Limits.multiOperationCountMax)")
+        }
+        let bytes = ByteBuilder()
+        transaction.encode(into: bytes)
+        let encoded = [UInt8](copying: bytes.bytes)
+        let body = try await write(.multi, "transaction", in: session) { $0.append(encoded.span.bytes) }
+        return try transaction.outcomes(body)
+    }
+}

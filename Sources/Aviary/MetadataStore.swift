@@ -137,7 +137,7 @@ public final class MetadataStore: Sendable {
     public func status() async throws(AviaryError) -> StoreStatus {
         try await onEngine { engine, gateway in
             StoreStatus(
-                engine.status, watchCount: gateway.streams.count,
+                engine.status, watchCount: gateway.watches.count,
                 cluster: gateway.member.map { ClusterStatus(engine, $0) })
         }
     }
@@ -180,7 +180,7 @@ extension AviaryError {
     static var closed: AviaryError { AviaryError(.closed, "the store is closed") }
 }
 
-extension MetadataStore: CoordinationStore {
+extension MetadataStore: CoordinationStore, LeaseReading {
     /// Whether others write through other replicas.
     public var readsMayBeOld: Bool { isReplica }
 
@@ -197,5 +197,31 @@ extension MetadataStore: CoordinationStore {
     @discardableResult
     public func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome] {
         try await commit(transaction, in: own)
+    }
+}
+
+extension MetadataStore {
+    /// Limits how long the calls of a closure may wait, all together: of writes, `sync`, `open`, sessions, and whatever is
+    /// made of them. Without it they wait for as long as it takes, which without more than half of a cluster's voters has
+    /// no end.
+    ///
+    /// ```swift
+    /// try await MetadataStore.withTimeout(.seconds(2)) {
+    ///     try await store.set("/config", value)
+    /// }
+    /// ```
+    ///
+    /// A call that has no result in time throws `timedOut` if it was not done and never will be, and `outcomeUnknown` if it
+    /// may be done, now or later. The same holds for a task that is cancelled, with `cancelled` in place of `timedOut`; it
+    /// still gets what is there within a tenth of a second, and of writes within a second, so that it can clean up. For
+    /// this program's own disk a cancelled write waits all the same: only a timeout ends that.
+    ///
+    /// - Parameters:
+    ///   - timeout: from now; a shorter one around it stays in force.
+    ///   - body: may run on an actor.
+    public nonisolated(nonsending) static func withTimeout<Value>(
+        _ timeout: Duration, _ body: () async throws -> Value
+    ) async rethrows -> Value {
+        try await CallLimit.run(timeout, body)
     }
 }

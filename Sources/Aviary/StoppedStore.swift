@@ -37,7 +37,7 @@ public final class StoppedStore: Sendable {
     /// The data and the Stat of a znode.
     ///
     /// - Throws: `AviaryError`: `noNode`, `damaged`.
-    public func get(_ path: String) throws(AviaryError) -> Znode {
+    public func get(_ path: String) throws(AviaryError) -> AviaryCommon.Znode {
         try reading(path) { tree, bytes throws(EngineError) in
             let (data, stat) = try tree.contents(of: bytes)
             return Znode(data: data, stat: NodeStat(stat))

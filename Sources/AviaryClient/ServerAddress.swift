@@ -1,4 +1,4 @@
-public import Aviary
+public import AviaryCommon
 
 /// Where a server listens.
 public struct ServerAddress: Hashable, Sendable, CustomStringConvertible {

@@ -1,4 +1,4 @@
-public import Aviary
+public import AviaryCommon
 internal import CoreTypes
 public import Logging
 internal import NIOPosix
@@ -16,7 +16,7 @@ internal import ZooKeeperWire
 /// ```
 ///
 /// When a connection ends the client goes on at the next server, with the same session. Reads are then sent again. A write that
-/// had no answer yet throws `outcomeUnknown`; one that was not sent waits, for as long as `MetadataStore.withTimeout` allows.
+/// had no answer yet throws `outcomeUnknown`; one that was not sent waits, for as long as `withTimeout` allows.
 ///
 /// If no server was reached for longer than the session's timeout, the ephemerals are gone; a new session takes its place, and
 /// writes that waited throw `sessionExpired`.
@@ -50,7 +50,7 @@ public final class ZooKeeperClient: Sendable {
 
     deinit { closeSoon() }
 
-    /// Opens a session at one of the servers. They are tried until one answers, or `MetadataStore.withTimeout` ends that.
+    /// Opens a session at one of the servers. They are tried until one answers, or `withTimeout` ends that.
     ///
     /// - Parameter servers: `host:port`, with commas between several.
     /// - Throws: `AviaryError`: `badArguments`, `timedOut`, `cancelled`; `notAuthorized` if credentials are not taken.

@@ -1,4 +1,4 @@
-public import Aviary
+public import AviaryCommon
 
 /// A session with ephemerals of its own, beside that of the client that opened it: see `Session`, which is the same for an
 /// embedded store. It goes when it is closed, or when its program has been gone for as long as its timeout says.

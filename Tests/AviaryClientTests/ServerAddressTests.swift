@@ -1,4 +1,3 @@
-import Aviary
 import AviaryClient
 import Testing
 

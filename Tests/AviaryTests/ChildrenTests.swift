@@ -5,8 +5,11 @@ import Testing
 
 @Suite("Children in their order")
 struct ChildrenTests {
+    @Test("pages of children match a sorted list, with more seeds", arguments: 2...4 as ClosedRange<UInt64>)
+    func pagesCampaign(seed: UInt64) async throws { try await pages(seed: seed) }
+
     /// Also beside deleted ones, checkpoints under way, and transactions that failed.
-    @Test("pages of very many children are what a sorted list has", arguments: 1...4 as ClosedRange<UInt64>)
+    @Test("pages of very many children are what a sorted list has", arguments: [UInt64(1)])
     func pages(seed: UInt64) async throws {
         try await withScratchDirectory { directory in
             var random = SplitMix64(seed: seed)

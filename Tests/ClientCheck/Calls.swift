@@ -1,4 +1,3 @@
-import Aviary
 import AviaryClient
 
 /// Every call of the client, with what it must answer.
@@ -119,7 +118,7 @@ struct Calls {
         try check(watched == .badArguments, "watched what can be no path: \(String(describing: watched))")
         let page = await code { _ = try await client.childNames(of: "/", limit: -1) }
         try check(page == .badArguments, "a page of -1: \(String(describing: page))")
-        try await MetadataStore.withTimeout(.seconds(Int64.max)) { try await client.sync() }
+        try await ZooKeeperClient.withTimeout(.seconds(Int64.max)) { try await client.sync() }
     }
 
     /// Tasks at once: each gets the reply that is its own.

@@ -1,4 +1,3 @@
-import Aviary
 import AviaryClient
 
 /// What becomes of watches and sessions when the server is gone for a while, or this process stands still.

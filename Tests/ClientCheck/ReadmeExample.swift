@@ -1,4 +1,3 @@
-import Aviary
 import AviaryClient
 
 /// The README's example of a client, word for word: the house lint compares the two.

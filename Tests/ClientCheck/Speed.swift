@@ -1,4 +1,3 @@
-import Aviary
 import AviaryClient
 
 /// How many sets and gets so many clients make in a second, each with so many tasks.

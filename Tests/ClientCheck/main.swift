@@ -10,7 +10,6 @@
 //
 // The last line of output is "done", or what is wrong.
 
-import Aviary
 import AviaryClient
 import Glibc
 
@@ -40,7 +39,9 @@ func code(_ body: () async throws -> Void) async -> AviaryError.Code? {
 let arguments = CommandLine.arguments
 if arguments[2] == "nobody" {
     let late = await code {
-        try await MetadataStore.withTimeout(.milliseconds(300)) { _ = try await ZooKeeperClient.connect(arguments[1]) }
+        try await ZooKeeperClient.withTimeout(.milliseconds(300)) {
+            _ = try await ZooKeeperClient.connect(arguments[1])
+        }
     }
     say(late == .timedOut ? "done" : "wrong: \(String(describing: late))")
     exit(0)

@@ -12,8 +12,6 @@ from support.server import Aviary, ZooKeeper
 #: ClickHouse is 600 MB: its test is there for those who have it (`pip install --no-deps chdb-core`).
 collect_ignore = [] if importlib.util.find_spec("chdb") else ["test_clickhouse.py"]
 
-REPORT = pytest.StashKey[list[str]]()
-
 
 def pytest_addoption(parser):
     parser.addoption("--aviaryd", help="the aviaryd to test; the one built in this checkout otherwise")
@@ -25,6 +23,7 @@ def pytest_addoption(parser):
     parser.addoption("--seed", type=int, default=None, help="the seed of a workload, to play it again")
     parser.addoption("--client-loops", type=int, help="aviary.clientLoops of every server that has settings")
     parser.addoption("--former", help="an aviaryd of an earlier version, for the test of an upgrade")
+    parser.addoption("--lmdb-1", help="a folder with LMDB 1.0 as liblmdb.so.0, for the test of a change of version")
     parser.addoption("--zookeeper-jars", help="a folder with the jars of another version of ZooKeeper")
     parser.addoption(
         "--server", choices=["aviaryd", "zookeeper"], default="aviaryd",
@@ -41,19 +40,24 @@ def pytest_configure(config):
 
 
 def pytest_ignore_collect(collection_path, config):
-    """`Tools/test upgrade` builds the earlier version, which takes as long as building this one."""
-    return True if collection_path.name == "test_upgrade.py" and not config.getoption("--former") else None
+    """These files need something that only `Tools/test upgrade` or `Tools/test lmdb` builds."""
+    needs = {"test_upgrade.py": "--former", "test_upgrade_from_0_2.py": "--former", "test_lmdb_change.py": "--lmdb-1"}
+    option = needs.get(collection_path.name)
+    return True if option and not config.getoption(option) else None
 
 
-def pytest_terminal_summary(terminalreporter, config):
-    for line in config.stash.get(REPORT, []):
-        terminalreporter.write_line(line)
+def pytest_terminal_summary(terminalreporter):
+    """The lines travel with the results, because the tests may have run in other processes."""
+    for outcome in ("passed", "failed"):
+        for result in terminalreporter.stats.get(outcome, []):
+            for _, line in result.user_properties:
+                terminalreporter.write_line(line)
 
 
 @pytest.fixture
-def report(request):
+def report(record_property):
     """Takes a line that the run prints at its end: a seed, a figure."""
-    return request.config.stash.setdefault(REPORT, []).append
+    return lambda line: record_property("report", line)
 
 
 @pytest.fixture(scope="session")

@@ -125,12 +125,14 @@ def test_no_write_is_quicker_than_the_slow_disk(bench):
     assert p50["disk +20.0 ms, set/1x1", "wait-50%"] >= 30e6
 
 
+@pytest.mark.alone
 def test_the_writers_of_a_slow_disk_share_one_sync(bench):
     """In two cohorts, each waiting for the other's sync, eight writers take a quarter of a sync each."""
     run = bench("slow-disk --delay-microseconds 40000 --writers 8 --wait-percents 0 --rounds 1 --seconds 2 --warm-up-seconds 1 --repeats 0")
     assert figures(run, "syncs each")["disk +40.0 ms, set/8x1", "aviaryd"] < 0.2
 
 
+@pytest.mark.alone
 def test_client_loops_take_the_sockets_off_the_engine(bench):
     """With one loop a request costs it a read and a write; with more it only wakes them, once for many requests."""
     run = bench(f"cores --loops 0,2 --workloads get/64x1 {BRIEF} --seconds 1")
@@ -139,6 +141,7 @@ def test_client_loops_take_the_sockets_off_the_engine(bench):
     assert calls["get/64x1", "loops-2"] < 1 and 0 < crossings["get/64x1", "loops-2"] < 1
 
 
+@pytest.mark.alone
 def test_counts_keep_their_limits(bench):
     findings = bench("counts --limits", LIMITS)["findings"]
     assert {goal["name"] for goal in findings["goals"]} == {f"{one['subject']}:{one['name']}" for one in findings["figures"]}
@@ -150,6 +153,7 @@ def test_a_count_beyond_its_limit_fails(bench, tmp_path):
     assert [goal["holds"] for goal in goals] == [False, True]
 
 
+@pytest.mark.campaign
 def test_every_goal_is_printed_with_its_bound(bench, tmp_path):
     sizes = "--znodes 20000 --connections 20 --delay-microseconds 1000 --writers 4 --wait-percents 0"
     goals = bench(f"goals --no-tuned {sizes} {BRIEF} --report {tmp_path}/report")["findings"]["goals"]

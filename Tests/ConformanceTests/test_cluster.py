@@ -287,6 +287,7 @@ def test_five_serve_while_two_are_dead(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.alone
 def test_without_a_majority_nothing_is_acknowledged(cluster):
     """Writes wait; after a third of its time a session is cut off; when a majority is back it is there, and goes on."""
     left, *dead = cluster

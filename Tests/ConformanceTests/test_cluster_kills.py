@@ -31,7 +31,7 @@ def kills(request):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("replicas", [3, 5])
+@pytest.mark.parametrize("replicas", [3, pytest.param(5, marks=pytest.mark.campaign)])
 def test_leaders_fall_and_nobody_notices(replicas, tmp_path, seed, kills, report):
     report(f"cluster of {replicas}: seed {seed}")
     choices = random.Random(seed)

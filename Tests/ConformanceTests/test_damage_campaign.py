@@ -145,6 +145,7 @@ def repair(folder: pathlib.Path, znodes: dict, context: str, generator: random.R
     return outcome
 
 
+@pytest.mark.campaign
 def test_what_is_said_of_damage_is_true(tmp_path, request, report):
     count = request.config.getoption("--damages")
     first = request.config.getoption("--seed") or random.randrange(1 << 40)

@@ -186,6 +186,7 @@ def test_one_that_was_away_for_longer_than_the_logs_takes_a_snapshot(short_logs,
 
 
 @pytest.mark.slow
+@pytest.mark.campaign
 def test_a_large_snapshot_is_waited_for(short_logs, report):
     """A donor reads it through for longer than a silent one is waited for."""
     cluster = short_logs

@@ -40,6 +40,7 @@ def leader_changes(replica) -> int:
     return next(int(float(line[1])) for line in lines if line and line[0].endswith("leader_changes"))
 
 
+@pytest.mark.alone
 def test_large_values_cost_no_leader(cluster):
     """Written at the leader and at a follower, who sends them on; each takes more than a second and a half to arrive."""
     leader = cluster.leader()

@@ -79,7 +79,7 @@ def test_the_server_says_why_it_refuses(server, keys, tmp_path):
         (keys.app, ["-tls1_1", "-cipher", "ALL:@SECLEVEL=0"], "no version of TLS that is allowed"),
         (keys.app, ["-tls1_2", "-cipher", "ECDHE-ECDSA-AES128-SHA"], "no cipher suite that is allowed"),
         (keys.app, ["-tls1_2", "-verify_hostname", "elsewhere.invalid"], "it refuses this end: bad certificate"),
-        (keys.app, ["-tls1_3", "-verify_hostname", "elsewhere.invalid"], "it has refused the certificate"),
+        (keys.app, ["-tls1_3", "-verify_hostname", "elsewhere.invalid"], "it refuses this end: bad certificate"),
         (None, [], "it shows no certificate"),
         (keys.issue("CN=old", ends=-DAY), [], "CN=old.*certificate has expired"),
         (keys.issue("CN=young", begins=DAY), [], "CN=young.*certificate is not yet valid"),

@@ -56,7 +56,7 @@ struct ExchangeTests {
         }
         for (place, endpoint) in endpoints.enumerated() {
             for peer in [1, 2, 3] as [UInt8] where Int(peer) != place + 1 {
-                try await endpoint.wait("all frames of \(peer)", seconds: 60) { $0.received[peer]?.count == frameCount }
+                try await endpoint.wait("all frames of \(peer)") { $0.received[peer]?.count == frameCount }
                 let wrong = try await endpoint.run { endpoint in
                     endpoint.received[peer]?.enumerated().first { $1 != Self.body($0, from: peer) }?.offset
                 }

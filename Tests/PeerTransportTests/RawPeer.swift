@@ -65,7 +65,7 @@ struct RawPeer: Sendable {
 
     private func wait(_ what: String, until condition: @escaping @Sendable (Collector) -> Bool) async throws {
         let promise = channel.eventLoop.makePromise(of: Void.self)
-        let deadline = NIODeadline.now() + .seconds(20)
+        let deadline = NIODeadline.now() + .seconds(300)
         channel.eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(2)) { [collector] task in
             if condition(collector.value) {
                 task.cancel()

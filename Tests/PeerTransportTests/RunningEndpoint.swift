@@ -55,8 +55,11 @@ struct RunningEndpoint: Sendable {
     }
 
     /// Waits until something is true of the endpoint.
-    func wait(_ what: String, seconds: Int64 = 20, until condition: @escaping @Sendable (Endpoint) -> Bool) async throws
-    {
+    ///
+    /// - Parameter seconds: only ends a test that hangs; other tests may occupy all threads for minutes.
+    func wait(
+        _ what: String, seconds: Int64 = 300, until condition: @escaping @Sendable (Endpoint) -> Bool
+    ) async throws {
         let promise = eventLoop.makePromise(of: Void.self)
         let deadline = NIODeadline.now() + .seconds(seconds)
         eventLoop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(2)) { [bound] task in

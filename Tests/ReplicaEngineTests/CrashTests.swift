@@ -43,9 +43,12 @@ struct CrashTests {
         return slot
     }
 
+    @Test("every acknowledged write survives a crash at any write, with fdatasync as the sync mode")
+    func everyWriteCampaign() throws { try everyWrite(mode: .syncCall) }
+
     @Test(
         "what is found after a crash at any write is what was answered, whole, and found again",
-        arguments: [SyncMode.direct, .syncCall])
+        arguments: [SyncMode.direct])
     func everyWrite(mode: SyncMode) throws {
         let workload = try CrashWorkload(mode)
         try workload.run()

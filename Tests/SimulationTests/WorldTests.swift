@@ -40,13 +40,13 @@ struct WorldTests {
     }
 
     @Test("a group whose sync failed does not allow damage to the header before it")
-    func damageBeforeFailedSync() {
+    func damageBeforeFailedSyncCampaign() {
         let report = World(options(55_710_061, steps: 20_000)).run()
         #expect(report.failure == nil, "\(report)")
     }
 
     @Test("a replica whose start is refused when the faults end is told of its connections after the next")
-    func refusedStartAtTheEnd() {
+    func refusedStartAtTheEndCampaign() {
         var options = options(1_130_000_158, steps: 20_000)
         options.isChanging = true
         let report = World(options).run()
@@ -56,7 +56,7 @@ struct WorldTests {
     @Test(
         "what is lost on a slow link comes again, although the link never rests",
         arguments: [1_230_001_123, 70_829_532])
-    func lostOnSlowLink(seed: UInt64) {
+    func lostOnSlowLinkCampaign(seed: UInt64) {
         let options = options(seed, steps: 20_000)
         let report = World(options).run()
         #expect(report.failure == nil, "\(report)")
@@ -65,9 +65,19 @@ struct WorldTests {
     /// In the first the leader has lost its vote, and the only voter is never to lead. In the second the first value on which a
     /// replica votes alone is torn.
     @Test("a cluster that was brought down to one voter goes on", arguments: [1_420_000_072, 1_510_000_317])
-    func lastVoter(seed: UInt64) {
+    func lastVoterCampaign(seed: UInt64) {
         var options = options(seed, steps: 20_000)
         options.isChanging = true
+        let report = World(options).run()
+        #expect(report.failure == nil, "\(report)")
+    }
+
+    @Test("a session that expires before its own replica has applied its opening is known to have ended")
+    func expiryBeforeOpening() {
+        var options = options(17_983_263_884, steps: 20_000)
+        options.voterCount = 5
+        options.observerCount = 1
+        options.clientCount = 2
         let report = World(options).run()
         #expect(report.failure == nil, "\(report)")
     }
@@ -83,7 +93,7 @@ struct WorldTests {
     }
 
     @Test("a few dozen seeds meet every kind of fault")
-    func coverage() {
+    func coverageCampaign() {
         var counters = WorldCounters()
         var network = NetworkCounters()
         // In so short runs; `simulate --require-all` wants all of them.
@@ -112,7 +122,7 @@ struct WorldTests {
             Mutant.splitBrain, .staleSync, .valueChanged, .eventLost, .versionIgnored, .readBeforeWrites,
             .votesBeforeReadmission, .tailForgotten, .checkpointAhead, .servedUnchecked, .holeAsNoOp,
         ])
-    func mutants(mutant: Mutant) {
+    func mutantsCampaign(mutant: Mutant) {
         let isFound = (1...UInt64(mutant.seedCountMax)).contains { seed in
             var options = options(seed, steps: 8_000)
             options.mutant = mutant

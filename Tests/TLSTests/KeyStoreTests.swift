@@ -1,6 +1,6 @@
 import Foundation
 import Logging
-import NIOSSL
+import PosixIO
 import Testing
 
 @testable import TLS
@@ -57,6 +57,17 @@ struct KeyStoreTests {
     @Test("a file that is no revocation list does not pass for an empty one")
     func revocations() {
         #expect(throws: TLSError.self) { try TLSKeys.load(TLSSettings(revocationPath: Self.path("keys.jks"))) }
+    }
+
+    @Test("the context, and with it the ticket key, is replaced after a day")
+    func rotation() throws {
+        let contexts = try TLSKeys.load(TLSSettings(keys: .init(Self.path("keys.pem"), password: "changeit"))).value
+            .contexts
+        let first = contexts.current()
+        #expect(contexts.current() === first)
+        let tomorrow = MonotonicClock.nanoseconds + TLSContexts.lifetimeNanoseconds + 1
+        let second = contexts.current(at: tomorrow)
+        #expect(second !== first && contexts.current(at: tomorrow) === second)
     }
 
     @Test("what was loaded stays while its file is gone or makes no sense")

@@ -1,16 +1,18 @@
 internal import CoreTypes
-package import PosixIO
+internal import LMDB
+import PosixIO
 package import SystemPackage
 
 /// A data file of LMDB as a machine would begin it whose pages have another size than this one's.
 package enum EmptyDataFile {
     /// Writes the two meta pages. All else LMDB makes itself when it opens the file, for it takes the size from there.
-    package static func write(_ path: FilePath, pageByteCount: Int) throws(FileError) {
+    package static func write(_ path: FilePath, pageByteCount: Int) throws {
+        let format = try FileFormat.linked(for: path.string)
         let pages = ByteBuilder(capacity: 2 * pageByteCount)
         for number in 0..<2 {
-            appendHeader(UInt64(number), to: pages)
+            appendHeader(UInt64(number), format, to: pages)
             pages.append(littleEndian: UInt32(0xBEEF_C0DE))
-            pages.append(littleEndian: UInt32(1))
+            pages.append(littleEndian: format.rawValue)
             pages.append(zeros: 8)  // the map's address
             pages.append(littleEndian: UInt64(1) << 40)  // and size
             // The list of free pages; its first word is where the size stands, the second says that keys are integers.
@@ -25,9 +27,9 @@ package enum EmptyDataFile {
         try file.write(bytes, at: 0)
     }
 
-    private static func appendHeader(_ number: UInt64, to pages: ByteBuilder) {
+    private static func appendHeader(_ number: UInt64, _ format: FileFormat, to pages: ByteBuilder) {
         pages.append(littleEndian: number)
-        pages.append(zeros: 2)
+        pages.append(zeros: format.pageHeaderByteCount - 14)
         pages.append(littleEndian: UInt16(8))  // a meta page
         pages.append(zeros: 4)
     }

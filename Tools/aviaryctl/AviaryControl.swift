@@ -1,4 +1,5 @@
 import ArgumentParser
+import CoreTypes
 
 /// Looks after data directories.
 @main
@@ -13,7 +14,7 @@ struct AviaryControl: AsyncParsableCommand {
             Exit status: 0 all is well; 1 snapshots differ, or a server refuses; 64 wrong command line; 65 something is damaged, and it was said \
             what; 66 no such znode; 69 no server answers, or not in time; 73 the directory is in use, or cannot be read or written; 74 repair: not without a loss.
             """,
-        version: "aviaryctl 0.1",
+        version: "aviaryctl \(Release.version)",
         groupedSubcommands: [
             CommandGroup(
                 name: "Directory",

@@ -1,4 +1,6 @@
 import ArgumentParser
+import CoreTypes
+import Glibc
 import Logging
 import PosixIO
 import ServiceLifecycle
@@ -24,13 +26,13 @@ struct Aviaryd: AsyncParsableCommand {
             For TLS see aviaryctl certificates --help.
 
             SIGTERM and Ctrl-C stop it cleanly: outstanding requests are answered, a checkpoint is made, and the next \
-            start replays nothing. It may be killed at any time without losing an acknowledged write.
+            start replays nothing. It may be killed at any time without losing an acknowledged write. SIGHUP is ignored.
 
             Exit status: 0 stopped as asked; 64 wrong command line; 65 the directory is damaged or from a newer version; \
             69 the address cannot be listened on; 73 the directory cannot be used; 74 the disk failed while serving; \
             78 wrong configuration.
             """,
-        version: "aviaryd 0.1, protocol of ZooKeeper 3.9")
+        version: "aviaryd \(Release.version), protocol of ZooKeeper 3.9")
 
     static func main() async {
         // The parser takes what stands before an equals sign for the name of an option.
@@ -54,6 +56,8 @@ struct Aviaryd: AsyncParsableCommand {
         let output = LogOutput(format: messages.logFormat, level: messages.logLevel)
         LoggingSystem.bootstrap { _ in output }
         let logger = Logger(label: "aviaryd")
+        // Hooks for certificate and log rotation send SIGHUP. Nothing needs it: the server watches those files itself.
+        signal(SIGHUP, SIG_IGN)
         // Many systems begin with 1024 and allow far more to who asks.
         DescriptorLimit.raise()
         do {

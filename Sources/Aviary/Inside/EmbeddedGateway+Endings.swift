@@ -45,7 +45,7 @@ extension EmbeddedGateway {
     func close() { stop(Self.closedReason, .unknown("the store was closed before it had the result"), nil) }
 
     /// What a write is told that comes too late.
-    static let closedReason = "the store is closed"
+    static let closedReason = ReplicaEngine.closedReason
 
     /// - Parameters:
     ///   - outcome: of writes that the engine took.
@@ -65,7 +65,7 @@ extension EmbeddedGateway {
 
     /// Ends every stream of events.
     private func endStreams(_ error: AviaryError?) {
-        for stream in streams.values { stream.end(error) }
-        streams.removeAll()
+        for watch in watches.values { watch.stream.end(error) }
+        watches.removeAll()
     }
 }

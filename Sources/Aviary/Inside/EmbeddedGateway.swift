@@ -39,7 +39,7 @@ final class EmbeddedGateway: ClientGateway {
     var isToAskAgain = false
     /// Writes that wait for their session to be renewed.
     private var held: [HeldWrite] = []
-    var streams: [AttachmentID: WatchStream] = [:]
+    var watches: [AttachmentID: LocalWatch] = [:]
     /// Results, on their way to those who wait. Of one thread: checking each access at run time for overlaps only costs.
     @safe @exclusivity(unchecked) private var deliveries: [Delivery] = []
     /// How many writers were resumed since the driver last asked.
@@ -199,15 +199,15 @@ final class EmbeddedGateway: ClientGateway {
         if isServing { engine.barrier(attachment, token: barrierCount, mayUseLease: mayUseLease) }
     }
 
-    func watch(_ path: [UInt8], _ kind: WatchKind, _ stream: WatchStream, on engine: ReplicaEngine) -> AttachmentID {
+    func watch(_ path: [UInt8], _ kind: WatchKind, _ watch: LocalWatch, on engine: ReplicaEngine) -> AttachmentID {
         let attachment = engine.makeAttachment(for: self)
-        streams[attachment] = stream
+        watches[attachment] = watch
         engine.watches.add(attachment, kind, path: path.span.bytes)
         return attachment
     }
 
     func unwatch(_ attachment: AttachmentID, on engine: ReplicaEngine) {
-        streams[attachment] = nil
+        watches[attachment] = nil
         engine.detach(attachment)
     }
 
@@ -220,7 +220,7 @@ final class EmbeddedGateway: ClientGateway {
             deliveries.append(Delivery(completion: completion, outcome: outcome))
             let isEnough = deliveries.count >= (resumedCount == 0 ? Self.firstDeliveryCount : Self.deliveryCount)
             // Who is resumed may read what has events still to come, so with watches all results wait for these.
-            if isEnough, streams.isEmpty { deliver() }
+            if isEnough, watches.isEmpty { deliver() }
         }
         // Its end was not told of if this replica was so far behind that it took over the state of another.
         if result.error == .sessionExpired || result.error == .sessionMoved {
@@ -256,16 +256,16 @@ final class EmbeddedGateway: ClientGateway {
             guard let session = sessions.removeValue(forKey: event.attachment) else { return }
             session.end(.sessionOver)
             guard session.identities != Identities.owner else { return }
-            for stream in streams.values where stream.guest === session { stream.end(nil) }
+            for watch in watches.values where watch.guest === session { watch.stream.end(nil) }
         }
     }
 
     func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {
         let change = ZnodeEvent(event, path: path)
         for watcher in watchers {
-            guard let stream = streams[watcher] else { continue }
-            if let identities = stream.guest?.identities, !AccessCheck.allows(.read, accessList, identities.span.bytes)
-            {
+            guard let watch = watches[watcher] else { continue }
+            let stream = watch.stream
+            if let identities = watch.guest?.identities, !AccessCheck.allows(.read, accessList, identities.span.bytes) {
                 // It is used up: nobody is to wait for ever.
                 if stream.firesOnce {
                     stream.end(AviaryError(.notAuthorized, "the access rules do not allow this watch"))

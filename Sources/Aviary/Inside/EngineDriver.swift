@@ -338,7 +338,7 @@ final class EngineDriver: @unchecked Sendable {
         }
         engine.tick(now: now)
         engine.endOfInput()
-        reporter?.report(engine, watchCount: gateway.streams.count, now: now)
+        reporter?.report(engine, watchCount: gateway.watches.count, now: now)
     }
 }
 

@@ -60,22 +60,13 @@ final class Opening: Sendable {
 
     private func open(_ done: @escaping @Sendable (Opened) -> Void) {
         DroppedStores.removeEnded()
+        // A store that was dropped a moment ago may still hold the directory, the peer port or its replica number.
+        DroppedStores.wait(for: directory, before: number) { isGivenUp.load(ordering: .relaxed) }
         do throws(AviaryError) {
-            do throws(AviaryError) {
-                try begin(done)
-            } catch {
-                guard error.code == .directoryInUse else { throw error }
-                // By a store of this process, perhaps, that was dropped a moment ago.
-                DroppedStores.wait(for: directory, before: number) { isGivenUp.load(ordering: .relaxed) }
-                try begin(done)
-            }
+            if let cluster { try openReplica(of: cluster, done) } else { try openAlone(done) }
         } catch {
             done(.failed(error, nil))
         }
-    }
-
-    private func begin(_ done: @escaping @Sendable (Opened) -> Void) throws(AviaryError) {
-        if let cluster { try openReplica(of: cluster, done) } else { try openAlone(done) }
     }
 
     // MARK: Alone

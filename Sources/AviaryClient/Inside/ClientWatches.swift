@@ -1,4 +1,4 @@
-internal import Aviary
+internal import AviaryCommon
 internal import CoreTypes
 internal import ZooKeeperWire
 

@@ -22,6 +22,8 @@ package enum Limits {
     package static let largeFramesByteCountMax = 512 * 1_048_576
     /// Bytes of a path. A longer one is refused with BADARGUMENTS.
     package static let pathByteCountMax = 65_535
+    /// The longest TTL of a znode: 40 bits of milliseconds, almost 35 years. A longer one is refused with BADARGUMENTS.
+    package static let ttlMillisecondsMax: Int64 = 0xFF_FFFF_FFFF
     /// Components of a path. A deeper one is refused with BADARGUMENTS.
     package static let pathDepthMax = 1_024
     /// Entries of one ACL. A longer one is refused with INVALIDACL.

@@ -186,7 +186,16 @@ extension DataDirectory {
         guard isThere else {
             throw EngineError(.directoryNotUsable, "\(path): no data directory of aviaryd: it has no file \"identity\"")
         }
-        return try DataDirectory(
+        let directory = try DataDirectory(
             FilePath(path), logDirectory: logDirectory.map { FilePath($0) }, fileSystem: fileSystem)
+        do throws(StoreError) {
+            try ZnodeStore.checkLibrary(for: directory.storePath, fileSystem)
+        } catch {
+            // Corruption is what the tools are for.
+            if error.provesDamage { return directory }
+            directory.release()
+            throw EngineError(store: error)
+        }
+        return directory
     }
 }

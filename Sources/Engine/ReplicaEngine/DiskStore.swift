@@ -48,6 +48,8 @@ package final class DiskStore: EngineStore {
 
     package func makeReader() throws(StorageFault) -> any ZnodeBaseReader { try store.makeReader() }
 
+    package var conversionNotice: String? { store.conversionNotice }
+
     private var store: ZnodeStore {
         guard let store = opened.withLock({ $0 }) else { invariantBroken("the store is closed", #fileID, #line) }
         return store
@@ -158,10 +160,10 @@ package final class DiskStore: EngineStore {
     package func forgetReads() { store.trimResidentPages() }
     package func forgetReadsIfIdle() { store.trimResidentPagesIfIdle() }
 
-    package var byteCount: Int { store.usedByteCount }
+    package var byteCount: Int { opened.withLock { $0 }?.usedByteCount ?? 0 }
 
     package var figures: [(key: String, value: String)] {
-        let status = store.status
+        guard let status = opened.withLock({ $0 })?.status else { return [] }
         return [
             ("store_used_bytes", "\(status.usedByteCount)"),
             ("store_map_bytes", "\(status.mapByteCount)"),
@@ -190,7 +192,7 @@ extension EngineError {
             case .outOfSpace: .diskFull
             case .newerVersion: .newerVersion
             case .inUse: .directoryInUse
-            case .mapFull, .failed, .fenced, .cancelled: .directoryNotUsable
+            case .mapFull, .failed, .fenced, .cancelled, .unsupportedLibrary, .needsConversion: .directoryNotUsable
             default: .damagedStore
             }
         self.init(kind, error.description)

@@ -142,6 +142,7 @@ struct EngineOpening {
     ) throws(EngineError) -> ReplicaEngine {
         var report = ReplayReport()
         report.notices = notices
+        if let notice = store.conversionNotice { report.notices.append(notice) }
         if known != nil, store.wasMissing {
             report.notices.append(
                 "the store's file was missing from \(directory.storePath): it is made anew from the log")

@@ -10,6 +10,8 @@ package import ZnodeTree
 package protocol EngineStore: ZnodeBase {
     /// Its file was not there, and was made when it was opened.
     var wasMissing: Bool { get }
+    /// For the server log; nil unless its file was converted to another format when it was opened.
+    var conversionNotice: String? { get }
 
     /// Moves a frozen delta into the base: wholly and durably on return, or not at all.
     func writeCheckpoint(_ delta: Delta) throws(MaintenanceFailure)

@@ -43,7 +43,8 @@ extension ReplicaEngine {
     }
 
     /// Ends in order: what was accepted is made durable, applied and answered, a checkpoint is taken, the log gets the
-    /// mark of a clean stop. Waits for all of it. Nothing may be called afterwards.
+    /// mark of a clean stop. Waits for all of it. Afterwards the engine counts as stopped, so a timer or
+    /// a wake-up that was already on its way does nothing.
     ///
     /// - Throws: why the end is not a clean one; nothing acknowledged is lost by that.
     package func close() throws(EngineError) {
@@ -59,11 +60,14 @@ extension ReplicaEngine {
         if !options.log.runsOwnThreads { log.stepMark(isCleanStop: trouble == nil) }
         log.close()
         if trouble == nil { trouble = log.failure?.description }
+        stopReason = stopReason ?? Self.closedReason
         shared.withLock { $0.close() }
         store.close()
         directory.release()
         if let trouble { throw EngineError(.stopped, trouble) }
     }
+
+    package static let closedReason = "the store is closed"
 
     /// How long nothing may happen at the end before the disk is taken to hang.
     private static let hangSecondCountMax = 30

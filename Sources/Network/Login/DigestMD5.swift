@@ -1,4 +1,4 @@
-internal import Crypto
+internal import Cryptography
 
 /// A login by DIGEST-MD5 (RFC 2831), without a security layer, as ZooKeeper has it.
 package struct DigestMD5: SASLExchange {
@@ -45,15 +45,13 @@ package struct DigestMD5: SASLExchange {
                 let request = Self.hash("\(method):\(service)/\(realm)".utf8).hexadecimal
                 return Self.hash("\(key):\(nonce):00000001:\(clientNonce):auth:\(request)".utf8).hexadecimal
             }
-            // Digests are compared in constant time.
-            let isRight =
-                SHA256.hash(data: Array(proof("AUTHENTICATE").utf8)) == SHA256.hash(data: Array(response.utf8))
+            let isRight = areEqualInConstantTime(Array(proof("AUTHENTICATE").utf8), Array(response.utf8))
             if isRight, let user { return SASLStep(token: Array("rspauth=\(proof(""))".utf8), name: user.key) }
         }
         throw LoginError(user == nil ? "there is no such user" : "the password is wrong", name: user?.key)
     }
 
-    private static func hash(_ bytes: some Sequence<UInt8>) -> [UInt8] { Array(Insecure.MD5.hash(data: Array(bytes))) }
+    private static func hash(_ bytes: some Sequence<UInt8>) -> [UInt8] { Digest.md5.hash(bytes) }
 
     private static func latinIfPossible(_ text: String) -> [UInt8] {
         let bytes = text.unicodeScalars.compactMap { UInt8(exactly: $0.value) }

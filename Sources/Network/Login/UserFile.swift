@@ -1,5 +1,4 @@
-internal import Crypto
-internal import CryptoExtras
+internal import Cryptography
 internal import Synchronization
 
 /// Users whose passwords the server keeps itself, as salted hashes that take long to try; the article *Login* has the format.
@@ -41,19 +40,18 @@ package final class UserFile: Sendable {
 
         fileprivate func hashed(_ password: [UInt8]) throws(LoginError) -> String {
             guard (1...1_024).contains(password.count) else { throw LoginError("a password has 1 to 1024 bytes") }
-            let key = try? KDF.Scrypt.deriveKey(
-                from: password, salt: Array(salt.utf8), outputByteCount: 32, rounds: 1 << cost, blockSize: 8,
-                parallelism: 1, maxMemory: 2_048 << cost)
-            guard let key else { throw LoginError("there is no memory to hash a password") }
-            return key.withUnsafeBytes { $0.hexadecimal }
+            guard let key = scrypt(password: password, salt: Array(salt.utf8), cost: cost) else {
+                throw LoginError("there is no memory to hash a password")
+            }
+            return key.hexadecimal
         }
     }
 
     /// In the order of the file.
     package let users: [User]
     /// Passwords that were right, under a key that dies with the process: a thousand clients that come back at once cost one hash.
-    private let remembered = Mutex<[String: HMAC<SHA256>.MAC]>([:])
-    private let key = SymmetricKey(size: .bits256)
+    private let remembered = Mutex<[String: [UInt8]]>([:])
+    private let key = Array((randomSecret() + randomSecret()).utf8)
 
     package init(parsing text: String, file: String) throws(LoginError) {
         var users: [User] = []
@@ -72,8 +70,8 @@ package final class UserFile: Sendable {
 
     /// The user, if `verify` has taken this password before. Quick.
     package func recall(_ name: String, password: [UInt8]) -> User? {
-        let code = HMAC<SHA256>.authenticationCode(for: password, using: key)
-        return remembered.withLock { $0[name] } == code ? self[name] : nil
+        let code = authenticationCode(for: password, key: key)
+        return areEqualInConstantTime(remembered.withLock { $0[name] } ?? [], code) ? self[name] : nil
     }
 
     /// Takes some 60 ms, for an unknown user too.
@@ -82,11 +80,10 @@ package final class UserFile: Sendable {
         let hash = (try? (self[name] ?? users.first)?.hashed(password)) ?? ""
         // The name is not told: it may be a password that was typed into the wrong place.
         guard let user = self[name] else { throw LoginError("there is no such user") }
-        // Digests are compared in constant time.
-        guard SHA256.hash(data: Array(hash.utf8)) == SHA256.hash(data: Array(user.hash.utf8)) else {
+        guard areEqualInConstantTime(Array(hash.utf8), Array(user.hash.utf8)) else {
             throw LoginError("the password is wrong", name: name)
         }
-        remembered.withLock { $0[name] = HMAC<SHA256>.authenticationCode(for: password, using: key) }
+        remembered.withLock { $0[name] = authenticationCode(for: password, key: key) }
         return user
     }
 }

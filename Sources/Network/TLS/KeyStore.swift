@@ -1,12 +1,11 @@
-internal import CCertificates
-internal import Crypto
+internal import Cryptography
 internal import NIOCore
-internal import NIOSSL
 internal import SwiftASN1
 
 /// What is in a file of keys and certificates.
 struct KeyStore {
-    private(set) var key: NIOSSLPrivateKey?
+    /// As unencrypted PKCS#8.
+    private(set) var key: [UInt8]?
     /// As DER; that of the key first.
     private(set) var certificates: [[UInt8]] = []
 
@@ -18,7 +17,7 @@ struct KeyStore {
             blocks = try PEMBlock.all(inPEM: bytes)
         } else if bytes.starts(with: JavaKeyStore.magic) {
             blocks = try JavaKeyStore(password: password).blocks(in: bytes, wantsKey: wantsKey)
-        } else if (try? NIOSSLCertificate(bytes: bytes + [0], format: .der)) != nil {
+        } else if ShownCertificate(der: bytes) != nil {
             blocks = [PEMBlock(label: PEMBlock.certificate, bytes: bytes)]
         } else if bytes.first == 0x30 {
             blocks = try PEMBlock.all(inPKCS12: bytes, password: password ?? "")
@@ -31,43 +30,8 @@ struct KeyStore {
         guard let block = blocks.first(where: { $0.label.hasSuffix(PEMBlock.key) }), !block.bytes.isEmpty else {
             throw TLSError("it holds no private key: put the key and its certificate into one file")
         }
-        let secret = Array((password ?? "").utf8.prefix(1_000))
-        key = try? NIOSSLPrivateKey(bytes: isText ? bytes : block.bytes, format: isText ? .pem : .der) { $0(secret) }
+        key = isText ? PEMBlock.firstKey(inPEM: bytes, password: password ?? "") : block.bytes
         if key == nil { throw TLSError("its private key cannot be read: is the password right?") }
-    }
-}
-
-/// One thing in a file, as DER, and what PEM calls it.
-struct PEMBlock {
-    static let certificate = "CERTIFICATE"
-    static let key = "PRIVATE KEY"
-
-    var label: String
-    var bytes: [UInt8]
-
-    static func all(inPEM bytes: [UInt8]) throws(TLSError) -> [PEMBlock] {
-        try gather(or: "its PEM is damaged or cut short") { aviary_read_pem(bytes, bytes.count, $0, $1) }
-    }
-
-    static func all(inPKCS12 bytes: [UInt8], password: String) throws(TLSError) -> [PEMBlock] {
-        try gather(or: "the password is wrong, or it is no PKCS#12 with one key at most") {
-            aviary_read_pkcs12(bytes, bytes.count, password, $0, $1)
-        }
-    }
-
-    private static func gather(
-        or failure: String, _ read: (UnsafeMutableRawPointer, aviary_take_block) -> Bool
-    ) throws(TLSError) -> [PEMBlock] {
-        var blocks: [PEMBlock] = []
-        let isRead = withUnsafeMutablePointer(to: &blocks) { taker in
-            read(taker) { taker, label, bytes, count in
-                taker.assumingMemoryBound(to: [PEMBlock].self).pointee.append(
-                    PEMBlock(
-                        label: String(cString: label), bytes: Array(UnsafeBufferPointer(start: bytes, count: count))))
-            }
-        }
-        guard isRead else { throw TLSError(failure) }
-        return blocks
     }
 }
 
@@ -85,7 +49,7 @@ private struct JavaKeyStore {
     /// The first key and its certificates; or all trusted certificates and the first of each key.
     func blocks(in bytes: [UInt8], wantsKey: Bool) throws(TLSError) -> [PEMBlock] {
         let body = Array(bytes.dropLast(Self.hashByteCount))
-        let seal = Insecure.SHA1.hash(data: password + Array("Mighty Aphrodite".utf8) + body)
+        let seal = Digest.sha1.hash(password + Array("Mighty Aphrodite".utf8) + body)
         guard password.isEmpty || seal.elementsEqual(bytes.suffix(Self.hashByteCount)) else { throw Self.damaged }
         var rest = ByteBuffer(bytes: body.dropFirst(Self.magic.count))
         func number<Number: FixedWidthInteger>(_ type: Number.Type) throws(TLSError) -> Int {
@@ -119,10 +83,10 @@ private struct JavaKeyStore {
         var pad = Array(sealed.prefix(Self.hashByteCount))
         var key = Array(sealed.dropFirst(Self.hashByteCount).dropLast(Self.hashByteCount))
         for index in key.indices {
-            if index % Self.hashByteCount == 0 { pad = Array(Insecure.SHA1.hash(data: password + pad)) }
+            if index % Self.hashByteCount == 0 { pad = Digest.sha1.hash(password + pad) }
             key[index] ^= pad[index % Self.hashByteCount]
         }
-        guard Insecure.SHA1.hash(data: password + key).elementsEqual(sealed.suffix(Self.hashByteCount)) else {
+        guard Digest.sha1.hash(password + key).elementsEqual(sealed.suffix(Self.hashByteCount)) else {
             throw TLSError("the password is not that of its key")
         }
         return key

@@ -1,8 +1,9 @@
-internal import NIOSSL
+internal import COpenSSL
 internal import SwiftASN1
 
 /// The certificate of one end, and the names in it.
-package struct ShownCertificate: Sendable {
+// Sendable because the certificate is immutable.
+package final class ShownCertificate: @unchecked Sendable {
     /// What can stand for its holder.
     package enum Field: String, Sendable, CaseIterable {
         case subject
@@ -10,16 +11,22 @@ package struct ShownCertificate: Sendable {
         case dns, uri, email
     }
 
-    private let certificate: NIOSSLCertificate
-    let der: [UInt8]
+    let pointer: OpaquePointer
 
-    init(_ certificate: NIOSSLCertificate) throws {
-        self.certificate = certificate
-        der = try certificate.toDERBytes()
+    /// Takes over one reference to OpenSSL's certificate.
+    init(owning pointer: OpaquePointer) { self.pointer = pointer }
+
+    convenience init?(der: [UInt8]) {
+        guard let pointer = aviary_certificate_parse(der, der.count) else { return nil }
+        self.init(owning: pointer)
     }
 
+    deinit { aviary_certificate_release(pointer) }
+
+    var der: [UInt8] { PEMBlock.gather { aviary_certificate_encode(pointer, $0, $1) }.blocks.flatMap(\.bytes) }
+
     /// When it expires, since 1970.
-    var expirySeconds: Int64 { Int64(certificate.notValidAfter) }
+    var expirySeconds: Int64 { aviary_certificate_expiry(pointer) }
 
     /// For messages.
     package var holder: String { String((names(.subject).first ?? "a holder without a name").prefix(200)) }
@@ -31,16 +38,15 @@ package struct ShownCertificate: Sendable {
             switch field {
             case .subject: [subject.map { $0.map(\.description).joined(separator: "+") }.joined(separator: ",")]
             case .commonName: subject.joined().filter { $0.keyword == "CN" }.compactMap(\.text)
-            case .dns: alternativeNames(.dnsName)
-            case .uri: alternativeNames(.uri)
-            case .email: alternativeNames(.email)
+            case .dns, .uri, .email: alternativeNames(field)
             }
         return names.filter { !$0.isEmpty }
     }
 
-    private func alternativeNames(_ type: _SubjectAlternativeName.NameType) -> [String] {
-        certificate._subjectAlternativeNames().filter { $0.nameType == type }
-            .compactMap { String(validating: Array($0.contents), as: UTF8.self) }
+    private func alternativeNames(_ field: Field) -> [String] {
+        PEMBlock.gather { aviary_certificate_names(pointer, $0, $1) }.blocks
+            .filter { $0.label == field.rawValue }
+            .compactMap { String(validating: $0.bytes, as: UTF8.self) }
     }
 
     /// The most specific part first; nothing unless all of it can be read.

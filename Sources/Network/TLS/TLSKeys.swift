@@ -1,8 +1,7 @@
-internal import CCertificates
+internal import COpenSSL
 internal import CoreTypes
 package import Logging
 package import NIOCore
-internal import NIOSSL
 internal import PosixIO
 
 /// The keys of one end and whom it trusts, as its files were at one moment.
@@ -10,8 +9,7 @@ internal import PosixIO
 /// What lets a client resume a session belongs to this value: after any change of the files everybody is judged anew.
 package final class TLSKeys: Sendable {
     package let settings: TLSSettings
-    let accepting: NIOSSLContext
-    let dialling: NIOSSLContext
+    let contexts: TLSContexts
     private let own: ShownCertificate?
     private let trust = Trust()
 
@@ -36,48 +34,26 @@ package final class TLSKeys: Sendable {
         if let store = settings.trust { try trust.add(try read(store, wantsKey: false).certificates, of: store.path) }
         if let path = settings.revocationPath { try trust.revoke(files[path] ?? [], of: path) }
         let keys = try settings.keys.map { try read($0, wantsKey: true) }
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.minimumTLSVersion = settings.ciphers.isEmpty ? .tlsv13 : .tlsv12
-        configuration.maximumTLSVersion = settings.allowsVersion13 ? .tlsv13 : .tlsv12
-        if !settings.ciphers.isEmpty { configuration.cipherSuites = settings.ciphers.joined(separator: ":") }
-        // `refusal` judges certificates; the system's authorities have no say.
-        configuration.trustRoots = .certificates([])
-        configuration.certificateVerification = .noHostnameVerification
-        // Frames say where they end, so nobody needs the other end's farewell.
-        configuration.shutdownTimeout = .zero
-        configuration.privateKey = keys?.key.map { .privateKey($0) }
-        do {
-            let chain = try (keys?.certificates ?? []).map { try NIOSSLCertificate(bytes: $0 + [0], format: .der) }
-            configuration.certificateChain = chain.map { .certificate($0) }
-            own = try chain.first.map(ShownCertificate.init)
-            dialling = try NIOSSLContext(configuration: configuration)
-            if settings.clientCertificate == .want { configuration.certificateVerification = .optionalVerification }
-            if settings.clientCertificate == .none { configuration.certificateVerification = .none }
-            accepting = try NIOSSLContext(configuration: configuration)
-        } catch {
-            throw TLSError(
-                "\(settings.keys?.path ?? "TLS"): its first certificate must be that of its key, RSA or elliptic (\(error))"
-            )
-        }
+        contexts = try TLSContexts(settings, keys)
+        own = keys?.certificates.first.flatMap { ShownCertificate(der: $0) }
     }
 
     /// Until the own certificate expires.
     package var secondsLeft: Int64? { own.map { $0.expirySeconds - WallClock.now.rawValue / 1_000 } }
 
-    /// Why certificates are not taken, the holder's first; nil if they are.
-    func refusal(of chain: [ShownCertificate], isOfServer: Bool) -> String? {
-        let bytes = chain.flatMap(\.der)
-        return aviary_trust_refusal(trust.pointer, bytes, bytes.count, isOfServer).map { String(cString: $0) }
+    /// Why a peer's `aviary_chain` is refused; nil if it is valid.
+    func refusal(ofChain chain: OpaquePointer, isOfServer: Bool) -> String? {
+        aviary_trust_refusal(trust.pointer, chain, isOfServer).map { String(cString: $0) }
     }
 
     package func hasRevoked(_ certificate: ShownCertificate) -> Bool {
-        aviary_trust_has_revoked(trust.pointer, certificate.der, certificate.der.count)
+        aviary_trust_has_revoked(trust.pointer, certificate.pointer)
     }
 
     /// Whether a certificate is for a name or an address. Nothing is looked up: who answers for names has no say.
     package func finds(host: String, in certificate: ShownCertificate) -> Bool {
         let name = host.hasSuffix(".") ? String(host.dropLast()) : host
-        return aviary_trust_finds_host(trust.pointer, certificate.der, certificate.der.count, name)
+        return aviary_trust_finds_host(trust.pointer, certificate.pointer, name)
     }
 }
 
@@ -105,7 +81,7 @@ extension WatchedFiles<TLSKeys> {
     }
 }
 
-// Sendable because one thread fills it before others have it, and BoringSSL has a lock for what it remembers later.
+// Sendable because one thread fills it before others have it, and OpenSSL has a lock for what it remembers later.
 private final class Trust: @unchecked Sendable {
     let pointer = aviary_trust_new()
 

@@ -55,7 +55,10 @@ final class ServerOpening {
     }
 
     /// The server is about to close: nobody may ask it any more.
-    func forgetServer() { server = nil }
+    func forgetServer() {
+        server = nil
+        waker.connect(to: nil)
+    }
 
     /// Whether there is no replica before others were heard of.
     var isForming: Bool { peers?.isForming ?? false }

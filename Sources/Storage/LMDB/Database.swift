@@ -17,7 +17,7 @@ package struct DatabaseStatistics: Equatable, Sendable {
     package var depth: Int
     package var branchPageCount: Int
     package var leafPageCount: Int
-    /// Pages of values that do not fit beside others; this house keeps its rows short enough to have none.
+    /// Pages of values that do not fit beside others; the store's rows need none under LMDB 0.9.
     package var overflowPageCount: Int
     package var entryCount: Int
 
@@ -43,10 +43,9 @@ package struct DatabaseStatistics: Equatable, Sendable {
     var start: UInt = 0
     var end = UInt.max
     var pageByteCount: UInt = 4_096
+    var pageHeaderByteCount: UInt = 16
     /// A write transaction keeps the pages it changed in memory of its own: what lies there is right.
     var isElsewhereAllowed = false
-
-    private static let pageHeaderByteCount: UInt = 16
 
     /// Whether a value lies within a page, or from the start of a page on within the file (an overflow page).
     @inline(__always)
@@ -55,7 +54,7 @@ package struct DatabaseStatistics: Equatable, Sendable {
         let byteCount = unsafe UInt(value.mv_size)
         guard address >= start, address < end else { return isElsewhereAllowed || byteCount == 0 }
         let offset = (address &- start) & (pageByteCount - 1)
-        return offset + byteCount <= pageByteCount || (offset == Self.pageHeaderByteCount && byteCount <= end - address)
+        return offset + byteCount <= pageByteCount || (offset == pageHeaderByteCount && byteCount <= end - address)
     }
 }
 

@@ -27,15 +27,17 @@ extension Environment {
 
     /// Where values of a transaction that begins now may lie.
     var valueBounds: ValueBounds {
-        guard let map = unsafe map else {
-            // Where a page of the file begins is known only if it begins one of the machine.
-            let isAligned = pageByteCount <= Self.machinePageByteCount
-            return isAligned
-                ? ValueBounds(pageByteCount: UInt(pageByteCount)) : ValueBounds(end: 0, isElsewhereAllowed: true)
+        var bounds = ValueBounds(
+            pageByteCount: UInt(pageByteCount), pageHeaderByteCount: UInt(format.pageHeaderByteCount))
+        if let map = unsafe map {
+            bounds.start = UInt(bitPattern: map)
+            bounds.end = bounds.start + UInt(min(information.usedByteCount, mapByteCount))
+        } else if pageByteCount > Self.machinePageByteCount {
+            // Without the map's address, a file page can be located only if it starts a machine page.
+            bounds.end = 0
+            bounds.isElsewhereAllowed = true
         }
-        let start = UInt(bitPattern: map)
-        let byteCount = min(information.usedByteCount, mapByteCount)
-        return ValueBounds(start: start, end: start + UInt(byteCount), pageByteCount: UInt(pageByteCount))
+        return bounds
     }
 
     /// The same for a write transaction. Without the map's address nothing can be told apart, so anything goes.

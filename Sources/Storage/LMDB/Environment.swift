@@ -18,6 +18,7 @@ internal import Synchronization
     let pointer: OpaquePointer
     /// The data file.
     package let path: String
+    let format: FileFormat
     /// Address space reserved, in bytes.
     package let mapByteCount: Int
     /// Bytes of a page of the file: what a page of the machine had that made it.
@@ -35,11 +36,12 @@ internal import Synchronization
     /// A new file is neither durable nor even valid after a crash before its first commit: whoever makes one does so
     /// under a temporary name.
     package static func open(_ path: String, options: EnvironmentOptions = .init()) throws(LMDBError) -> Environment {
+        let format = try FileFormat.linked(for: path)
         let identity = try EnvironmentIdentity(of: path)
         guard EnvironmentIdentity.enter(identity) else { throw LMDBError(.openTwice, "open", path: path) }
         do throws(LMDBError) {
             let pointer = unsafe try openedEnvironment(path, options)
-            return unsafe Environment(pointer, path: path, identity: identity)
+            return unsafe Environment(pointer, path: path, format: format, identity: identity)
         } catch {
             EnvironmentIdentity.leave(identity)
             throw error
@@ -51,13 +53,14 @@ internal import Synchronization
         EnvironmentIdentity.contains(try EnvironmentIdentity(of: path))
     }
 
-    private init(_ pointer: OpaquePointer, path: String, identity: EnvironmentIdentity) {
+    private init(_ pointer: OpaquePointer, path: String, format: FileFormat, identity: EnvironmentIdentity) {
         var information = unsafe MDB_envinfo()
         unsafe mdb_env_info(pointer, &information)
         var statistics = MDB_stat()
         unsafe mdb_env_stat(pointer, &statistics)
         unsafe self.pointer = pointer
         self.path = path
+        self.format = format
         self.identity = identity
         mapByteCount = unsafe information.me_mapsize
         pageByteCount = Int(statistics.ms_psize)
@@ -109,7 +112,7 @@ internal import Synchronization
 /// How an environment is opened. There is no option that trades durability for speed: a commit is always synced.
 package struct EnvironmentOptions: Sendable {
     /// Address space to reserve, which is also the largest the file can grow; less where it does not fit. It costs no
-    /// memory: LMDB 0.9 cannot enlarge a map while transactions are open, so it is made large once.
+    /// memory: LMDB cannot enlarge a map while transactions are open, so it is made large once.
     package var mapByteCount = 1 << 40
     /// Named databases.
     package var databaseCountMax = 8

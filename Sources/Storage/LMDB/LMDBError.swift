@@ -9,6 +9,8 @@ package struct LMDBError: Error, Equatable, Sendable, CustomStringConvertible {
         case badReaderSlot, badTransaction, badValueSize, badDatabase
         /// This process has the environment open already.
         case openTwice
+        /// The linked library writes a file format that the store cannot check.
+        case unsupportedLibrary(LibraryVersion)
         /// An error number of the system.
         case system(Int32)
     }
@@ -54,6 +56,10 @@ extension LMDBError.Kind {
         case MDB_BAD_TXN: self = .badTransaction
         case MDB_BAD_VALSIZE: self = .badValueSize
         case MDB_BAD_DBI: self = .badDatabase
+        // Codes of LMDB 1.0, which the header of 0.9 lacks. Each maps to what 0.9 returns in the same situation.
+        case -30_779: self = .corrupted  // MDB_PROBLEM
+        case -30_772: self = .system(EIO)  // MDB_SHORT_WRITE
+        case -30_770: self = .system(EACCES)  // MDB_IS_READONLY
         default: self = .system(code)
         }
     }
@@ -75,7 +81,7 @@ extension LMDBError.Kind {
         case .corrupted: "a page is not of the kind it must be; verify the store and rebuild it"
         case .fatal:
             "an earlier commit failed while its last page was written; close the environment and open it again"
-        case .versionMismatch: "the file's format is not the one of LMDB 0.9; use the version that wrote it"
+        case .versionMismatch: "the file has the format of another LMDB release; use the release that wrote it"
         case .notAnEnvironment: "not an LMDB file, or its first two pages are damaged; rebuild the store"
         case .mapFull: "the reserved address space is full; open with a larger map"
         case .databasesFull: "more named databases than reserved at open"
@@ -87,9 +93,10 @@ extension LMDBError.Kind {
         case .incompatible: "the database was made with other options"
         case .badReaderSlot: "the reader slot belongs to another thread or process"
         case .badTransaction: "the transaction cannot go on after an earlier error; begin a new one"
-        case .badValueSize: "the key is empty or longer than 511 bytes, or the value is too long"
+        case .badValueSize: "the key is empty or too long, or the value is too long"
         case .badDatabase: "the database was closed or changed by another transaction"
         case .openTwice: "this process has the environment open already; use that one"
+        case .unsupportedLibrary(let version): "LMDB \(version) is not supported, because its file format is unknown"
         case .system(let code): unsafe String(cString: aviary_lmdb_error_text(code))
         }
     }

@@ -33,6 +33,15 @@ struct StoreDatabases: Sendable {
         chunks = try transaction.makeDatabase(named: Self.chunksName)
         system = try transaction.makeDatabase(named: Self.systemName)
     }
+
+    subscript(name: String) -> Database? {
+        switch name {
+        case Self.nodesName: nodes
+        case Self.chunksName: chunks
+        case Self.systemName: system
+        default: nil
+        }
+    }
 }
 
 /// Where the pieces of large data lie: node id and number of the piece, both big-endian, so that they are one range.
@@ -41,7 +50,7 @@ enum ChunkKey {
     static let prefixByteCount = 8
     static let byteCount = prefixByteCount + 2
 
-    /// Bytes of one piece: two fill a page of 4096 to the last byte.
+    /// Bytes of one piece: under LMDB 0.9, two fill a page of 4096 to the last byte.
     ///
     /// A page has 4080 bytes for nodes; each costs 8 bytes of header, 2 of pointer and 10 of key. Anything longer than
     /// this goes to overflow pages, of which LMDB needs contiguous runs. Measured bytes of file for each byte of data of

@@ -23,6 +23,10 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
         case damagedSnapshot
         /// Written by a newer version of this software.
         case newerVersion(UInt32)
+        /// The linked LMDB is a release that is not supported. This says nothing about the file.
+        case unsupportedLibrary
+        /// The file has the format of the other supported LMDB release, and a read-only open cannot convert it.
+        case needsConversion
         /// The file is something else.
         case notAStore
         /// This process has it open already.
@@ -61,6 +65,9 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
         case .damaged: StoreError.rebuildRemedy
         case .damagedSnapshot: "use another snapshot"
         case .newerVersion: "use the version that wrote it, or a newer one"
+        case .unsupportedLibrary: "install LMDB 0.9 or 1.0 and link this program against it; the data is unchanged"
+        case .needsConversion:
+            "start the server (or open the embedded store) once to convert it, or use a build linked against that LMDB"
         case .notAStore: "check the path, or rebuild the store from the newest snapshot and the log"
         case .inUse: "use the store that is open"
         case .cancelled: "start it again when there is time"
@@ -76,6 +83,7 @@ extension StoreError {
         switch error.kind {
         case .openTwice: kind = .inUse
         case .mapFull: kind = .mapFull
+        case .unsupportedLibrary: kind = .unsupportedLibrary
         case .fatal: kind = .fenced
         case .notAnEnvironment: kind = .notAStore
         case .system(let code) where StoreError.spaceCodes.contains(code): kind = .outOfSpace

@@ -55,7 +55,7 @@ extension ZnodeStore {
         _ file: any File, _ meta: MetaPage, _ pace: VerifyPace, into report: inout VerifyReport
     ) throws(StoreError) {
         var progress = VerifyProgress()
-        let pages = try PageAudit.run(file, meta) { pageCount, byteCount in
+        let pages = try PageAudit.run(file, meta, visitRow: nil) { pageCount, byteCount in
             progress.pageCount += pageCount
             progress.byteCount = byteCount
             return pace.afterStep?(progress) ?? true

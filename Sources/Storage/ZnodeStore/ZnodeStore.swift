@@ -16,6 +16,8 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
     let directory: FilePath
     let options: ZnodeStoreOptions
     let fileSystem: any FileSystem
+    /// For the server log; nil unless this open converted the file.
+    package let conversionNotice: String?
     let readers = ReaderRegistry()
     let residency: Residency
     let state = Mutex(State())
@@ -34,7 +36,8 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
     /// The data file.
     package var path: String { environment.path }
 
-    /// Opens the store of a directory, which exists; makes an empty one where there is none.
+    /// Opens the store of a directory, which exists; makes an empty one where there is none, and converts one that
+    /// the other supported LMDB release wrote.
     ///
     /// The pages of a file of at most `Limits.auditedAtOpenByteCountMax`, or as many as the options say, are all read and
     /// checked first (about 30 ms for 64 MiB). Beyond that it costs a few system calls, whatever the size: nothing is read
@@ -47,20 +50,47 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
     ) throws(StoreError) -> ZnodeStore {
         try checkNotOpen(directory, "open")
         let data = StoreFiles.data(in: directory)
+        let foreign = try foreignFormat(in: directory, options.fileSystem)
         if !options.isReadOnly {
             try StoreMaker.removeTemporary(in: directory)
             let isThere = try StoreError.ofFiles { () throws(FileError) in try RealFileSystem().exists(data) }
             if !isThere { try StoreMaker.makeEmpty(in: directory) }
+            if foreign != nil { try StoreConversion.run(in: directory, options.fileSystem) }
         }
         try checkPages(in: directory, byteCountMax: options.pagesCheckedByteCountMax, options.fileSystem)
+        if options.isReadOnly, foreign != nil { try checkLibrary(for: directory, options.fileSystem) }
         let environment = try StoreError.ofLMDB { () throws(LMDBError) in
             try Environment.open(data.string, options: environmentOptions(options, data))
         }
-        return try ZnodeStore(environment, directory, options)
+        return try ZnodeStore(environment, directory, options, convertedFrom: foreign)
+    }
+
+    /// Checks that the linked LMDB is supported and can read the store of a directory without a conversion.
+    ///
+    /// Offline tools call this first, so that they never report a mismatch as corruption.
+    ///
+    /// - Throws: `.needsConversion` only for a file that can be converted; `.damaged` for one that cannot.
+    package static func checkLibrary(for directory: FilePath, _ fileSystem: any FileSystem) throws(StoreError) {
+        guard let format = try foreignFormat(in: directory, fileSystem) else { return }
+        try checkPages(in: directory, byteCountMax: .max, fileSystem)
+        throw StoreError(
+            .needsConversion, StoreFiles.data(in: directory).string,
+            "the store was written by \(format), and this program uses LMDB \(LibraryVersion.linked)")
+    }
+
+    /// The format of the store's file if it is not that of the linked LMDB. Nil too for a missing or unreadable file,
+    /// which the callers report when they read it.
+    private static func foreignFormat(
+        in directory: FilePath, _ fileSystem: any FileSystem
+    ) throws(StoreError) -> FileFormat? {
+        let data = StoreFiles.data(in: directory)
+        let linked = try StoreError.ofLMDB { () throws(LMDBError) in try FileFormat.linked(for: data.string) }
+        guard let file = try? fileSystem.open(data, []), let meta = try? MetaPage.read(file) else { return nil }
+        return meta.format.file == linked ? nil : meta.format.file
     }
 
     private init(
-        _ environment: Environment, _ directory: FilePath, _ options: ZnodeStoreOptions
+        _ environment: Environment, _ directory: FilePath, _ options: ZnodeStoreOptions, convertedFrom: FileFormat?
     ) throws(StoreError) {
         let path = environment.path
         let found = try StoreError.ofLMDB { () throws(LMDBError) in try StoreDatabases(environment) }
@@ -71,6 +101,9 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         self.databases = databases
         self.directory = directory
         self.options = options
+        conversionNotice = convertedFrom.map {
+            "\(path): converted the store from the file format of \($0) to that of LMDB \(LibraryVersion.linked)"
+        }
         fileSystem = options.fileSystem
         let memory = AllowedMemory.byteCount ?? 0
         residency = Residency(

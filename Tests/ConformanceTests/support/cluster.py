@@ -1,32 +1,10 @@
 """A cluster of aviaryd on 127.0.0.1: each replica a process, killed, stopped, continued and restarted by its id."""
 
 import pathlib
-import random
-import socket
 
-from .server import Aviary, four_letter_word, wait_until
-
-#: Below the range that the system takes ports of outgoing connections from: a client that looks for a dead replica
-#: must not take its port, or even connect to itself.
-PORTS = range(15_000, 32_000)
+from .server import Aviary, four_letter_word, free_ports, wait_until
 
 SERVING_MODES = ("leader", "follower", "observer")
-
-
-def free_ports(count: int) -> list[int]:
-    """Ports of 127.0.0.1 that nobody listens on, none twice."""
-    found: list[int] = []
-    for port in random.SystemRandom().sample(PORTS, 40 + 10 * count):
-        with socket.socket() as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        found.append(port)
-        if len(found) == count:
-            return found
-    raise AssertionError("no free ports")
 
 
 class Replica(Aviary):
@@ -187,5 +165,3 @@ class Cluster:
             if replica.is_running:
                 replica.resume() if replica.is_stopped else None
                 replica.kill()
-
-

@@ -5,6 +5,7 @@ Both listen on a free port of 127.0.0.1, keep their data in a folder of the test
 
 import os
 import pathlib
+import random
 import re
 import shutil
 import signal
@@ -21,17 +22,37 @@ START_SECONDS = 60.0
 STOP_SECONDS = 30.0
 #: Before a command: it is killed when the tests are, however they end.
 ENDS_WITH_THE_TESTS = ["setpriv", "--pdeathsig", "KILL", "--"]
+#: Below the range that the system takes ports of outgoing connections from: a client that looks for a dead replica
+#: must not take its port, or even connect to itself.
+#: Each parallel worker has its own share, so that none takes the port of another's stopped server.
+PORTS = range(15_000, 32_000)[
+    int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:]) :: int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+]
 
 
 class ServerFailure(AssertionError):
     """A server that did not start, or did not stop, with what it printed."""
 
 
+def free_ports(count: int) -> list[int]:
+    """Ports of 127.0.0.1 that nobody listens on, none twice."""
+    found: list[int] = []
+    for port in random.SystemRandom().sample(PORTS, 40 + 10 * count):
+        with socket.socket() as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            try:
+                probe.bind(("127.0.0.1", port))
+            except OSError:
+                continue
+        found.append(port)
+        if len(found) == count:
+            return found
+    raise AssertionError("no free ports")
+
+
 def free_port() -> int:
     """A port of 127.0.0.1 that nobody listens on."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+    return free_ports(1)[0]
 
 
 def wait_until(condition, seconds: float, what: str, pause: float = 0.02):

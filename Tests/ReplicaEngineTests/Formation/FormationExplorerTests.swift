@@ -11,21 +11,28 @@ struct FormationExplorerTests {
     }
 
     @Test("a crash between any two steps changes nothing about that")
-    func crash() {
+    func crashCampaign() {
         let explorer = FormationExplorer(FormationWorld(crashes: 1, wipes: 0))
         #expect(explorer.flaw == nil)
     }
 
     @Test("a directory lost between any two steps is never counted for the one that it was")
-    func wipe() {
+    func wipeCampaign() {
         let explorer = FormationExplorer(FormationWorld(crashes: 0, wipes: 1))
         #expect(explorer.flaw == nil)
     }
 
     @Test(
         "one that served alone gets company, whoever it is, and whatever fails meanwhile", arguments: [(0, 1), (2, 0)])
-    func alone(replica: Int, wipes: Int) {
+    func aloneCampaign(replica: Int, wipes: Int) {
         let explorer = FormationExplorer(FormationWorld(crashes: 1 - wipes, wipes: wipes, alone: replica))
+        #expect(explorer.flaw == nil)
+        #expect(explorer.restCount > 0)
+    }
+
+    @Test("a standalone server forms a cluster with two empty ones, whatever its ID", arguments: [0, 2])
+    func alone(replica: Int) {
+        let explorer = FormationExplorer(FormationWorld(crashes: 0, wipes: 0, alone: replica))
         #expect(explorer.flaw == nil)
         #expect(explorer.restCount > 0)
     }

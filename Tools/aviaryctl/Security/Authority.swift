@@ -1,9 +1,8 @@
-import Crypto
+import CoreTypes
 import FoundationEssentials
 import Login
 import PosixIO
-import SwiftASN1
-import X509
+import TLS
 
 /// A key that signs the certificates of one cluster and its clients.
 struct Authority {
@@ -27,79 +26,39 @@ struct Authority {
         }
     }
 
-    private static let day: TimeInterval = 86_400
+    private static let day: Int64 = 86_400
 
-    private let key: Certificate.PrivateKey
-    private let certificate: Certificate
+    private let signer: CertificateAuthority
+    private let now = WallClock.now.rawValue / 1_000
 
     /// Reads it, or makes and writes it.
     init(_ file: SecretFile, mayBeNew: Bool) throws {
-        if let text = try file.read() {
-            guard let blocks = try? PEMDocument.parseMultiple(pemString: text), blocks.count == 2,
-                let key = try? Certificate.PrivateKey(pemDocument: blocks[0]),
-                let certificate = try? Certificate(pemDocument: blocks[1]), certificate.publicKey == key.publicKey,
-                certificate.notValidAfter > Date()
-            else {
-                throw file.failure("it must hold a key and then its certificate, which has not expired", status: 65)
-            }
-            (self.key, self.certificate) = (key, certificate)
-            return
+        if try file.read() == nil {
+            guard mayBeNew else { throw file.failure("it is missing beside ca.pem: put it back, or name a new folder") }
+            // Two authorities are trusted side by side while one takes the place of the other.
+            let made = try CertificateAuthority.make(
+                commonName: "Aviary authority \(randomSecret().prefix(8))",
+                validity: (now - Self.day)...(now + 20 * 365 * Self.day))
+            try file.write(made.key + made.certificate)
         }
-        guard mayBeNew else { throw file.failure("it is missing beside ca.pem: put it back, or name a new folder") }
-        let key = Certificate.PrivateKey(P256.Signing.PrivateKey())
-        // Two authorities are trusted side by side while one takes the place of the other.
-        let name = try DistinguishedName { CommonName("Aviary authority \(randomSecret().prefix(8))") }
-        let extensions = try Certificate.Extensions {
-            Critical(BasicConstraints.isCertificateAuthority(maxPathLength: 0))
-            Critical(KeyUsage(keyCertSign: true, cRLSign: true))
-            SubjectKeyIdentifier(hash: key.publicKey)
+        guard let signer = CertificateAuthority(pem: try file.read() ?? ""), signer.expirySeconds > now else {
+            throw file.failure("it must hold a key and then its certificate, which has not expired", status: 65)
         }
-        self.key = key
-        certificate = try Certificate(
-            version: .v3, serialNumber: Self.newNumber(), publicKey: key.publicKey, notValidBefore: Date() - Self.day,
-            notValidAfter: Date() + 20 * 365 * Self.day, issuer: name, subject: name, extensions: extensions,
-            issuerPrivateKey: key)
-        try file.write(try key.serializeAsPEM().pemString + "\n" + certificateText)
+        self.signer = signer
     }
 
-    /// The library's own have 21 bytes half of the time, one more than RFC 5280 and some tools allow.
-    private static func newNumber() -> Certificate.SerialNumber {
-        SymmetricKey(size: .bits128).withUnsafeBytes { .init(bytes: [1] + Array($0)) }
-    }
-
-    var certificateText: String {
-        get throws { try certificate.serializeAsPEM().pemString + "\n" }
-    }
+    var certificateText: String { signer.certificateText }
 
     /// A new key and its certificate as PEM, and when that ends. It began yesterday: clocks differ.
     func issue(to holder: Holder, days: Int) throws -> (key: String, certificate: String, expiry: String) {
-        let own = Certificate.PrivateKey(P256.Signing.PrivateKey())
-        var (usages, names): ([ExtendedKeyUsage.Usage], [GeneralName]) = ([.clientAuth], [])
+        var names: [CertificateAuthority.Name] = []
         if case .server(let number, let hosts) = holder {
-            usages.append(.serverAuth)
-            names = hosts.map { host in
-                HostAddress(host).map { .ipAddress(.init(contentBytes: $0.bytes[...])) } ?? .dnsName(host)
-            }
-            names.append(.uniformResourceIdentifier("urn:aviary:server:\(number)"))
+            names = hosts.map { host in HostAddress(host).map { .address($0.bytes) } ?? .dns(host) }
+            names.append(.uri("urn:aviary:server:\(number)"))
         }
-        let (usage, signer) = (try ExtendedKeyUsage(usages), try certificate.extensions.subjectKeyIdentifier)
-        let extensions = try Certificate.Extensions {
-            Critical(BasicConstraints.notCertificateAuthority)
-            Critical(KeyUsage(digitalSignature: true))
-            usage
-            SubjectKeyIdentifier(hash: own.publicKey)
-            AuthorityKeyIdentifier(keyIdentifier: signer?.keyIdentifier)
-            if !names.isEmpty { SubjectAlternativeNames(names) }
-        }
-        let end = min(Date() + Double(days) * Self.day, certificate.notValidAfter)
-        let made = try Certificate(
-            version: .v3, serialNumber: Self.newNumber(), publicKey: own.publicKey, notValidBefore: Date() - Self.day,
-            notValidAfter: end,
-            issuer: certificate.subject, subject: try DistinguishedName { CommonName(holder.name) },
-            extensions: extensions,
-            issuerPrivateKey: key)
-        return (
-            try own.serializeAsPEM().pemString + "\n", try made.serializeAsPEM().pemString + "\n", end.ISO8601Format()
-        )
+        let end = min(now + Int64(days) * Self.day, signer.expirySeconds)
+        let made = try signer.issue(
+            commonName: holder.name, names: names, isServer: !names.isEmpty, validity: (now - Self.day)...end)
+        return (made.key, made.certificate, Date(timeIntervalSince1970: Double(end)).ISO8601Format())
     }
 }

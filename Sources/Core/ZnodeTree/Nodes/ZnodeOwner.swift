@@ -19,18 +19,15 @@ package struct ZnodeOwner: RawRepresentable, Hashable, Sendable {
     @inlinable
     package static var container: ZnodeOwner { ZnodeOwner(rawValue: 0x8000_0000_0000_0000) }
 
-    /// The longest time to live, 40 bits of milliseconds: almost 35 years.
-    package static let ttlMillisecondsMax: Int64 = 0xFF_FFFF_FFFF
-
     private static let extendedMask: UInt64 = 0xFF00_0000_0000_0000
 
     /// An ephemeral of a session.
     @inlinable
     package init(_ session: SessionID) { self.init(rawValue: session.rawValue) }
 
-    /// A znode with a time to live; nil unless it is 1 to `ttlMillisecondsMax`.
+    /// A znode with a time to live; nil unless it is 1 to `Limits.ttlMillisecondsMax`.
     package init?(ttlMilliseconds: Int64) {
-        guard ttlMilliseconds > 0, ttlMilliseconds <= ZnodeOwner.ttlMillisecondsMax else { return nil }
+        guard ttlMilliseconds > 0, ttlMilliseconds <= Limits.ttlMillisecondsMax else { return nil }
         self.init(rawValue: ZnodeOwner.extendedMask | UInt64(ttlMilliseconds))
     }
 

@@ -1,4 +1,4 @@
-import Crypto
+import Cryptography
 
 /// What shows that its sender knows the secret and saw exactly these two greetings in this connection: HMAC-SHA256,
 /// keyed with the secret, over the sender's side and both greetings, the dialler's first.
@@ -31,12 +31,11 @@ enum Proof {
     }
 
     static func code(of side: Side, greetings: [UInt8], secret: [UInt8]?) -> [UInt8] {
-        Array(HMAC<SHA256>.authenticationCode(for: side.label + greetings, using: SymmetricKey(data: secret ?? [])))
+        authenticationCode(for: side.label + greetings, key: secret ?? [])
     }
 
     /// Takes as long wherever the code is wrong.
     static func isValid(_ code: [UInt8], of side: Side, greetings: [UInt8], secret: [UInt8]?) -> Bool {
-        HMAC<SHA256>.isValidAuthenticationCode(
-            code, authenticating: side.label + greetings, using: SymmetricKey(data: secret ?? []))
+        areEqualInConstantTime(code, Self.code(of: side, greetings: greetings, secret: secret))
     }
 }

@@ -53,7 +53,7 @@ enum Refusal: Equatable {
         case .notLoopback: "not loopback"
         case .cutShort: "cut short"
         case .unreachable: "unreachable"
-        // Those of BoringSSL and of `TLSEvent`, before the name of a holder.
+        // Those of OpenSSL and of `TLSEvent`, before the name of a holder.
         case .tls(let reason): "TLS " + reason.prefix(19)
         }
     }

@@ -1,4 +1,4 @@
-internal import Crypto
+internal import Cryptography
 
 /// Turns an auth packet into the identities that it proves.
 ///
@@ -17,8 +17,8 @@ struct Authenticator {
         switch scheme {
         case Authenticator.digest:
             let id = Authenticator.digestIdentity(of: credentials)
-            // Digests are compared in constant time.
-            if let superDigest, SHA256.hash(data: id) == SHA256.hash(data: superDigest) {
+            // Hashed first, so that the time does not reveal the length either.
+            if let superDigest, areEqualInConstantTime(Digest.sha256.hash(id), Digest.sha256.hash(superDigest)) {
                 guard identities.add(ClientIdentities.Identity(scheme: Authenticator.superScheme, id: [])) else {
                     return false
                 }
@@ -42,7 +42,7 @@ struct Authenticator {
     static func digestIdentity(of credentials: [UInt8]) -> [UInt8] {
         let colon = UInt8(ascii: ":")
         let user = credentials.prefix { $0 != colon }
-        return Array(user) + [colon] + Base64.encode(Insecure.SHA1.hash(data: credentials))
+        return Array(user) + [colon] + Base64.encode(Digest.sha1.hash(credentials))
     }
 
     private static let digest = Array("digest".utf8)

@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import LMDB
 internal import PosixIO
 internal import SystemPackage
 
@@ -22,9 +23,13 @@ struct PageAudit {
         var lostPageCount = 0
     }
 
+    /// Receives each row of the named databases, in key order within a database.
+    typealias RowVisitor = (_ database: String, _ key: RawSpan, _ value: RawSpan) throws(StoreError) -> Void
+
     private let file: any File
     private let path: String
     private let meta: MetaPage
+    private var format: PageFormat { meta.format }
     private let pageByteCount: Int
     /// Whole pages that the file has.
     private let filePageCount: UInt64
@@ -32,11 +37,12 @@ struct PageAudit {
     /// Free pages behind the end of the file: given out and taken back by one transaction, LMDB never wrote them.
     private var unwritten: Set<UInt64> = []
     private var pages: [AlignedBuffer] = []
-    private var databases: [DatabaseRecord] = []
+    private var databases: [(name: String, record: DatabaseRecord)] = []
     private var report = Report()
     /// Called now and then with the pages and bytes read since; false gives up.
     private let afterPages: (Int, Int) -> Bool
     private var pagesSinceCall = 0
+    private var visitRow: RowVisitor?
 
     private static let pagesPerCall = 256
 
@@ -45,14 +51,18 @@ struct PageAudit {
     /// - Throws: `.damaged` at the first page that is not in order; `.failed` when the file cannot be read for a reason
     ///   that is not the disk's.
     static func run(
-        _ file: any File, _ meta: MetaPage, afterPages: @escaping (Int, Int) -> Bool = { _, _ in true }
+        _ file: any File, _ meta: MetaPage, visitRow: RowVisitor? = nil,
+        afterPages: @escaping (Int, Int) -> Bool = { _, _ in true }
     ) throws(StoreError) -> Report {
         let byteCount = try StoreError.ofFiles { () throws(FileError) in try file.byteCount() }
         var audit = PageAudit(file, meta, fileByteCount: byteCount, afterPages: afterPages)
         try audit.walk(meta.free, "list of free pages")
         try audit.walk(meta.main, "list of databases")
         let named = audit.databases
-        for (number, record) in named.enumerated() { try audit.walk(record, "database \(number)") }
+        audit.visitRow = visitRow
+        for (number, database) in named.enumerated() {
+            try audit.walk(database.record, "database \(number)", database: database.name)
+        }
         try audit.checkEnd()
         audit.report.usedPageCount = audit.seen.count + audit.unwritten.count - audit.report.freePageCount
         audit.report.lostPageCount =
@@ -89,13 +99,14 @@ extension PageAudit {
         var entryCount: UInt64 = 0
     }
 
-    private mutating func walk(_ record: DatabaseRecord, _ name: String) throws(StoreError) {
+    private mutating func walk(_ record: DatabaseRecord, _ name: String, database: String = "") throws(StoreError) {
         var totals = Totals()
         if !record.isEmpty {
             guard record.depth >= 1, Int(record.depth) <= PageFormat.depthMax else {
                 throw StoreError(.damaged, path, "\(name): depth \(record.depth)")
             }
-            let bounds = KeyBounds(name: name, isFreeList: record == meta.free, isMain: record == meta.main)
+            let bounds = KeyBounds(
+                name: name, database: database, isFreeList: record == meta.free, isMain: record == meta.main)
             try visit(record.root, level: 1, depth: Int(record.depth), bounds, nil, nil, &totals)
         }
         guard totals.branchPageCount == record.branchPageCount, totals.leafPageCount == record.leafPageCount,
@@ -110,7 +121,10 @@ extension PageAudit {
 
     /// What is the same for all pages of one tree.
     private struct KeyBounds {
+        /// For messages.
         var name: String
+        /// The name under which LMDB lists the tree; empty for its own two.
+        var database: String
         var isFreeList: Bool
         var isMain: Bool
 
@@ -160,7 +174,7 @@ extension PageAudit {
                 try visit(node.child, level: level + 1, depth: depth, tree, below, above, &totals)
             }
         }
-        let upperEnd = Int(page.integer(at: PageFormat.upperOffset, UInt16.self))
+        let upperEnd = format.position(in: page, at: format.upperOffset)
         guard byteCount == pageByteCount - upperEnd else {
             throw damage(number, tree.name, "its entries do not fill the space that is claimed for them")
         }
@@ -183,27 +197,35 @@ extension PageAudit {
     private func checkHeader(
         _ page: RawSpan, _ number: UInt64, isLeaf: Bool, _ name: String
     ) throws(StoreError) -> Int {
-        let lower = Int(page.integer(at: PageFormat.lowerOffset, UInt16.self))
-        let upper = Int(page.integer(at: PageFormat.upperOffset, UInt16.self))
-        guard page.integer(at: 0, UInt64.self) == number else { throw damage(number, name, "it has another number") }
-        let flags: UInt16 = page.integer(at: PageFormat.flagsOffset)
+        let lower = format.position(in: page, at: format.lowerOffset)
+        let upper = format.position(in: page, at: format.upperOffset)
+        try checkOrigin(page, number, name)
+        let flags: UInt16 = page.integer(at: format.flagsOffset)
         guard flags == (isLeaf ? PageFormat.Flag.leaf : PageFormat.Flag.branch) else {
             throw damage(number, name, "it is of kind \(flags)")
         }
-        guard lower >= PageFormat.headerByteCount, lower % 2 == 0, lower <= upper, upper <= pageByteCount else {
+        guard lower >= format.headerByteCount, lower % 2 == 0, lower <= upper, upper <= pageByteCount else {
             throw damage(number, name, "its free space is claimed from \(lower) to \(upper)")
         }
-        let count = (lower - PageFormat.headerByteCount) / 2
+        let count = (lower - format.headerByteCount) / 2
         guard count >= (isLeaf ? 1 : 2) else { throw damage(number, name, "it has \(count) entries") }
         return count
+    }
+
+    private func checkOrigin(_ page: RawSpan, _ number: UInt64, _ name: String) throws(StoreError) {
+        guard page.integer(at: 0, UInt64.self) == number else { throw damage(number, name, "it has another number") }
+        // LMDB would take such a page for one of its own transaction, and write to the read-only map.
+        guard format.transaction(of: page) <= meta.transaction else {
+            throw damage(number, name, "it claims to be from a transaction that was never committed")
+        }
     }
 
     private func node(
         _ page: RawSpan, _ index: Int, _ number: UInt64, isLeaf: Bool, _ name: String
     ) throws(StoreError) -> PageNode {
-        let offset = Int(page.integer(at: PageFormat.headerByteCount + index * 2, UInt16.self))
-        let upper = Int(page.integer(at: PageFormat.upperOffset, UInt16.self))
-        guard offset >= upper, let node = PageNode(page, at: offset, isLeaf: isLeaf) else {
+        let offset = format.position(in: page, at: format.headerByteCount + index * 2)
+        let upper = format.position(in: page, at: format.upperOffset)
+        guard offset >= upper, let node = PageNode(page, at: offset, isLeaf: isLeaf, format) else {
             throw damage(number, name, "entry \(index) does not lie within the page")
         }
         return node
@@ -216,12 +238,34 @@ extension PageAudit {
             guard tree.isMain, node.valueByteCount == DatabaseRecord.byteCount else {
                 throw damage(number, tree.name, "it lists a database where none can be")
             }
-            databases.append(DatabaseRecord(page, at: node.valueRange.lowerBound))
+            // LMDB 1.0 stores a name with its terminating zero.
+            let name = [UInt8](copying: page.extracting(node.keyRange)).prefix { $0 != 0 }
+            databases.append(
+                (String(decoding: name, as: UTF8.self), DatabaseRecord(page, at: node.valueRange.lowerBound)))
         } else if node.isBig {
             let first: UInt64 = page.integer(at: node.valueRange.lowerBound)
-            totals.overflowPageCount += try visitOverflow(first, node, tree)
-        } else if tree.isFreeList {
-            try visitFreeList(page.extracting(node.valueRange), number)
+            let count = try visitOverflow(first, node, tree)
+            guard format.file == .lmdb09 || page.integer(at: node.valueRange.upperBound - 8, UInt64.self) == count
+            else { throw damage(number, tree.name, "it claims another length for the run at page \(first)") }
+            totals.overflowPageCount += count
+            // The audit itself needs only the header of a large value.
+            guard tree.isFreeList || visitRow != nil else { return }
+            let end = format.headerByteCount + node.valueByteCount
+            let buffer = AlignedBuffer(byteCount: end)
+            try read(first, end, into: buffer)
+            try visitValue(buffer.bytes(format.headerByteCount..<end), page.extracting(node.keyRange), first, tree)
+        } else {
+            try visitValue(page.extracting(node.valueRange), page.extracting(node.keyRange), number, tree)
+        }
+    }
+
+    private mutating func visitValue(
+        _ value: RawSpan, _ key: RawSpan, _ number: UInt64, _ tree: KeyBounds
+    ) throws(StoreError) {
+        if tree.isFreeList {
+            try visitFreeList(value, number)
+        } else if let visitRow {
+            try visitRow(tree.database, key, value)
         }
     }
 
@@ -231,22 +275,16 @@ extension PageAudit {
         _ first: UInt64, _ node: PageNode, _ tree: KeyBounds
     ) throws(StoreError) -> UInt64 {
         try claim(first, tree.name)
-        let byteCount = PageFormat.headerByteCount + node.valueByteCount
+        let byteCount = format.headerByteCount + node.valueByteCount
         let needed = (byteCount - 1) / pageByteCount + 1
-        let header = AlignedBuffer(byteCount: PageFormat.headerByteCount)
-        try read(first, PageFormat.headerByteCount, into: header)
-        let bytes = header.bytes(0..<PageFormat.headerByteCount)
-        let count: UInt32 = bytes.integer(at: PageFormat.overflowCountOffset)
-        guard bytes.integer(at: 0, UInt64.self) == first,
-            bytes.integer(at: PageFormat.flagsOffset, UInt16.self) == PageFormat.Flag.overflow, count >= needed
+        let header = AlignedBuffer(byteCount: format.headerByteCount)
+        try read(first, format.headerByteCount, into: header)
+        let bytes = header.bytes(0..<format.headerByteCount)
+        let count: UInt32 = bytes.integer(at: format.overflowCountOffset)
+        try checkOrigin(bytes, first, tree.name)
+        guard bytes.integer(at: format.flagsOffset, UInt16.self) == PageFormat.Flag.overflow, count >= needed
         else { throw damage(first, tree.name, "it is not the start of \(needed) overflow pages") }
         for number in 1..<UInt64(count) { try claim(first + number, tree.name) }
-        // A list of free pages is read whole; of other values only the header matters here.
-        if tree.isFreeList {
-            let buffer = AlignedBuffer(byteCount: byteCount)
-            try read(first, byteCount, into: buffer)
-            try visitFreeList(buffer.bytes(PageFormat.headerByteCount..<byteCount), first)
-        }
         return UInt64(count)
     }
 

@@ -1,32 +1,48 @@
 internal import CoreTypes
+internal import LMDB
 internal import PosixIO
 internal import SystemPackage
 
-/// The shape of LMDB 0.9's pages on a little-endian machine of 64 bits, as far as it must be known to check them.
+/// The layout of LMDB's pages on a little-endian 64-bit machine, as far as the audit needs it. The article *ZnodeStore*
+/// lists the differences between the two formats.
 ///
-/// Source: `mdb.c` of LMDB 0.9.24, structures `MDB_page`, `MDB_node`, `MDB_db` and `MDB_meta`.
-enum PageFormat {
-    /// What LMDB 0.9 can make: the machine's pages, and of 64 KiB half. Each file says which.
-    static let byteCounts = 4_096...32_768
-    /// Number u64, padding u16, flags u16, lower u16, upper u16.
-    static let headerByteCount = 16
-    static let flagsOffset = 10
-    static let lowerOffset = 12
-    static let upperOffset = 14
+/// Source: `mdb.c` of LMDB 0.9.24 and 1.0.2, structures `MDB_page`, `MDB_node`, `MDB_ovpage`, `MDB_db` and `MDB_meta`.
+struct PageFormat: Equatable {
+    let file: FileFormat
+
+    /// Possible page sizes. LMDB uses the machine's page size, but 0.9 at most 32 KiB.
+    var byteCounts: ClosedRange<Int> { 4_096...(file == .lmdb09 ? 32_768 : 65_536) }
+    /// Number u64, transaction u64 (1.0 only), padding u16, flags u16, lower u16, upper u16.
+    var headerByteCount: Int { file.pageHeaderByteCount }
+    var flagsOffset: Int { headerByteCount - 6 }
+    var lowerOffset: Int { headerByteCount - 4 }
+    var upperOffset: Int { headerByteCount - 2 }
     /// Pages in a run of overflow pages, in place of lower and upper.
-    static let overflowCountOffset = 12
+    var overflowCountOffset: Int { lowerOffset }
+    /// What a node holds in place of a large value: the first page u64, and in 1.0 a transaction u64 and a page count u64.
+    var overflowReferenceByteCount: Int { file == .lmdb09 ? 8 : 24 }
+
+    /// Reads lower, upper or the pointer to a node, as an offset from the start of the page.
+    func position(in page: RawSpan, at offset: Int) -> Int {
+        Int(page.integer(at: offset, UInt16.self)) + (file == .lmdb09 ? 0 : headerByteCount)
+    }
+
+    /// The transaction that wrote a page; 0 if the format does not record it.
+    func transaction(of page: RawSpan) -> UInt64 { file == .lmdb09 ? 0 : page.integer(at: 8) }
+
+    /// Bytes from the start of a key to its value.
+    func paddedKeyByteCount(_ count: Int) -> Int { file == .lmdb09 ? count : (count + 1) & ~1 }
 
     /// Count of data or page number in two halves, flags, count of key.
     static let nodeHeaderByteCount = 8
     static let nodeFlagsOffset = 4
     static let nodeKeyCountOffset = 6
-    /// The longest key LMDB takes.
+    /// The longest key that LMDB 0.9 accepts; the store writes no longer one under 1.0.
     static let keyByteCountMax = 511
 
     /// Two pages of meta stand before all others.
     static let metaPageCount: UInt64 = 2
     static let metaMagic: UInt32 = 0xBEEF_C0DE
-    static let metaVersion: UInt32 = 1
     /// Deeper than any tree that LMDB can walk.
     static let depthMax = 32
 
@@ -84,13 +100,13 @@ struct PageNode {
 
     /// Bytes in the page, rounded as LMDB does.
     var byteCount: Int {
-        (PageFormat.nodeHeaderByteCount + keyRange.count + valueRange.count + 1) & ~1
+        (PageFormat.nodeHeaderByteCount + valueRange.upperBound - keyRange.lowerBound + 1) & ~1
     }
 
     /// Reads the entry that begins at an offset of a page; nil when it does not lie within.
-    init?(_ page: RawSpan, at offset: Int, isLeaf: Bool) {
+    init?(_ page: RawSpan, at offset: Int, isLeaf: Bool, _ format: PageFormat) {
         let start = offset + PageFormat.nodeHeaderByteCount
-        guard offset >= PageFormat.headerByteCount, offset % 2 == 0, start <= page.byteCount else { return nil }
+        guard offset >= format.headerByteCount, offset % 2 == 0, start <= page.byteCount else { return nil }
         let low: UInt16 = page.integer(at: offset)
         let high: UInt16 = page.integer(at: offset + 2)
         let flags: UInt16 = page.integer(at: offset + PageFormat.nodeFlagsOffset)
@@ -104,9 +120,10 @@ struct PageNode {
             isBig = flags == PageFormat.NodeFlag.big
             isDatabase = flags == PageFormat.NodeFlag.database
             valueByteCount = Int(low) | Int(high) << 16
-            let inPage = isBig ? 8 : valueByteCount
-            guard inPage <= page.byteCount - keyRange.upperBound else { return nil }
-            valueRange = keyRange.upperBound..<(keyRange.upperBound + inPage)
+            let inPage = isBig ? format.overflowReferenceByteCount : valueByteCount
+            let valueStart = start + format.paddedKeyByteCount(keyCount)
+            guard inPage <= page.byteCount - valueStart else { return nil }
+            valueRange = valueStart..<(valueStart + inPage)
             child = 0
         } else {
             isBig = false
@@ -120,6 +137,7 @@ struct PageNode {
 
 /// What one of the two meta pages says: `MDB_meta`.
 struct MetaPage: Equatable {
+    var format: PageFormat
     var free: DatabaseRecord
     var main: DatabaseRecord
     /// Bytes of every page of the file.
@@ -127,17 +145,18 @@ struct MetaPage: Equatable {
     var lastPage: UInt64
     var transaction: UInt64
 
-    /// Bytes of a meta page that mean something.
-    private static let byteCount = 152
+    /// Bytes of a meta page that mean something, in the longer format.
+    private static let byteCount = 160
 
     /// Reads a meta page; nil when it is none, or of another format.
-    init?(_ page: RawSpan) {
-        let start = PageFormat.headerByteCount
+    private init?(_ page: RawSpan, _ format: PageFormat) {
+        let start = format.headerByteCount
+        self.format = format
         pageByteCount = Int(page.integer(at: start + 24, UInt32.self))
-        guard page.integer(at: PageFormat.flagsOffset, UInt16.self) == PageFormat.Flag.meta,
+        guard page.integer(at: format.flagsOffset, UInt16.self) == PageFormat.Flag.meta,
             page.integer(at: start, UInt32.self) == PageFormat.metaMagic,
-            page.integer(at: start + 4, UInt32.self) == PageFormat.metaVersion,
-            PageFormat.byteCounts.contains(pageByteCount), pageByteCount.nonzeroBitCount == 1
+            page.integer(at: start + 4, UInt32.self) == format.file.rawValue,
+            format.byteCounts.contains(pageByteCount), pageByteCount.nonzeroBitCount == 1
         else { return nil }
         free = DatabaseRecord(page, at: start + 24)
         main = DatabaseRecord(page, at: start + 24 + DatabaseRecord.byteCount)
@@ -155,11 +174,11 @@ struct MetaPage: Equatable {
     static func read(_ file: any File, transaction: UInt64? = nil) throws(StoreError) -> MetaPage {
         let path = file.path.string
         guard let first = try read(file, at: 0) else {
-            throw StoreError(.notAStore, path, "page 0 is no meta page of LMDB 0.9")
+            throw StoreError(.notAStore, path, "page 0 is no meta page of LMDB")
         }
         guard let second = try read(file, at: UInt64(first.pageByteCount)),
-            second.pageByteCount == first.pageByteCount
-        else { throw StoreError(.damaged, path, "page 1 is no meta page of LMDB 0.9") }
+            second.pageByteCount == first.pageByteCount, second.format == first.format
+        else { throw StoreError(.damaged, path, "page 1 is no meta page of LMDB") }
         guard let transaction else { return first.transaction >= second.transaction ? first : second }
         guard let wanted = [first, second].first(where: { $0.transaction == transaction }) else {
             throw StoreError(.failed, path, "state \(transaction) is not one of the newest two any more")
@@ -173,6 +192,10 @@ struct MetaPage: Equatable {
             var target = buffer.mutableBytes(0..<byteCount)
             return try file.read(into: &target, at: offset)
         }
-        return count == byteCount ? MetaPage(buffer.bytes(0..<byteCount)) : nil
+        guard count == byteCount else { return nil }
+        for format in FileFormat.allCases {
+            if let meta = MetaPage(buffer.bytes(0..<byteCount), PageFormat(file: format)) { return meta }
+        }
+        return nil
     }
 }

@@ -1,0 +1,45 @@
+internal import Synchronization
+
+/// Tells those who rely on a session that it is over, or may be.
+package final class SessionEnding: Sendable {
+    private struct State {
+        var isOver = false
+        var waiting: [UInt64: UnsafeContinuation<Void, Never>] = [:]
+        var count: UInt64 = 0
+    }
+
+    private let state = Mutex(State())
+
+    package init() {}
+
+    package var isOver: Bool { state.withLock { $0.isOver } }
+
+    package func signal() {
+        let waiting = state.withLock { state in
+            state.isOver = true
+            defer { state.waiting.removeAll() }
+            return state.waiting
+        }
+        for continuation in waiting.values { continuation.resume() }
+    }
+
+    /// Returns at the end, or when the task is cancelled.
+    package func wait() async {
+        let number = state.withLock { state in
+            state.count += 1
+            return state.count
+        }
+        await withTaskCancellationHandler {
+            await withUnsafeContinuation { continuation in
+                let isOver = state.withLock { state in
+                    if state.isOver || Task.isCancelled { return true }
+                    state.waiting[number] = continuation
+                    return false
+                }
+                if isOver { continuation.resume() }
+            }
+        } onCancel: {
+            state.withLock { $0.waiting.removeValue(forKey: number) }?.resume()
+        }
+    }
+}

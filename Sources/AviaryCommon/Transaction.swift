@@ -1,0 +1,127 @@
+package import CoreTypes
+internal import ZooKeeperWire
+
+/// Operations that take effect together or not at all. Built by the closure of `transaction`.
+public struct Transaction: Sendable {
+    /// What one operation came to.
+    public enum Outcome: Hashable, Sendable {
+        /// The path that was created, and its Stat.
+        case created(path: String, stat: NodeStat)
+        /// The Stat after the data was set.
+        case set(NodeStat)
+        /// The znode is deleted.
+        case deleted
+        /// The version was as it had to be.
+        case checked
+    }
+
+    package enum Operation: Sendable {
+        case create(String, [UInt8]?, NodeMode, [AccessRule])
+        case set(String, [UInt8]?, Int32)
+        case delete(String, Int32)
+        case check(String, Int32)
+
+        var path: String {
+            switch self {
+            case .create(let path, _, _, _), .set(let path, _, _), .delete(let path, _), .check(let path, _): path
+            }
+        }
+
+        var mode: NodeMode? {
+            if case .create(_, _, let mode, _) = self { mode } else { nil }
+        }
+    }
+
+    package private(set) var operations: [Operation] = []
+
+    /// One without operations.
+    public init() {}
+
+    /// Creates a znode.
+    public mutating func create(
+        _ path: String, _ data: [UInt8]? = [], mode: NodeMode = .persistent, access: [AccessRule] = [.open]
+    ) {
+        operations.append(.create(path, data, mode, access))
+    }
+
+    /// Sets the data of a znode; nil for any version.
+    public mutating func set(_ path: String, _ data: [UInt8]?, version: Int32? = nil) {
+        operations.append(.set(path, data, version ?? -1))
+    }
+
+    /// Deletes a znode; nil for any version.
+    public mutating func delete(_ path: String, version: Int32? = nil) {
+        operations.append(.delete(path, version ?? -1))
+    }
+
+    /// Lets the transaction take effect only if a znode exists and has this version; nil for any.
+    public mutating func check(_ path: String, version: Int32? = nil) {
+        operations.append(.check(path, version ?? -1))
+    }
+}
+
+extension Transaction {
+    /// Appends the request.
+    package func encode(into bytes: ByteBuilder) {
+        for operation in operations {
+            let none = ErrorCode(rawValue: -1)
+            switch operation {
+            case .create(let path, let data, let mode, let access):
+                MultiHeader(operation: mode.operation, error: none).encode(into: bytes)
+                bytes.append(
+                    createRequest: path, data: data, accessList: AccessList(access), mode: mode.createMode,
+                    ttlMilliseconds: mode.timeToLiveMilliseconds)
+            case .set(let path, let data, let version):
+                MultiHeader(operation: .setData, error: none).encode(into: bytes)
+                bytes.append(setDataRequest: path, data: data, version: version)
+            case .delete(let path, let version):
+                MultiHeader(operation: .delete, error: none).encode(into: bytes)
+                bytes.append(deleteRequest: path, version: version)
+            case .check(let path, let version):
+                MultiHeader(operation: .check, error: none).encode(into: bytes)
+                bytes.append(deleteRequest: path, version: version)
+            }
+        }
+        MultiHeader.end.encode(into: bytes)
+    }
+
+    /// Reads the result.
+    ///
+    /// - Throws: the error of the operation that failed, with its path.
+    package func outcomes(_ body: ResultBody) throws(AviaryError) -> [Outcome] {
+        do {
+            return try readOutcomes(body)
+        } catch let error as AviaryError {
+            throw error
+        } catch {
+            throw AviaryError(.system, "the result of a transaction cannot be read: \(error)")
+        }
+    }
+
+    private func readOutcomes(_ body: ResultBody) throws -> [Outcome] {
+        var reader = JuteReader(body.bytes)
+        var outcomes: [Outcome] = []
+        var failure: AviaryError?
+        for operation in operations {
+            let header = try MultiHeader(from: &reader)
+            switch header.operation {
+            case .create, .create2:
+                let path = String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self)
+                // ZooKeeper 3.8 leaves the Stat out, whatever it was asked for.
+                let stat = header.operation == .create ? Stat() : try Stat(from: &reader)
+                outcomes.append(.created(path: path, stat: NodeStat(stat)))
+            case .setData: outcomes.append(.set(NodeStat(try Stat(from: &reader))))
+            case .delete: outcomes.append(.deleted)
+            case .check: outcomes.append(.checked)
+            default:
+                let error = ErrorCode(rawValue: try reader.int32())
+                // Those before the one that failed say OK, those after it that they were not tried.
+                if error != .ok && failure == nil {
+                    failure = AviaryError(error, path: operation.path, mode: operation.mode)
+                }
+            }
+        }
+        if let failure { throw failure }
+        return outcomes
+    }
+}

@@ -1,0 +1,48 @@
+internal import COpenSSL
+
+/// One item of a key file as DER, with its PEM label.
+struct PEMBlock {
+    static let certificate = "CERTIFICATE"
+    static let key = "PRIVATE KEY"
+
+    var label: String
+    var bytes: [UInt8]
+
+    /// The block as PEM text, ending in a newline.
+    var text: String {
+        let encoded = Self.gather { aviary_write_pem(label, bytes, bytes.count, $0, $1) }.blocks
+        return String(decoding: encoded.flatMap(\.bytes), as: UTF8.self)
+    }
+
+    static func all(inPEM bytes: [UInt8]) throws(TLSError) -> [PEMBlock] {
+        let (isRead, blocks) = gather { aviary_read_pem(bytes, bytes.count, $0, $1) }
+        guard isRead else { throw TLSError("its PEM is damaged or cut short") }
+        return blocks
+    }
+
+    static func all(inPKCS12 bytes: [UInt8], password: String) throws(TLSError) -> [PEMBlock] {
+        let (isRead, blocks) = gather { aviary_read_pkcs12(bytes, bytes.count, password, $0, $1) }
+        guard isRead else { throw TLSError("the password is wrong, or it is no PKCS#12 with one key at most") }
+        return blocks
+    }
+
+    /// The first private key as unencrypted PKCS#8; nil if there is none or the password is wrong.
+    static func firstKey(inPEM bytes: [UInt8], password: String) -> [UInt8]? {
+        gather { aviary_read_pem_key(bytes, bytes.count, password, $0, $1) }.blocks.first?.bytes
+    }
+
+    /// Calls a function of `COpenSSL` and collects the items that it gives.
+    static func gather<Result>(
+        _ call: (UnsafeMutableRawPointer, aviary_take_block) -> Result
+    ) -> (result: Result, blocks: [PEMBlock]) {
+        var blocks: [PEMBlock] = []
+        let result = withUnsafeMutablePointer(to: &blocks) { taker in
+            call(taker) { taker, label, bytes, count in
+                taker.assumingMemoryBound(to: [PEMBlock].self).pointee.append(
+                    PEMBlock(
+                        label: String(cString: label), bytes: Array(UnsafeBufferPointer(start: bytes, count: count))))
+            }
+        }
+        return (result, blocks)
+    }
+}

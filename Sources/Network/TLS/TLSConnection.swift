@@ -1,0 +1,177 @@
+internal import COpenSSL
+internal import CoreTypes
+internal import NIOCore
+internal import PosixIO
+
+/// One end of a TLS connection, without I/O: it turns the peer's bytes into plaintext and back, and validates the peer's
+/// certificate. It never calls its owner, so the owner's reactions cannot re-enter OpenSSL.
+///
+/// Threads: one at a time.
+final class TLSConnection {
+    enum Role {
+        /// - Parameter fromServers: the peer must present a server's certificate.
+        case accepting(fromServers: Bool)
+        /// - Parameter host: the certificate must be for this host; nil if the caller checks its names.
+        case dialling(host: String?)
+    }
+
+    struct Failure: Error {
+        var reason: String
+        /// The subject of the certificate that was refused.
+        var holder: String?
+    }
+
+    /// What some bytes from the peer amounted to, in the order of the fields.
+    struct Received {
+        /// The handshake was completed and the peer is accepted.
+        var isNewlyEstablished = false
+        var plaintext = ByteBuffer()
+        /// The peer sent close_notify.
+        var isEnd = false
+        var failure: Failure?
+    }
+
+    static let closedInHandshake = Failure(reason: "it closed the connection during the handshake")
+
+    /// The peer's certificate, once the handshake is complete.
+    private(set) var peer: ShownCertificate?
+    private let files: WatchedFiles<TLSKeys>
+    /// The keys that the handshake began with; `files` may have newer ones.
+    private let keys: TLSKeys
+    private let role: Role
+    private var isEstablished = false
+    private var refusal: Failure?
+    private var output = ByteBuffer()
+    /// Lazy because OpenSSL's callbacks need the address of `self`.
+    private lazy var pointer = open()
+
+    init(_ files: WatchedFiles<TLSKeys>, _ role: Role) {
+        self.files = files
+        self.role = role
+        keys = files.value
+        _ = pointer
+    }
+
+    deinit { aviary_connection_free(pointer) }
+
+    /// Processes bytes from the peer. A call without bytes starts the handshake of the end that dials.
+    func receive(_ bytes: ByteBuffer) -> Received {
+        var received = Received()
+        bytes.withUnsafeReadableBytes { input in
+            aviary_connection_lend(pointer, input.baseAddress, input.count)
+            defer { aviary_connection_lend(pointer, nil, 0) }
+            do throws(Failure) {
+                if !isEstablished {
+                    isEstablished = try continueHandshake()
+                    received.isNewlyEstablished = isEstablished
+                }
+                guard isEstablished else { return }
+                received.isEnd = try decrypt(into: &received.plaintext, expecting: input.count)
+            } catch {
+                received.failure = error
+            }
+        }
+        return received
+    }
+
+    /// Encrypts plaintext into the output. The handshake must be complete.
+    func send(_ buffers: [ByteBuffer]) throws(Failure) {
+        // A record holds 16 KiB and adds less than 128 bytes.
+        let byteCount = buffers.reduce(0) { $0 + $1.readableBytes + $1.readableBytes / 128 + 128 }
+        output.reserveCapacity(minimumWritableBytes: byteCount)
+        for buffer in buffers {
+            let step = buffer.withUnsafeReadableBytes { aviary_connection_write(pointer, $0.baseAddress, $0.count) }
+            guard step == .done else { throw failure }
+        }
+    }
+
+    /// Adds close_notify to the output. The handshake must be complete.
+    func shutDown() { aviary_connection_shut_down(pointer) }
+
+    /// Removes the bytes that must be written to the peer.
+    func takeOutput() -> ByteBuffer {
+        defer { output = ByteBuffer() }
+        return output
+    }
+
+    private func open() -> OpaquePointer {
+        let calls = aviary_connection_calls(
+            owner: Unmanaged.passUnretained(self).toOpaque(),
+            send: { owner, bytes, count in
+                Unmanaged<TLSConnection>.fromOpaque(owner).takeUnretainedValue()
+                    .output.writeBytes(UnsafeRawBufferPointer(start: bytes, count: count))
+            },
+            verify: { owner, chain in Unmanaged<TLSConnection>.fromOpaque(owner).takeUnretainedValue().accepts(chain) })
+        let context = keys.contexts.current()
+        defer { withExtendedLifetime(context) {} }
+        switch role {
+        case .accepting:
+            let wish = keys.settings.clientCertificate
+            return aviary_connection_accept(context.pointer, calls, wish != .none, wish == .need)
+        case .dialling(let host):
+            // SNI carries names only, never addresses.
+            let name = host.flatMap { HostAddress($0) == nil ? $0 : nil }
+            return aviary_connection_dial(context.pointer, calls, name ?? "")
+        }
+    }
+
+    private func accepts(_ chain: OpaquePointer) -> Bool {
+        let leaf = ShownCertificate(owning: aviary_chain_leaf(chain))
+        var reason: String?
+        switch role {
+        case .accepting(let fromServers): reason = files.value.refusal(ofChain: chain, isOfServer: fromServers)
+        case .dialling(let host):
+            reason = files.value.refusal(ofChain: chain, isOfServer: true)
+            if reason == nil, let host, keys.settings.checksHost, !keys.finds(host: host, in: leaf) {
+                reason = "certificate is not for \(host)"
+            }
+        }
+        refusal = reason.map { Failure(reason: $0, holder: leaf.holder) }
+        return reason == nil
+    }
+
+    /// - Returns: whether the handshake is complete.
+    private func continueHandshake() throws(Failure) -> Bool {
+        switch aviary_connection_handshake(pointer) {
+        case .needs_input: return false
+        case .closed: throw Self.closedInHandshake
+        case .failed: throw refusal ?? failure
+        case .done: break
+        }
+        peer = aviary_connection_peer(pointer).map { ShownCertificate(owning: $0) }
+        guard let peer else { return true }
+        // The certificate of a resumed session was validated long ago, and that of a slow handshake some seconds ago.
+        if peer.expirySeconds < WallClock.now.rawValue / 1_000 { throw Failure(reason: "certificate has expired") }
+        if files.value !== keys, files.value.hasRevoked(peer) { throw Failure(reason: "certificate revoked") }
+        return true
+    }
+
+    /// - Returns: whether the peer sent close_notify.
+    private func decrypt(into plaintext: inout ByteBuffer, expecting byteCount: Int) throws(Failure) -> Bool {
+        plaintext.reserveCapacity(byteCount)
+        var step = aviary_step.done
+        while step == .done {
+            plaintext.writeWithUnsafeMutableBytes(minimumWritableBytes: 1) { space in
+                var count = 0
+                step = aviary_connection_read(pointer, space.baseAddress, space.count, &count)
+                return count
+            }
+        }
+        if step == .failed { throw failure }
+        return step == .closed
+    }
+
+    /// OpenSSL's reason for the last failure, in an operator's words.
+    private var failure: Failure {
+        let text = String(cString: aviary_connection_failure(pointer))
+        let reason =
+            switch text {
+            case "unsupported protocol", "version too low": "it offers no version of TLS that is allowed here"
+            case "no shared cipher": "it offers no cipher suite that is allowed here"
+            case "peer did not return a certificate": "it shows no certificate, and one is needed"
+            case "wrong version number": "it does not speak TLS"
+            default: text.firstRange(of: "alert ").map { "it refuses this end: \(text[$0.upperBound...])" } ?? text
+            }
+        return Failure(reason: reason)
+    }
+}

@@ -1,0 +1,30 @@
+"""One directory under LMDB 0.9 and 1.0 in turn. `Tools/test lmdb` builds the second library."""
+
+import random
+
+from support.clients import kazoo
+from support.control import aviaryctl
+
+DIRECTORY_NOT_USABLE = 73
+
+
+def test_the_store_is_converted_in_both_directions(server, request, monkeypatch):
+    generator = random.Random(1)
+    # More than one transaction of the conversion.
+    values = {f"/n{number}": generator.randbytes(generator.choice([0, 100, 2_020, 400_000])) for number in range(300)}
+    with kazoo(server.start()) as client:
+        for path, value in values.items():
+            client.create(path, value)
+    assert server.stop() == 0
+    for library, written_by in [(request.config.getoption("--lmdb-1"), "LMDB 0.9"), ("", "LMDB 1.0")]:
+        monkeypatch.setenv("LD_LIBRARY_PATH", library)
+        for command in (["verify"], ["repair", "--lossy"]):
+            assert f"written by {written_by}" in aviaryctl(*command, server.data, status=DIRECTORY_NOT_USABLE)
+        with kazoo(server.start()) as client:
+            assert {path: client.get(path)[0] for path in values} == values
+            values[f"/after {written_by}"] = b"new"
+            client.create(f"/after {written_by}", b"new")
+        server.wait_for_output(f"converted the store from the file format of {written_by}")
+        assert server.stop() == 0
+        aviaryctl("verify", server.data)
+    assert "rebuilt" not in server.output

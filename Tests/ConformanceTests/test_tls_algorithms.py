@@ -1,0 +1,66 @@
+"""Keys, signatures and protocol features that the server accepts, whatever the system's OpenSSL would allow."""
+
+import ssl
+import subprocess
+
+import pytest
+
+from support.wire import Closed, Wire
+
+CONFIGURATION_IS_WRONG = 78
+
+
+def make_key(path, keys, algorithm, *options):
+    """A key and its certificate for 127.0.0.1 in one file, signed by the test's CA."""
+    authority, key = keys.folder / "authority.pem", path.with_suffix(".key")
+    command = ["openssl", "req", "-new", "-newkey", *algorithm.split(), "-nodes", "-keyout", key, "-out", path]
+    command += ["-subj", "/CN=own", "-CA", authority, "-CAkey", authority, "-addext", "subjectAltName=IP:127.0.0.1"]
+    subprocess.run(list(map(str, [*command, *options])), check=True, capture_output=True, timeout=60)
+    path.write_bytes(key.read_bytes() + path.read_bytes())
+    return path
+
+
+def is_served(server, context):
+    try:
+        with Wire(server.secure_port, tls=context) as wire:
+            return wire.connect().session_id != 0
+    except (OSError, Closed):
+        return False
+
+
+@pytest.mark.parametrize("algorithm", ["rsa:2048", "ed25519", "ec -pkeyopt ec_paramgen_curve:P-521"])
+def test_supported_keys_complete_a_handshake(server, keys, tmp_path, algorithm):
+    key = make_key(tmp_path / "own.pem", keys, algorithm)
+    keys.secure(server, {"ssl.keyStore.location": key}).start()
+    for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
+        context = keys.context(key)
+        context.maximum_version = version
+        assert is_served(server, context), version
+
+
+@pytest.mark.parametrize("algorithm", ["ed448", "ec -pkeyopt ec_paramgen_curve:secp256k1"])
+def test_a_key_that_cannot_sign_a_handshake_is_refused_at_start(server, keys, tmp_path, algorithm):
+    keys.secure(server, {"ssl.keyStore.location": make_key(tmp_path / "own.pem", keys, algorithm)})
+    assert "own.pem: unsupported private key" in server.refuse(status=CONFIGURATION_IS_WRONG)
+
+
+@pytest.mark.parametrize("digest, is_accepted", [("sha1", True), ("md5", False)])
+def test_certificates_signed_with_old_digests(server, keys, tmp_path, digest, is_accepted):
+    authority = make_key(tmp_path / "rsa.pem", keys, "rsa:2048")
+    keys.secure(server, {"ssl.trustStore.location": authority}).start()
+    key = make_key(tmp_path / "own.pem", keys, "rsa:2048", f"-{digest}", "-CA", authority, "-CAkey", authority)
+    context = keys.context()
+    context.set_ciphers("DEFAULT:@SECLEVEL=0")
+    context.load_cert_chain(key)
+    assert is_served(server, context) == is_accepted
+    if not is_accepted:
+        server.wait_for_output("digest algorithm too weak")
+
+
+def test_renegotiation_ends_the_connection(server, keys):
+    keys.secure(server).start(["--log-level", "debug"])
+    command = ["openssl", "s_client", "-tls1_2", "-connect", server.secure_hosts, "-cert", str(keys.app)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as client:
+        client.stdin.write(b"R\n")
+        client.stdin.flush()
+        server.wait_for_output("tried to renegotiate")

@@ -1,0 +1,49 @@
+"""Release 0.2 has the same formats as this version, but another TLS library."""
+
+import pathlib
+
+import pytest
+
+from support.clients import kazoo
+from support.cluster import Cluster
+from support.control import aviaryctl
+from support.server import wait_until
+from support.wire import Op, Wire
+
+
+@pytest.fixture
+def former(request):
+    return pathlib.Path(request.config.getoption("--former")).resolve()
+
+
+def test_upgrade_and_full_rollback_with_tls_and_a_secret(former, keys, tmp_path):
+    """At every step all three servers are connected, and the restarted one has every write."""
+    secret = tmp_path / "secret"
+    secret.write_text("0123456789abcdef")
+    secret.chmod(0o600)
+    with Cluster(tmp_path, 3, settings={"sslQuorum": "true", "aviary.peerSecretFile": secret}) as cluster:
+        for replica in cluster:
+            replica.settings["aviary.tlsDirectory"] = keys.server(replica.number)
+            replica.program = former
+        cluster.start()
+        steps = [(replica, program) for program in (None, former) for replica in cluster]
+        for step, (replica, program) in enumerate(steps):
+            assert replica.stop() == 0
+            replica.program = program
+            cluster.start(replica)
+            wait_until(lambda: cluster.leader().figure("synced_followers") == 2, 20, "all three are connected")
+            with kazoo(replica) as client:
+                client.create(f"/steps/{step}", makepath=True)
+                assert len(client.get_children("/steps")) == step + 1
+        cluster.check_no_crash()
+
+
+def test_the_former_server_accepts_a_new_password_hash(former, server, tmp_path):
+    users = tmp_path / "users"
+    aviaryctl("user", "add", users, "app", input="secret\n")
+    server.settings["aviary.usersFile"] = users
+    server.find = lambda: former
+    with Wire(server.start().port) as wire:
+        wire.connect()
+        wire.auth("digest", b"app:secret")
+        assert ("user", "app") in wire.call(Op.WHO_AM_I).body

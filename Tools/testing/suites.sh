@@ -1,0 +1,105 @@
+# shellcheck shell=bash disable=SC2154
+# Sourced by Tools/test: runs the Swift tests, the simulator and the black-box tests.
+
+# Left out of the quick tier.
+# shellcheck disable=SC2034
+slow_swift_tests='Campaign'
+
+# swift_tests OPTION...: the options select tests, as for `swift test`.
+swift_tests() {
+    local log=$logs/swift status total wrong
+    phase "Swift tests $*"
+    # The store's tests record a process's system calls; without strace they fail and say so.
+    wait_for_installer
+    need_packages strace
+    timeout 1800 swift test "${import_check[@]}" --skip-build "$@" 2>&1 </dev/null |
+        tee "$log" | grep -E '^(✘|↳)|^[✔✘] Test run with|Fatal error|invariant broken|error:'
+    status=${PIPESTATUS[0]}
+    [ "$status" -eq 0 ] || { say "the last lines of the output:" && tail -40 "$log" >&2; }
+    total=$(sed -nE 's/.*Test run with ([0-9]+) tests? .*/\1/p' "$log" | tail -1)
+    wrong=$(grep -E '^✘ Test .* failed after' "$log" | grep -cv '^✘ Test run with')
+    passed=$((passed + ${total:-$wrong} - wrong))
+    if [ "$wrong" -gt 0 ]; then
+        fail "$wrong Swift tests, see above" "$wrong"
+    elif [ "$status" -ne 0 ]; then
+        fail "Swift tests ended with $status: a crash, or a test that did not end"
+    elif [ "${total:-0}" -eq 0 ]; then
+        fail "Swift tests: none ran"
+    fi
+}
+
+# in_parallel COMMAND...: runs command lines, one per CPU at a time; each is one test.
+in_parallel() {
+    local commands=("$@") index
+    for index in "${!commands[@]}"; do
+        while [ "$(jobs -rp | wc -l)" -ge "$(nproc)" ]; do wait -n; done
+        { timeout 900 bash -c "${commands[index]}"; echo $? >"$logs/status-$index"; } >"$logs/output-$index" 2>&1 </dev/null &
+    done
+    wait
+    for index in "${!commands[@]}"; do
+        echo "${commands[index]}"
+        check "${commands[index]}" [ "$(cat "$logs/status-$index")" = 0 ] || tail -40 "$logs/output-$index"
+    done
+}
+
+# Every commit runs seeds of its own, always the same ones.
+first_seed() { echo $((16#0$(git rev-parse HEAD 2>/dev/null | cut -c1-7) + 1)); }
+
+simulation() {
+    local first simulate=.build/release/simulate
+    phase "simulation"
+    first=$(first_seed)
+    # From seed 5021 on, each mutant is found early.
+    in_parallel "$simulate --changing --first-seed $first --seeds 100" \
+        "$simulate --first-seed $first --seeds 250" \
+        "$simulate --first-seed $((first + 250)) --seeds 250" \
+        "$simulate --mutant all --first-seed 5021" \
+        "$simulate --growing --first-seed $first --seeds 50" \
+        ".build/release/decoder-inputs 2000000"
+}
+
+# blackbox PHASE PROGRAMS [argument of pytest]...: tests the programs in that folder.
+blackbox() {
+    local log=$logs/blackbox status summary count word before=$failed
+    phase "$1"
+    wait_for_installer
+    need_blackbox_tools || { fail "$1: pytest is missing, see above"; return; }
+    timeout 2700 .venv/bin/python -m pytest -c Tests/ConformanceTests/pytest.ini --rootdir Tests/ConformanceTests \
+        --durations 8 --aviaryd "$2/aviaryd" "${@:3}" </dev/null 2>&1 | tee "$log"
+    status=${PIPESTATUS[0]}
+    # For example "3 failed, 120 passed, 1 error in 93.1s".
+    summary=$(grep -E '^(=+ )?[0-9]+ .* in [0-9.]+s' "$log" | tail -1)
+    for word in passed failed error skipped; do
+        count=$(grep -oE "[0-9]+ $word" <<<"$summary" | cut -d' ' -f1)
+        if [ "$word" = passed ]; then
+            passed=$((passed + ${count:-0}))
+        elif [ -n "$count" ]; then
+            fail "$1: $count $word, see above" "$count"
+        fi
+    done
+    [ "$status" -eq 0 ] || [ "$failed" -gt "$before" ] || fail "$1: pytest ended with $status"
+}
+
+# Most tests wait for timeouts and for other processes, so there are more workers than CPUs.
+workers=(--numprocesses "$(($(nproc) < 7 ? $(nproc) + 1 : 8))" --dist worksteal)
+
+blackbox_default() {
+    blackbox "black-box tests in parallel" .build/release Tests/ConformanceTests "${workers[@]}" -m "not campaign and not alone"
+    blackbox "black-box tests that run alone" .build/release Tests/ConformanceTests -m "alone and not campaign"
+    # A machine with many CPUs has client loops by default.
+    blackbox "black-box tests with client loops" .build/release "${workers[@]}" --client-loops 2 -m "not campaign" \
+        Tests/ConformanceTests/test_{bad_input,tls,early_clients,open_files,large_requests}.py
+}
+
+blackbox_smoke() {
+    blackbox "black-box smoke tests" .build/debug "${workers[@]}" -m "not slow" \
+        Tests/ConformanceTests/test_{kazoo,cluster,offline_tools,client_commands,access}.py
+}
+
+campaigns() {
+    swift_tests --filter Campaign
+    blackbox "black-box campaigns" .build/release Tests/ConformanceTests -m campaign
+    phase "the library without the trait Network"
+    check "$phase_name" swift build --disable-default-traits --scratch-path .build/without-network --target Aviary
+    return 0
+}

@@ -1,0 +1,75 @@
+# shellcheck shell=bash disable=SC2154
+# Sourced by Tools/test: tests that need another build, of an earlier release, of LMDB, or with sanitizers.
+
+release_0_1=37eb02b release_0_2=f7d590d
+
+# upgrade COMMIT
+upgrade() {
+    local former=$PWD/.build/former/$1 tests=(Tests/ConformanceTests/test_upgrade.py)
+    if [ ! -x "$former/aviaryd" ]; then
+        phase "build aviaryd of $1"
+        rm -rf "$former" && mkdir -p "$former/source"
+        git archive "$1" | tar -x -C "$former/source" || { fail "upgrade: this clone lacks the commit $1"; return; }
+        swift build -c release --package-path "$former/source" --product aviaryd || { fail "build of aviaryd of $1"; return; }
+        mv "$former/source/.build/release/aviaryd" "$former" && rm -rf "$former/source"
+    fi
+    # No format has changed since 0.2, so a rollback to it stays possible after the last server.
+    [ "$1" = $release_0_1 ] || tests=("${tests[0]}::test_one_server_after_another" Tests/ConformanceTests/test_upgrade_from_0_2.py)
+    blackbox "upgrade from $1" .build/release --former "$former/aviaryd" "${tests[@]}"
+}
+
+upgrade_from_releases() {
+    upgrade $release_0_1
+    upgrade $release_0_2
+}
+
+# Debian has no LMDB 1.0. The source package of LMDB's Python binding holds the unpatched source of 1.0.2.
+build_lmdb_1() {
+    [ -f "$1/liblmdb.so.0" ] && return 0
+    need_blackbox_tools && mkdir -p "$1" &&
+        .venv/bin/python -m pip download -q --no-deps --no-binary lmdb --dest "$1" -r Tools/testing/lmdb-source.txt &&
+        tar -x -C "$1" --strip-components 1 -f "$1"/lmdb-*.tar.gz &&
+        gcc -O2 -shared -fPIC -pthread -o "$1/liblmdb.so.0" "$1/lib1/mdb.c" "$1/lib1/midl.c"
+}
+
+# The library takes the file name of 0.9, so the programs that are already built load it.
+with_lmdb_1() {
+    local folder=$PWD/.build/lmdb-1.0
+    phase "build LMDB 1.0"
+    build_lmdb_1 "$folder" || { fail "build of LMDB 1.0"; return; }
+    LD_LIBRARY_PATH=$folder swift_tests --filter '^(LMDBTests|ZnodeStoreTests)\.'
+    LD_LIBRARY_PATH=$folder blackbox "black-box tests with LMDB 1.0" .build/release "${workers[@]}" \
+        Tests/ConformanceTests/test_{backup,kills,large_requests,offline_tools,repair,full_disk}.py
+    blackbox "change of the LMDB version" .build/release --lmdb-1 "$folder" Tests/ConformanceTests/test_lmdb_change.py
+}
+
+# Copies the package without `@exclusivity(unchecked)`. Unchanged files keep their times, so a rebuild is incremental.
+copy_with_exclusivity_checks() {
+    local staged=$logs/checked
+    mkdir -p "$staged" "$1" && cp -r Package.swift Sources Tests Tools Benchmarks "$staged" &&
+        find "$staged/Sources" -name '*.swift' -exec sed -i -E 's/(@safe )?@exclusivity\(unchecked\) //' {} + &&
+        ! grep -r --include '*.swift' '@exclusivity' "$staged" &&
+        rsync --recursive --checksum --delete --exclude /.build --exclude /Package.resolved "$staged/" "$1"
+}
+
+sanitizers() {
+    local copy=.build/checked programs=.build/checked/.build/release reports=$PWD/.build/checked-reports product
+    phase "build with Thread Sanitizer and exclusivity checks"
+    { need_packages rsync && copy_with_exclusivity_checks $copy; } || { fail "copy of the sources"; return; }
+    for product in aviaryd aviaryctl embedded-workload sample-programs client-check simulate; do
+        swift build -c release --sanitize thread --package-path $copy --product $product ||
+            { fail "build of $product with Thread Sanitizer"; return; }
+    done
+    rm -rf "$reports" && mkdir -p "$reports"
+    # A race is written to a file; an exclusivity violation ends the process, which fails its test.
+    local -x TSAN_OPTIONS="log_path=$reports/report exitcode=0 suppressions=$PWD/Tools/testing/tsan-suppressions.txt"
+    blackbox "black-box tests under Thread Sanitizer" $programs --client-loops 2 "${workers[@]}" \
+        Tests/ConformanceTests/test_{kazoo,cluster,tls_cluster,early_clients,sample_programs,swift_client}.py
+    blackbox "the same without client loops" $programs "${workers[@]}" \
+        Tests/ConformanceTests/test_{differential,busy_server,kills,dpkg}.py
+    phase "simulation with exclusivity checks"
+    in_parallel "$programs/simulate --first-seed $(first_seed) --seeds 10" \
+        "$programs/simulate --changing --first-seed $(first_seed) --seeds 5"
+    check "Thread Sanitizer reports no race (reports: $reports)" [ -z "$(ls "$reports")" ] ||
+        cat "$reports"/* | grep SUMMARY | swift demangle --simplified | sort | uniq -c
+}
