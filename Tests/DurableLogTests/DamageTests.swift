@@ -384,7 +384,7 @@ struct DamageTests {
         for segment in files.segments.dropFirst() {
             var scan = SegmentScan(segment.file, segment.path, segment.header)
             try scan.scan()
-            for record in scan.records(before: .max) where record.slot.rawValue < 3 {
+            for record in scan.records where record.slot.rawValue < 3 {
                 image.damage(segment.path, at: record.offset, flipping: 1)
             }
         }

@@ -26,17 +26,20 @@ struct AcceptedTable {
     /// A whole entry under that ballot or a higher one stands: one ballot has one value for a slot. One under a lower
     /// ballot becomes uncertain. Where nothing stood, something may have been.
     ///
+    /// - Parameter isTorn: the records were in a torn group.
     /// - Returns: false if the slots are too many to be listed.
-    mutating func addLost(_ first: Slot, through last: Slot, _ ballot: Ballot) -> Bool {
+    @discardableResult
+    mutating func addLost(_ first: Slot, through last: Slot, _ ballot: Ballot, isTorn: Bool = false) -> Bool {
         var slot = max(first, firstSlot)
         guard slot <= last else { return true }
         guard last.rawValue - slot.rawValue < Self.spanMax else { return false }
         while slot <= last {
             let place = place(of: slot)
             if place < entries.count, entries[place].slot == slot {
-                lose(place, ballot)
+                lose(place, ballot, isTorn: isTorn)
             } else {
-                let lost = AcceptedEntry(slot: slot, ballot: ballot, byteCount: 0, state: .faulty, isChosen: false)
+                let lost = AcceptedEntry(
+                    slot: slot, ballot: ballot, byteCount: 0, state: .faulty, isChosen: false, isTorn: isTorn)
                 entries.insert(lost, at: place)
             }
             slot = slot.next
@@ -44,9 +47,12 @@ struct AcceptedTable {
         return true
     }
 
-    private mutating func lose(_ place: Int, _ ballot: Ballot) {
+    private mutating func lose(_ place: Int, _ ballot: Ballot, isTorn: Bool) {
+        let wasOnlyTorn = entries[place].state == .whole || entries[place].isTorn
+        if !isTorn { entries[place].isTorn = false }
         // What is chosen stays chosen.
         guard !entries[place].isChosen, ballot > entries[place].ballot else { return }
+        entries[place].isTorn = isTorn && wasOnlyTorn
         switch entries[place].state {
         case .faulty:
             entries[place].ballot = ballot
@@ -105,6 +111,8 @@ package struct AcceptedEntry: Hashable, Sendable {
     package var isChosen: Bool
     /// For an uncertain entry: the highest ballot that a lost record can have had.
     package var lostBallot: Ballot = .none
+    /// Every lost record of this slot was in a torn group, so it was probably never acknowledged. Only recovery sets this.
+    package var isTorn = false
 
     /// Whether this was read, and is the record that recovery found: which judges more exactly what may be lost behind it.
     package func isRecord(of found: AcceptedEntry) -> Bool {

@@ -118,8 +118,9 @@ struct LogRecovery {
     private mutating func walk(_ scans: [SegmentScan]) throws(LogError) {
         let proofs = Proofs(scans)
         for place in scans.indices {
+            let end = proofs.nextOrdinal[place] ?? .max
             for (number, group) in scans[place].groups.enumerated() {
-                if let next = proofs.nextOrdinal[place], group.header.ordinal >= next { break }
+                if group.header.ordinal >= end { break }
                 if let last = expected, group.header.ordinal < last { continue }
                 try judgeGap(before: group, scans[place], proofs.durable(from: place, number))
                 if isCut { return }
@@ -129,7 +130,11 @@ struct LogRecovery {
                     // A header that follows by its number and not by its chain is none of this log: it stays a gap.
                     continue
                 }
-                try judge(group, scans[place], proofs.durable(from: place, number + 1))
+                let next = scans[place].groups.dropFirst(number + 1).first { $0.header.ordinal < end }
+                let following = next ?? scans[(place + 1)...].lazy.compactMap(\.groups.first).first
+                try judge(
+                    group, scans[place], proofs.durable(from: place, number + 1),
+                    isTorn: group.isTorn(before: following?.header))
                 if isCut { return }
             }
             let isLast = proofs.nextOrdinal[place] == nil
@@ -183,17 +188,17 @@ struct LogRecovery {
     }
 
     /// The records of one group are gone.
-    private mutating func lose(_ summary: GroupSummary) {
+    private mutating func lose(_ summary: GroupSummary, isTorn: Bool = false) {
         if summary.holdsState { log.isMembershipUncertain = true }
         guard !summary.isEmpty else { return }
-        if !table.addLost(summary.lowestSlot, through: summary.highestSlot, summary.ballot) {
+        if !table.addLost(summary.lowestSlot, through: summary.highestSlot, summary.ballot, isTorn: isTorn) {
             log.mayMissRecords = true
         }
     }
 
     /// A group whose header is whole and which comes next.
     private mutating func judge(
-        _ group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64
+        _ group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64, isTorn: Bool
     ) throws(LogError) {
         let wasDurable = durableThrough >= group.header.ordinal
         var policy = policy
@@ -205,10 +210,10 @@ struct LogRecovery {
             policy: policy)
         switch facts.verdict {
         case .take:
-            take(group, scan)
+            take(group, scan, isTorn: isTorn)
         case .takeAsFaulty:
             log.report.damages.append(damage(of: group, scan, facts))
-            take(group, scan)
+            take(group, scan, isTorn: isTorn)
         case .cutPossiblyAcknowledged:
             log.report.damages.append(damage(of: group, scan, facts))
             cut(before: group.header.ordinal, scan.path, group.header.offset, group.header)
@@ -235,7 +240,7 @@ struct LogRecovery {
     }
 
     /// Takes what a group says.
-    private mutating func take(_ group: ScannedGroup, _ scan: SegmentScan) {
+    private mutating func take(_ group: ScannedGroup, _ scan: SegmentScan, isTorn: Bool) {
         let header = group.header
         log.promised = max(log.promised, header.promised)
         log.chosenThrough = max(log.chosenThrough, header.chosenThrough)
@@ -245,9 +250,16 @@ struct LogRecovery {
         log.report.groupCount += 1
         log.report.recordCount += Int(header.recordCount)
         if group.isTableWhole {
-            for record in scan.records[group.records] { table.add(record) }
+            for record in scan.records[group.records] {
+                if isTorn, record.isDamaged {
+                    // It must not hide an earlier record of its slot, which may have been acknowledged.
+                    table.addLost(record.slot, through: record.slot, record.ballot, isTorn: true)
+                } else {
+                    table.add(record)
+                }
+            }
         } else {
-            lose(header.summary)
+            lose(header.summary, isTorn: isTorn)
         }
         for change in group.stateChanges { apply(change) }
         previous = group
@@ -257,6 +269,7 @@ struct LogRecovery {
             segment: PreparedSegment(header: scan.header, path: scan.path), offset: group.end,
             groupOrdinal: header.ordinal + 1, chain: group.chainValue, previous: header.summary,
             highestSlot: log.highestSlot, baseSlot: log.baseSlot, isMarked: header.flags.contains(.mark))
+        position.followsTornGroup = isTorn
         log.report.wasCleanStop = header.flags.contains(.cleanStop)
     }
 

@@ -13,7 +13,7 @@ struct Proofs {
             var values: [UInt64] = [known]
             for group in scan.groups.reversed() {
                 // A group that was cut before, and superseded by the next segment, proves nothing.
-                if next.map({ group.header.ordinal < $0 }) ?? true { known = max(known, group.header.durableThrough) }
+                if next.map({ group.header.ordinal < $0 }) ?? true { known = max(known, group.header.provenThrough) }
                 values.append(known)
             }
             durable.append(values.reversed())
@@ -25,4 +25,9 @@ struct Proofs {
 
     /// The highest group that was known durable by the group of this number in this scan, or by a later one.
     func durable(from place: Int, _ group: Int) -> UInt64 { durable[place][group] }
+}
+
+extension GroupHeader {
+    /// The last group that was on the disk before this one was written. That includes a torn predecessor: recovery synced it.
+    fileprivate var provenThrough: UInt64 { flags.contains(.unsafeNoSync) ? durableThrough : ordinal - 1 }
 }

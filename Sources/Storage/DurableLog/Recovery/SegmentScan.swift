@@ -63,12 +63,6 @@ struct SegmentScan {
         unreadableOffset = first
     }
 
-    /// The proposals of all groups with lower numbers than this one.
-    func records(before ordinal: UInt64) -> [LocatedRecord] {
-        guard let first = groups.first(where: { $0.header.ordinal >= ordinal }) else { return records }
-        return Array(records[..<first.records.lowerBound])
-    }
-
     /// Reads the first group only, with its records; nil if its header is not whole.
     mutating func scanFirstGroup() throws(FileError) -> ScannedGroup? {
         let window = SegmentWindow(file, byteCount: min(header.segmentByteCount, 2 * UInt64(Layout.blockByteCount)))
@@ -171,5 +165,15 @@ struct ScannedGroup {
     var firstDamage: LogDamage.Part?
 
     var areRecordsWhole: Bool { firstDamage == nil }
+
+    /// Whether the records were already unreadable when the group was the last one of the log. A crash during the write leaves
+    /// that, and so does corruption of the last group; recovery cannot tell them apart.
+    ///
+    /// - Parameter next: the next intact header. The group that follows a torn one does not claim that it is durable.
+    func isTorn(before next: GroupHeader?) -> Bool {
+        guard !areRecordsWhole else { return false }
+        return next.map { $0.ordinal == header.ordinal + 1 && $0.durableThrough < header.ordinal } ?? true
+    }
+
     var end: UInt64 { header.offset + UInt64(header.byteCount) }
 }

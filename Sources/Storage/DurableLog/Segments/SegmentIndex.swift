@@ -18,11 +18,14 @@ struct SegmentIndex: Sendable {
     ///   - previous: the last whole header before the segment, if it is known.
     ///   - next: the first whole header behind the segment.
     init(_ scan: SegmentScan, before end: UInt64, previous: GroupHeader? = nil, next: GroupHeader?) {
-        records = scan.records(before: end)
-        for record in records { note(record) }
+        let groups = scan.groups.prefix { $0.header.ordinal < end }
         var last = previous
-        for group in scan.groups where group.header.ordinal < end {
+        for (place, group) in groups.enumerated() {
             let header = group.header
+            let isTorn = group.isTorn(before: place + 1 < groups.count ? groups[place + 1].header : next)
+            for record in scan.records[group.records] {
+                if isTorn, record.isDamaged { note(LostRecords(record)) } else { append(record) }
+            }
             if header.offset > Layout.firstGroupOffset { noteGap(after: last, before: header) }
             if !group.isTableWhole { note(LostRecords(header.summary, before: header.offset + 1)) }
             last = header
@@ -104,6 +107,10 @@ private struct LostRecords: Sendable {
     var ballot: Ballot
     /// They stood before this offset.
     var end: UInt64
+
+    init(_ record: LocatedRecord) {
+        (lowestSlot, highestSlot, ballot, end) = (record.slot, record.slot, record.ballot, record.offset)
+    }
 
     init(_ summary: GroupSummary, before end: UInt64) {
         lowestSlot = summary.lowestSlot

@@ -237,6 +237,8 @@ struct WriterPosition: Sendable {
     var baseSlot = Slot.none
     /// The group before it is a mark, and nothing is known chosen that it does not say.
     var isMarked = false
+    /// The next group must record that its predecessor is torn; see `ScannedGroup.isTorn(before:)`.
+    var followsTornGroup = false
 
     /// Bytes that the segment has left for groups.
     var byteCountLeft: UInt64 {

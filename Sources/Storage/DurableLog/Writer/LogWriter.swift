@@ -195,7 +195,7 @@ final class LogWriter: @unchecked Sendable {
             header.chosenThrough = max(chosenThroughWritten, group.chosenThrough)
         }
         header.chain = position.chain
-        header.durableThrough = mode.isUnsafe ? 0 : position.groupOrdinal - 1
+        header.durableThrough = mode.isUnsafe ? 0 : position.groupOrdinal - (position.followsTornGroup ? 2 : 1)
         header.highestSlot = max(position.highestSlot, group.summary.highestSlot)
         header.baseSlot = max(position.baseSlot, group.baseSlot)
         header.previous = position.previous
@@ -207,6 +207,7 @@ final class LogWriter: @unchecked Sendable {
 
         position.offset += UInt64(group.byteCount)
         position.groupOrdinal += 1
+        position.followsTornGroup = false
         position.chain = chain
         position.previous = group.summary
         position.highestSlot = header.highestSlot
