@@ -169,7 +169,7 @@ let tools: [Target] = [
         name: "aviaryd",
         dependencies: [
             "CoreTypes", "PosixIO", "DurableLog", "ReplicaEngine", "ZooKeeperServer", nioCore, nioPosix, logging,
-            argumentParser, serviceLifecycle, unixSignals, system,
+            argumentParser, unixSignals, system,
         ],
         path: "Tools/aviaryd", swiftSettings: house),
     .executableTarget(

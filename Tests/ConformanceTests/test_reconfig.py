@@ -41,7 +41,7 @@ def change(asked, command, *arguments, status=0) -> str:
 
 
 def seen_by(asked, field="role") -> dict[int, str]:
-    return {server["number"]: server[field] for server in aviaryctl_json("cluster", "status", asked.data)["servers"]}
+    return {server["number"]: server[field] for server in aviaryctl_json("cluster", "status", asked.data, status=(0, 69))["servers"]}
 
 
 def voters(asked) -> list[int]:
@@ -244,6 +244,7 @@ def test_the_last_voter_is_not_told_to_ask_others_for_what_is_damaged(cluster):
 
 
 @pytest.mark.slow
+@pytest.mark.campaign
 def test_a_newcomer_takes_a_snapshot_of_servers_that_founded_nothing(cluster):
     for replica in cluster:
         replica.settings |= {"aviary.peerLogMegabytes": 0, "aviary.snapshotMegabytes": 1}

@@ -7,7 +7,6 @@ import ZnodeTree
 
 /// A store whose scrub comes to what a test says.
 final class ScrubbedStore: EngineStore {
-    let wasMissing = false
     let conversionNotice: String? = nil
     private let store: any EngineStore
     private let result: Result<[String], MaintenanceFailure>

@@ -34,6 +34,8 @@ struct ClusterCommand: AsyncParsableCommand {
             discussion: """
                 A learner gets its vote when it has caught up; one that is leaving still has its own; a guest is connected and no \
                 member. Health is current (it keeps up with the leader), behind, or away.
+
+                Exits with 69 if the cluster cannot take writes, for example without a quorum.
                 """)
         @Argument(help: "The data directory of a server that runs.") var directory: String
         @Flag(help: "Print one JSON object.") var json = false
@@ -41,6 +43,7 @@ struct ClusterCommand: AsyncParsableCommand {
         func run() async throws {
             let view = try await ClusterView(directory)
             print(json ? jsonObject(view.members) : view.text)
+            if view.outage != nil { throw ExitCode.unavailable }
         }
     }
 
@@ -216,6 +219,7 @@ private struct ClusterView {
     }
 
     var leader: UInt8? { answer["leader"].flatMap { UInt8($0) } }
+    var outage: String? { answer["outage"] }
     var awaited: String? { answer["waiting"] }
     private var version: UInt64 { answer["version"].flatMap { UInt64($0) } ?? 0 }
 
@@ -238,7 +242,11 @@ private struct ClusterView {
         }
         lines += answer.values("policy")
         if leader == nil { lines.append("nobody leads") }
-        if let awaited { lines.append("waiting: \(awaited)") }
+        if let outage {
+            lines.append("unavailable: \(outage)")
+        } else if let awaited {
+            lines.append("waiting: \(awaited)")
+        }
         return lines.map { shown($0.utf8) }.joined(separator: "\n")
     }
 
@@ -252,6 +260,7 @@ private struct ClusterView {
         return [
             ("version", .number(version)), ("leader", leader.map { .number(UInt64($0)) } ?? JSONValue.none),
             ("waiting", awaited.map { .text($0) } ?? JSONValue.none), ("servers", .list(servers)),
+            ("outage", outage.map { .text($0) } ?? JSONValue.none),
             ("policy", .list(answer.values("policy").map { .text($0) })),
         ]
     }

@@ -3,7 +3,6 @@ import CoreTypes
 import Glibc
 import Logging
 import PosixIO
-import ServiceLifecycle
 import UnixSignals
 import ZooKeeperServer
 
@@ -29,7 +28,7 @@ struct Aviaryd: AsyncParsableCommand {
             start replays nothing. It may be killed at any time without losing an acknowledged write. SIGHUP is ignored.
 
             Exit status: 0 stopped as asked; 64 wrong command line; 65 the directory is damaged or from a newer version; \
-            69 the address cannot be listened on; 73 the directory cannot be used; 74 the disk failed while serving; \
+            69 the address cannot be listened on; 73 the directory cannot be used; 74 the server stopped while serving, because its disk or store failed or the servers' trees differ; \
             78 wrong configuration.
             """,
         version: "aviaryd \(Release.version), protocol of ZooKeeper 3.9")
@@ -71,20 +70,21 @@ struct Aviaryd: AsyncParsableCommand {
                 logger.info(
                     "only this machine is served; clientPortAddress=0.0.0.0, or --client-address, serves others")
             }
-            let service = ServerService(settings: settings, logger: logger)
-            var group = ServiceGroupConfiguration(
-                services: [
-                    .init(
-                        service: service, successTerminationBehavior: .gracefullyShutdownGroup,
-                        failureTerminationBehavior: .gracefullyShutdownGroup)
-                ],
-                gracefulShutdownSignals: [.sigterm, .sigint],
-                logger: Logger(label: "lifecycle") { _ in SwiftLogNoOpLogHandler() })
-            group.maximumGracefulShutdownDuration = .seconds(60)
-            try await ServiceGroup(configuration: group).run()
+            try await runUntilSignal(ServerService(settings: settings, logger: logger))
         } catch let failure as StartFailure {
             failure.say()
             throw ExitCode(failure.status.rawValue)
         }
+    }
+
+    /// Cancels the service at SIGTERM or SIGINT, and waits for it to stop.
+    private func runUntilSignal(_ service: ServerService) async throws {
+        let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint)
+        let serving = Task { try await service.run() }
+        let stopping = Task {
+            for await _ in signals { serving.cancel() }
+        }
+        defer { stopping.cancel() }
+        try await serving.value
     }
 }

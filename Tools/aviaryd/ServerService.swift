@@ -1,12 +1,13 @@
 import Logging
 import NIOCore
 import NIOPosix
+import PosixIO
 import ReplicaEngine
-import ServiceLifecycle
+import SystemPackage
 import ZooKeeperServer
 
-/// The server as a service: runs until it is asked to stop or its replica fails.
-struct ServerService: Service {
+/// Runs the server until its task is cancelled or its replica fails.
+struct ServerService {
     let settings: Settings
     let logger: Logger
 
@@ -17,7 +18,7 @@ struct ServerService: Service {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let outcome: Result<Void, any Error>
         do {
-            try await serve(on: group.next())
+            try await serveUnlessMember(on: group.next())
             outcome = .success(())
         } catch {
             outcome = .failure(error)
@@ -26,13 +27,54 @@ struct ServerService: Service {
         try outcome.get()
     }
 
-    private func serve(on eventLoop: any EventLoop) async throws {
+    /// Serves, unless a cluster knows this server as a member that the configuration does not name.
+    private func serveUnlessMember(on eventLoop: any EventLoop) async throws {
+        let directory = FilePath(settings.dataDirectory)
+        if settings.onlyServer != nil { try SecondTreeRecord(in: directory).refuseIfPresent() }
+        guard let watch = await watchForFormerCluster(on: eventLoop) else {
+            return try await serve(on: eventLoop, watch: nil)
+        }
+        do {
+            if let reason = await watch.awaitContact() { throw StartFailure(.configuration, reason) }
+            // A cluster of one needs the port.
+            if settings.cluster != nil { await watch.stop() }
+            try await serve(on: eventLoop, watch: settings.cluster == nil ? watch : nil)
+        } catch {
+            await watch.stop()
+            throw error
+        }
+        await watch.stop()
+        guard let reason = try await watch.contact.get() else { return }
+        try SecondTreeRecord(in: directory).write(reason)
+        throw StartFailure(.configuration, reason)
+    }
+
+    /// Nil unless the data directory is empty and the configuration has a single `server.N` line.
+    private func watchForFormerCluster(on eventLoop: any EventLoop) async -> FormerClusterWatch? {
+        guard let own = settings.onlyServer else { return nil }
+        switch try? DataDirectory.state(in: FilePath(settings.dataDirectory), RealFileSystem()) {
+        case .founded, .restored: return nil
+        case .unfounded, nil: break
+        }
+        do {
+            let watch = try await FormerClusterWatch.start(
+                own.member, secret: own.secret, protection: settings.protection, on: eventLoop)
+            logger.info("the data directory is empty: listening briefly for members of an existing cluster")
+            return watch
+        } catch {
+            logger.info("cannot check for members of an existing cluster", metadata: ["reason": "\(error)"])
+            return nil
+        }
+    }
+
+    private func serve(on eventLoop: any EventLoop, watch: FormerClusterWatch?) async throws {
         let server: RunningServer
         do {
-            server = try await cancelWhenGracefulShutdown { try await start(on: eventLoop) }
+            server = try await start(on: eventLoop)
         } catch is CancellationError {
             return logger.info("stopped before the other servers were there")
         }
+        watch?.contact.whenSuccess { if $0 != nil { server.endWait() } }
         let reason = try await waitForEnd(of: server)
         do {
             try await server.stop()
@@ -85,9 +127,9 @@ struct ServerService: Service {
 
     /// - Returns: why the replica stopped by itself; nil if the process was asked to stop.
     private func waitForEnd(of server: RunningServer) async throws -> String? {
-        try await withGracefulShutdownHandler {
+        try await withTaskCancellationHandler {
             try await server.waitForEnd()
-        } onGracefulShutdown: {
+        } onCancel: {
             server.endWait()
         }
     }

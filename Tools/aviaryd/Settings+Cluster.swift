@@ -22,6 +22,10 @@ extension Settings {
             sources.myid = try myid(sources.myidPath)
             sources.secret = try secret(options, file)
         }
+        if sources.servers.count == 1 {
+            // A standalone server starts even if its secret is unreadable.
+            onlyServer = (sources.servers[0].member, try? secret(options, file))
+        }
         do throws(ConfigurationError) {
             cluster = try ClusterSettings.make(from: sources, warnings: &warnings)
         } catch {

@@ -9,6 +9,8 @@ struct Settings {
     var dataDirectory: String
     var server: ServerConfiguration
     var protection = Protection()
+    /// The configuration's `server.N` line, if it has exactly one.
+    var onlyServer: (member: ConfiguredServer, secret: PeerSecret?)?
     var engine: EngineOptions
     var isUnsafe: Bool
     /// Nil for a server that stands alone.

@@ -216,7 +216,10 @@ final class EngineDriver: @unchecked Sendable {
     /// Ends the sessions, waits for the answers that are due, and hands the lead over, as long as a quorum is connected.
     private func leaveCluster(_ member: ClusterMember) {
         gateway.closeSessions(on: engine)
-        turnUntil(milliseconds: Self.drainMilliseconds, member) { !gateway.isAwaited }
+        turnUntil(milliseconds: Self.drainMilliseconds, member) {
+            // The members no longer answer a removed replica.
+            !gateway.isAwaited || engine.isRemoved && engine.health(of: engine.identity.replica) != .current
+        }
         turnUntil(milliseconds: Self.drainMilliseconds, member) { !engine.isLeftOut || engine.hasReleasedLeavers }
         for _ in 0..<Self.handOverCountMax
         where engine.mode == .leader && member.isQuorumConnected && engine.voters.count > 1 {

@@ -42,7 +42,7 @@ extension ConsensusReplica {
                 uncertain = uncertain.drop { $0.slot < slot }
                 if let found = uncertain.first, found.slot == slot, let newest = found.newerBallotMax {
                     // What is lost first, then what is left.
-                    let lost = ValueDescriptor(byteCount: 0, checksum: 0, commandCount: 0)
+                    let lost = found.isNewerTorn ? .torn : ValueDescriptor(byteCount: 0, checksum: 0, commandCount: 0)
                     promise.entries.append(PromiseEntry(slot: slot, ballot: newest, value: lost, isWhole: false))
                     promise.entries.append(
                         PromiseEntry(slot: slot, ballot: entry.ballot, value: entry.value, isWhole: true))

@@ -7,7 +7,7 @@ extension ConsensusReplica {
         now = tick
         leaderTick = tick
         restartElectionWait()
-        if isSoleVoter { campaign(into: &effects) }
+        if isSoleVoter, knowsNextMembership { campaign(into: &effects) }
     }
 
     /// True when this replica's vote is a quorum for the next slot to be chosen. If others vote on later ones, they need that
@@ -97,6 +97,20 @@ extension ConsensusReplica {
 
     /// The lowest ballot of this replica above everything that it heard of.
     private var nextBallot: Ballot { Ballot(round: seen.round + 1, replica: configuration.identity.replica) }
+
+    /// The most that one message can raise the highest known round.
+    static let roundStepMax: UInt64 = 1 << 32
+
+    /// Keeps a faulty peer from using up all rounds with one message, after which no replica could be elected.
+    ///
+    /// - Returns: false if the ballot is too far ahead, and its message must be dropped. A real ballot is reached after a few
+    ///   retransmissions, because each message still raises `seen` by one step.
+    mutating func approach(_ ballot: Ballot) -> Bool {
+        let limit = seen.round + Self.roundStepMax
+        guard ballot.round > limit else { return true }
+        seen = Ballot(round: limit, replica: ballot.replica)
+        return false
+    }
 
     /// A pre-vote is granted by who would promise, misses the leader too, and can send what the asker lacks.
     ///

@@ -109,8 +109,13 @@ extension ConsensusReplica {
         return first == .none || appliedThrough.next >= first
     }
 
-    /// True when it asks for the lead where nobody has it.
-    var mayLead: Bool { mayVote && !shunned.contains(configuration.identity.replica) }
+    /// Whether this replica starts an election when there is no leader.
+    ///
+    /// It must know the membership of the next slot. A replica that has lost its store knows only an old one, in which it may
+    /// even be the sole voter; its ballot would depose the real leader, and it could not propose.
+    var mayLead: Bool { mayVote && knowsNextMembership && !shunned.contains(configuration.identity.replica) }
+
+    var knowsNextMembership: Bool { chosenThrough < lastGovernedSlot }
 
     /// True when this replica and the peers for which `isIn` holds, each in the incarnation last heard, are a quorum in every
     /// membership that may be in force.

@@ -87,7 +87,7 @@ extension ConsensusReplica {
     }
 
     /// Whether this leader knows who votes on the next slot. Others may vote there, and have chosen it without this one.
-    private var mayConfirmReads: Bool { knowsWhatWasChosen && chosenThrough < lastGovernedSlot }
+    private var mayConfirmReads: Bool { knowsWhatWasChosen && knowsNextMembership }
 
     /// Starts a round for the requests that have none, unless one is under way.
     mutating func startReadRound(into effects: inout Effects) {

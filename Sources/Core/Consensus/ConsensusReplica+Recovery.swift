@@ -68,7 +68,7 @@ extension ConsensusReplica {
             switch decision(for: slot) {
             case .free: place(.noOp, source: leadership.ballot, into: &effects)
             case .wait:
-                let (lost, entry) = (ballotLostByOnlyVoter(of: slot), window[slot])
+                let (lost, entry) = (highestReportedBallot(of: slot), window[slot])
                 if let lost, entry.hasBytes, entry.ballot >= lost {
                     place(entry.value, source: entry.ballot, into: &effects)
                 } else if let lost, let held, held.slot == slot, held.ballot >= lost {
@@ -93,19 +93,34 @@ extension ConsensusReplica {
         updateServing(into: &effects)
     }
 
-    /// The ballot of the newest record of a slot on which one replica votes alone, if that has lost its bytes. Those without a
-    /// vote may have them.
-    ///
-    /// Nothing was chosen under a higher ballot, which the voter would have accepted, and it has promised. So whatever was
-    /// proposed under that ballot or a later one is the chosen value, if there is one (*Paxos Made Simple*, P2c).
-    private func ballotLostByOnlyVoter(of slot: Slot) -> Ballot? {
-        let membership = memberships[ruleIndex(at: slot)].membership
-        guard membership.voterMask.nonzeroBitCount == 1,
-            let promise = leadership.replies.first(where: { membership.voterIndex(of: $0.identity) != nil })?.promise,
-            slot > promise.chosenThrough, !promise.unknown.contains(where: { $0.contains(slot) }),
-            let newest = promise.entries(at: slot).max(by: { $0.ballot < $1.ballot }), !newest.isWhole
+    private func highestReportedBallot(of slot: Slot) -> Ballot? {
+        RecoveryDecision.highestBallot(
+            slot: slot, replies: leadership.replies, membership: memberships[ruleIndex(at: slot)].membership)
+    }
+
+    /// The slot that keeps this leader from serving because no voter that has answered holds its value; nil if there is none.
+    package var undecidedSlot: UndecidedSlot? {
+        let slot = leadership.nextSlot
+        guard role == .leader, slot == leadership.heldSlot, slot <= leadership.inheritedThrough, window.contains(slot),
+            decision(for: slot) == .wait, highestReportedBallot(of: slot) != nil
         else { return nil }
-        return newest.ballot
+        let missing = memberships[ruleIndex(at: slot)].membership.members.filter { member in
+            member.isVoter && !leadership.replies.contains { $0.identity == member.identity }
+        }
+        return UndecidedSlot(slot: slot, missingVoters: missing.map(\.identity.replica))
+    }
+
+    /// Whether the replicas without a vote have had time to send the value of a slot. They make no promises, so the leader
+    /// cannot tell one that lacks the value from one that is down.
+    private func hasHeardNonVoters(about slot: Slot, _ membership: Membership) -> Bool {
+        if peers.count == membership.voterMask.nonzeroBitCount { return true }
+        guard slot <= leadership.nonVotersAskedThrough, !peers.contains(where: { isValueArriving(from: $0.replica) })
+        else { return false }
+        // A value that arrived before its slot's turn was dropped, and must be requested again.
+        let mayBeHeld = slot <= leadership.highestHeldSlot
+        guard !mayBeHeld || leadership.heldSlot == slot else { return false }
+        let since = mayBeHeld ? leadership.heldSince : leadership.nonVotersAskedSince
+        return now >= since.adding(milliseconds: 2 * configuration.electionTimeoutMilliseconds)
     }
 
     private func decision(for slot: Slot) -> RecoveryDecision {
@@ -114,7 +129,9 @@ extension ConsensusReplica {
             return .propose(entry.value, holder: configuration.identity)
         }
         let (replies, membership) = (leadership.replies, memberships[ruleIndex(at: slot)].membership)
-        let decision = RecoveryDecision.make(slot: slot, replies: replies, membership: membership)
+        let decision = RecoveryDecision.make(
+            slot: slot, replies: replies, membership: membership,
+            discardsTorn: hasHeardNonVoters(about: slot, membership))
         guard case .propose(_, let holder) = decision, leadership.silentHolders.contains(holder) else {
             return decision
         }
@@ -139,8 +156,12 @@ extension ConsensusReplica {
         let last = max(slot, min(leadership.inheritedThrough, lastGovernedSlot, limit))
         leadership.heldAskedThrough = last
         let ask = Message.fetchAccepted(first: slot, last: last)
-        if ballotLostByOnlyVoter(of: slot) != nil {
-            for index in peers.indices where index != ownIndex {
+        if holder == nil {
+            if slot > leadership.nonVotersAskedThrough {
+                (leadership.nonVotersAskedThrough, leadership.nonVotersAskedSince) = (last, now)
+            }
+            let voters = memberships[ruleIndex(at: slot)].membership.voters
+            for index in peers.indices where index != ownIndex && !voters.contains(peers[index].replica) {
                 effects.send.append(Envelope(to: peers[index].replica, ask))
             }
         }
@@ -207,6 +228,7 @@ extension ConsensusReplica {
     /// those of the slot that is next.
     mutating func receiveHeld(_ slot: Slot, ballot: Ballot, value: ValueDescriptor, into effects: inout Effects) {
         repair(slot, value, acceptedUnder: ballot, into: &effects)
+        leadership.highestHeldSlot = max(leadership.highestHeldSlot, slot)
         guard role == .leader, slot == leadership.nextSlot, slot <= leadership.inheritedThrough else { return }
         recover(held: HeldValue(slot: slot, ballot: ballot, value: value), into: &effects)
     }

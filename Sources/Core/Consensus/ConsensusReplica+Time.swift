@@ -53,7 +53,11 @@ extension ConsensusReplica {
             }
         }
         if missesForgotten() { return campaign(into: &effects) }
-        if now >= leadership.heartbeatDeadline { sendHeartbeats(into: &effects) }
+        if now >= leadership.heartbeatDeadline {
+            sendHeartbeats(into: &effects)
+            // The leader's own answer may already be a quorum.
+            confirmRounds(into: &effects)
+        }
         if leadership.promisedThrough.rawValue < .max || leadership.nextSlot <= leadership.inheritedThrough,
             now >= leadership.prepareDeadline
         {

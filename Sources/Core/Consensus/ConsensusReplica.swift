@@ -195,7 +195,7 @@ package struct ConsensusReplica: Hashable, Sendable {
     package mutating func receive(
         _ message: Message, from sender: ReplicaIdentity, into effects: inout Effects
     ) {
-        guard message.isPlausible, let index = heard(from: sender) else { return }
+        guard message.isPlausible, let index = heard(from: sender), approach(message.highestBallot) else { return }
         if message.carriesValue { peers[index].arrivingTick = nil }
         switch message {
         case .preVote(let ballot, let chosen):

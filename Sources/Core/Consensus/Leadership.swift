@@ -1,4 +1,4 @@
-internal import CoreTypes
+package import CoreTypes
 
 /// What a replica knows as a candidate or leader of one ballot. Without meaning in the other roles.
 struct Leadership: Hashable, Sendable {
@@ -37,6 +37,11 @@ struct Leadership: Hashable, Sendable {
     /// The slot whose bytes are missing, and since when they were asked for in vain.
     var heldSlot = Slot.none
     var heldSince = Tick(rawValue: 0)
+    /// The last slot that the replicas without a vote were asked about, and when they were first asked.
+    var nonVotersAskedThrough = Slot.none
+    var nonVotersAskedSince = Tick(rawValue: 0)
+    /// The highest slot for which any replica has sent a value.
+    var highestHeldSlot = Slot.none
     /// Who gave no bytes for long, though it said that it has them: it is gone, or its connection is.
     var silentHolders: [ReplicaIdentity] = []
 
@@ -97,4 +102,11 @@ struct QuorumRule: Hashable, Sendable {
     /// This replica's bit; 0 when it has no vote under its incarnation.
     var ownBit: UInt64
     var leaseMilliseconds: UInt16
+}
+
+/// A slot whose value may have been chosen, but is torn or corrupt at every voter that has answered.
+package struct UndecidedSlot: Hashable, Sendable {
+    package var slot: Slot
+    /// The voters that have not answered; one of them may hold the value.
+    package var missingVoters: [ReplicaID]
 }

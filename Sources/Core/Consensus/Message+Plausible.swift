@@ -35,6 +35,21 @@ extension Message {
         }
     }
 
+    /// The ballot that the receiver may adopt or must outbid; `none` if the message has none.
+    var highestBallot: Ballot {
+        switch self {
+        case .preVoteReply(_, _, let ballot), .prepare(let ballot, _), .reject(let ballot), .lead(let ballot),
+            .chosen(let ballot, _), .held(_, let ballot, _):
+            ballot
+        case .accept(let accept): accept.ballot
+        case .heartbeat(let heartbeat): heartbeat.ballot
+        case .learn(let value): value.ballot
+        case .preVote, .promise, .accepted, .heartbeatReply, .fetch, .unavailable, .fetchAccepted, .readIndex,
+            .readIndexReply, .askLease, .lease:
+            .none
+        }
+    }
+
     /// A ballot that somebody may lead.
     private static func isPlausible(_ ballot: Ballot) -> Bool {
         ballot.round <= numberMax && ballot.round > 0 && ballot.replica != .none

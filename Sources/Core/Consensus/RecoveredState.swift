@@ -9,6 +9,8 @@ package struct RecoveredEntry: Hashable, Sendable {
     package var isWhole: Bool
     /// Something else may have been accepted later, under this ballot or a lower one, and is lost.
     package var newerBallotMax: Ballot?
+    /// The later record was lost to a torn write.
+    package var isNewerTorn = false
 
     package init(slot: Slot, ballot: Ballot, value: ValueDescriptor, isWhole: Bool = true) {
         self.slot = slot

@@ -22,22 +22,27 @@ enum RecoveryDecision: Hashable, Sendable {
     ///    Else no value of that ballot, nor of any ballot between it and the next lower one reported, was ever
     ///    chosen or will be, and the next lower ballot is looked at in the same way.
     /// 4. With no ballot left, the leader is free.
+    /// 5. If rule 3 says to wait although every voter has answered informatively, reports of torn records are left out. A value
+    ///    that was chosen is durable at a quorum, and a crash tears no durable record. So unless that whole quorum's copies are
+    ///    corrupt, one voter reports the value intact, and every report of that ballot or a higher one is of the same value.
     ///
     /// Without damage only 1, 2 and 4 occur. Rule 3 is the `dontHave` majority of *Protocol-Aware Recovery* (FAST
     /// 2018, §3.4.3) in terms of Paxos.
     ///
-    /// - Parameter silent: who gives no bytes, though it said that it has them: they count as lost, which rule 3 allows for
-    ///   any. Its answer counts as ever.
+    /// - Parameters:
+    ///   - silent: voters that reported the bytes but do not send them. The bytes count as lost, which rule 3 always allows.
+    ///   - discardsTorn: whether rule 5 applies.
     /// - Complexity: O(replies² log entries).
     static func make(
-        slot: Slot, replies: [PromiseReply], membership: Membership, silent: [ReplicaIdentity] = []
+        slot: Slot, replies: [PromiseReply], membership: Membership, silent: [ReplicaIdentity] = [],
+        discardsTorn: Bool = false
     ) -> RecoveryDecision {
         var informative: UInt64 = 0
         var reports: [Report] = []
         for reply in replies {
             guard let voter = membership.voterIndex(of: reply.identity) else { continue }
             guard slot > reply.promise.chosenThrough else { continue }
-            if !reply.promise.unknown.contains(where: { $0.contains(slot) }) { informative |= 1 << UInt64(voter) }
+            if reply.promise.isInformative(about: slot) { informative |= 1 << UInt64(voter) }
             for var entry in reply.promise.entries(at: slot) {
                 if silent.contains(reply.identity) { entry.isWhole = false }
                 reports.append(Report(voter: 1 << UInt64(voter), identity: reply.identity, entry: entry))
@@ -45,6 +50,26 @@ enum RecoveryDecision: Hashable, Sendable {
         }
         guard membership.isQuorum(informative) else { return .wait }
         reports.sort { $0.entry.ballot > $1.entry.ballot }
+        let decision = make(reports, informative, membership)
+        guard decision == .wait, discardsTorn, informative == membership.voterMask else { return decision }
+        return make(reports.filter { $0.entry.value != .torn }, informative, membership)
+    }
+
+    /// The highest ballot under which a value can have been chosen in a slot; nil unless a quorum has answered informatively.
+    ///
+    /// Any value proposed under that ballot or a higher one is safe to propose (P2c), even if only an observer has it.
+    static func highestBallot(slot: Slot, replies: [PromiseReply], membership: Membership) -> Ballot? {
+        var (informative, highest): (UInt64, Ballot?) = (0, nil)
+        for reply in replies where reply.promise.isInformative(about: slot) {
+            guard let voter = membership.voterIndex(of: reply.identity) else { continue }
+            informative |= 1 << UInt64(voter)
+            for entry in reply.promise.entries(at: slot) { highest = max(highest ?? .none, entry.ballot) }
+        }
+        return membership.isQuorum(informative) ? highest : nil
+    }
+
+    /// Rules 2 to 4, for reports sorted by falling ballot.
+    private static func make(_ reports: [Report], _ informative: UInt64, _ membership: Membership) -> RecoveryDecision {
         for report in reports {
             if let whole = reports.first(where: { $0.hasBytes && $0.mustEqual(report) }) {
                 return .propose(whole.entry.value, holder: whole.identity)
@@ -72,6 +97,9 @@ enum RecoveryDecision: Hashable, Sendable {
 }
 
 extension Promise {
+    /// Whether the entries say everything that the acceptor has accepted in a slot.
+    func isInformative(about slot: Slot) -> Bool { slot > chosenThrough && !unknown.contains { $0.contains(slot) } }
+
     /// What is reported of a slot: nothing, an entry, or two.
     ///
     /// - Complexity: O(log entries).

@@ -61,6 +61,11 @@ package struct ValueDescriptor: Hashable, Sendable {
         self.kind = kind
     }
 
+    /// Stands for the unknown value of a record that was unreadable at the end of the log after a crash.
+    ///
+    /// No real value has this descriptor. Version 0.2 treats it like that of any other lost value.
+    package static var torn: ValueDescriptor { ValueDescriptor(byteCount: 0, checksum: 1 << 63, commandCount: 0) }
+
     /// The value that fills a hole.
     package static var noOp: ValueDescriptor {
         ValueDescriptor(byteCount: 0, checksum: 0, commandCount: 0, kind: .noOp)

@@ -107,6 +107,8 @@ package enum Limits {
     package static let pendingSlotCountMax = 16_384
     /// Batches that wait for a slot, beyond which a leader takes none of its peers': they send them again.
     package static let waitingBatchCountMax = 16_384
+    /// Bytes of those batches at which a leader drops forwarded ones: the full windows of four followers.
+    package static let waitingByteCountMax = 4 * windowByteCountMax
     /// Bytes that a replica tells of itself while the cluster forms.
     package static let formationByteCountMax = 8_192
     /// Bytes of a snapshot in one message; one is under way at a time.

@@ -26,7 +26,7 @@ struct AcceptorState {
         var state = RecoveredState(memberships: memberships)
         state.promised = recovered.promised
         state.appliedThrough = appliedSlot
-        state.chosenThrough = isClustered ? max(recovered.chosenThrough, appliedSlot) : appliedSlot
+        state.chosenThrough = isClustered ? chosenThrough : appliedSlot
         state.firstRetainedSlot = isClustered ? log.firstRetainedSlot : appliedSlot.next
         guard isClustered else { return state }
         for entry in recovered.accepted where entry.slot > state.chosenThrough {
@@ -41,18 +41,29 @@ struct AcceptorState {
         return state
     }
 
+    /// The chosen prefix ends before a torn record, even if its group's header says more. Within the prefix, this replica could
+    /// only answer "unknown" for the slot, and no leader could ever discard a torn copy of it.
+    private var chosenThrough: Slot {
+        let known = max(recovered.chosenThrough, appliedSlot)
+        let torn = recovered.accepted.first { $0.isTorn && $0.slot > max(appliedSlot, recovered.baseSlot) }
+        return min(known, torn?.slot.previous ?? known)
+    }
+
     private func describe(_ entry: AcceptedEntry) throws(EngineError) -> RecoveredEntry {
         let bytes = ByteBuilder()
         do throws(LogError) {
             if entry.state != .faulty, let read = try log.read(entry.slot, into: bytes), read.isRecord(of: entry) {
                 var found = RecoveredEntry(slot: entry.slot, ballot: entry.ballot, value: Self.value(of: bytes))
-                if entry.state == .uncertain { found.newerBallotMax = entry.lostBallot }
+                if entry.state == .uncertain {
+                    (found.newerBallotMax, found.isNewerTorn) = (entry.lostBallot, entry.isTorn)
+                }
                 return found
             }
         } catch {
             throw EngineError(log: error)
         }
-        let lost = ValueDescriptor(byteCount: UInt32(entry.byteCount), checksum: 0, commandCount: 0)
+        let isTorn = entry.state == .faulty && entry.isTorn
+        let lost = isTorn ? .torn : ValueDescriptor(byteCount: UInt32(entry.byteCount), checksum: 0, commandCount: 0)
         let ballot = max(entry.ballot, entry.lostBallot)
         return RecoveredEntry(slot: entry.slot, ballot: ballot, value: lost, isWhole: false)
     }

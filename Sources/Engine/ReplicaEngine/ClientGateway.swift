@@ -39,6 +39,9 @@ package protocol ClientGateway: AnyObject {
     /// none is taken, until it has it (true). What was submitted and not answered will not be.
     func servingChanged(_ isServing: Bool)
 
+    /// A snapshot was installed: no command that was submitted before will be answered.
+    func commandsDropped()
+
     /// The results of a batch are all delivered: replies that were collected may leave now, in one write a connection.
     func batchEnded()
 
@@ -49,6 +52,9 @@ package protocol ClientGateway: AnyObject {
 extension ClientGateway {
     /// For those who read nothing on behalf of clients.
     package func slotEnded() {}
+
+    /// For gateways that keep no count of their commands.
+    package func commandsDropped() {}
 }
 
 /// The gateways of an engine, and the attachments that name their connections.

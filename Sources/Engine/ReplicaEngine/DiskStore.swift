@@ -14,7 +14,6 @@ package final class DiskStore: EngineStore {
     private let path: FilePath
     private let options: ZnodeStoreOptions
     private let deaths: StoreDeaths
-    package let wasMissing: Bool
 
     /// Opens the store of a data directory, or makes an empty one.
     ///
@@ -33,7 +32,6 @@ package final class DiskStore: EngineStore {
         path = directory.storePath
         self.options = options
         deaths = StoreDeaths(in: path, fileSystem: fileSystem)
-        wasMissing = !ZnodeStore.isThere(in: path, fileSystem)
         let isSuspect = deaths.areTooMany
         if isSuspect { options.pagesCheckedByteCountMax = .max }
         deaths.lifeBegins()
@@ -60,7 +58,10 @@ package final class DiskStore: EngineStore {
             try store.writeCheckpoint(delta)
             deaths.checkpointWasWritten()
         } catch {
-            throw MaintenanceFailure(error)
+            var failure = MaintenanceFailure(error)
+            failure.isPermanent = error.provesDamage || error.kind == .fenced
+            if failure.isPermanent { deaths.damageWasFound() }
+            throw failure
         }
     }
 

@@ -4,6 +4,7 @@ package import DurableLog
 internal import PosixIO
 internal import SnapshotFile
 internal import SystemPackage
+internal import ZnodeStore
 internal import ZnodeTree
 
 /// Opens a directory: lock, store, log, replay, lead.
@@ -54,6 +55,7 @@ struct EngineOpening {
                 try refuse(commandVersion: known.commandVersion)
                 try directory.refuseForeignLog(known)
                 try refuseOtherVoters(directory, known)
+                try DigestMismatch.refuseDisputed(directory)
             }
             let notices = damage.map { ["\($0); it was written anew from its copy"] } ?? []
             do throws(EngineError) {
@@ -109,6 +111,9 @@ struct EngineOpening {
         _ directory: DataDirectory, _ known: DirectoryIdentity?, notices: [String]
     ) throws(EngineError) -> ReplicaEngine {
         do throws(EngineError) {
+            if known != nil, rebuildStore != nil, !ZnodeStore.isThere(in: directory.storePath, fileSystem) {
+                throw EngineError(.damagedStore, "the store's file was missing from \(directory.storePath)")
+            }
             return try open(directory, known, notices: notices, endsInstallation: rebuildStore != nil)
         } catch {
             guard error.kind == .damagedStore, let known, let rebuildStore else { throw error }
@@ -143,10 +148,6 @@ struct EngineOpening {
         var report = ReplayReport()
         report.notices = notices
         if let notice = store.conversionNotice { report.notices.append(notice) }
-        if known != nil, store.wasMissing {
-            report.notices.append(
-                "the store's file was missing from \(directory.storePath): it is made anew from the log")
-        }
         report.checkpointSlot = tree.appliedSlot
         let base = known == nil ? try directory.restoredBase(in: &tree) : nil
         var (log, recovered) = try openLog(directory, known, after: tree.appliedSlot, mayBegin: base != nil)
@@ -429,6 +430,9 @@ extension ReplicaEngine {
         effects.removeAll()
         consensus.start(at: now, into: &effects)
         interpretEffects()
+        if DigestMismatch.outvoted.isRecorded(in: directory) {
+            storeFailed("before this start, the tree was found to differ from that of the other replicas")
+        }
     }
 
     /// Takes the lead before anything is served: the promise must be durable first.

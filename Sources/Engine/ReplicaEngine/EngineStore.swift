@@ -8,8 +8,6 @@ package import ZnodeTree
 /// Implemented on LMDB; in tests and simulation a model with the same contract stands for it. Checkpoints and snapshots
 /// block and run on the maintenance thread; the rest is for the driver.
 package protocol EngineStore: ZnodeBase {
-    /// Its file was not there, and was made when it was opened.
-    var wasMissing: Bool { get }
     /// For the server log; nil unless its file was converted to another format when it was opened.
     var conversionNotice: String? { get }
 

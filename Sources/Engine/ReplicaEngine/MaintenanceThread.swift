@@ -268,6 +268,8 @@ package struct MaintenanceFailure: Error, Sendable {
     package var message: String
     /// It may succeed once there is room on the disk.
     package var isOutOfSpace: Bool
+    /// The store is corrupt or takes no more writes, so a retry cannot succeed.
+    package var isPermanent = false
 
     package init(_ message: String, isOutOfSpace: Bool = false) {
         self.message = message

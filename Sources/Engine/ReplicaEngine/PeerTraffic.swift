@@ -74,6 +74,7 @@ final class PeerTraffic {
     var listed: ServerList?
     var isLeftOut = false
     var standings = Standings()
+    @safe @exclusivity(unchecked) var removed = RemovedServers()
     /// Leader only: when the next step towards the wanted membership is due.
     var settleTick = Tick(rawValue: 0)
     /// Leader only: since when it serves.

@@ -9,7 +9,7 @@ struct ProposalQueue {
     /// Rises with every batch that is closed.
     private(set) var batchNumber: UInt64 = 0
     /// Closed batches that wait for room in the window, in the log or in the delta; at the leader alone.
-    var waiting: Deque<ProposalBatch> = []
+    var waiting = WaitingBatches()
     /// Bytes of this replica's own commands that are not done with: applied in a cluster, proposed where it is alone.
     var byteCount = 0
     private(set) var isCongested = false
@@ -72,4 +72,29 @@ struct ProposalQueue {
         batch.removeAll()
         spares.append(batch)
     }
+}
+
+/// A queue of batches that knows their total size.
+struct WaitingBatches {
+    private var batches: Deque<ProposalBatch> = []
+    /// Bytes of their commands.
+    private(set) var byteCount = 0
+
+    var count: Int { batches.count }
+    var isEmpty: Bool { batches.isEmpty }
+    var first: ProposalBatch? { batches.first }
+
+    /// Whether the leader accepts another forwarded batch. A follower resends a batch that was dropped.
+    var hasRoomForForwarded: Bool {
+        count < Limits.waitingBatchCountMax && byteCount < Limits.waitingByteCountMax
+    }
+
+    mutating func append(_ batch: ProposalBatch) {
+        batches.append(batch)
+        byteCount += batch.commandByteCount
+    }
+
+    mutating func removeFirst() { byteCount -= batches.removeFirst().commandByteCount }
+
+    mutating func removeAll() { self = WaitingBatches() }
 }

@@ -1,6 +1,7 @@
 internal import Consensus
 internal import CoreTypes
 internal import PeerWire
+internal import PosixIO
 internal import ZnodeTree
 
 /// Digests of tree and sessions, compared between replicas.
@@ -31,11 +32,23 @@ extension ReplicaEngine {
         case .undecided: break
         case .agreed: counters.agreedDigests += 1
         case .differs:
-            storeFailed("the state at slot \(slot.rawValue) differs from that of the other replicas")
+            let reason = "the state at slot \(slot.rawValue) differs from that of the other replicas"
+            record(.outvoted, reason)
+            storeFailed(reason)
         case .nobodyKnows:
-            stop(
-                "the states of all replicas differ at slot \(slot.rawValue), and nobody can tell who is right; compare "
-                    + "them with aviaryctl verify")
+            let reason = "the states of all replicas differ at slot \(slot.rawValue), and no quorum agrees on one"
+            record(.disputed, reason)
+            // The others need this replica's digest to reach the same verdict.
+            peers?.outbox?.flush()
+            stop("\(reason); \(DigestMismatch.remedy(directory))")
+        }
+    }
+
+    private func record(_ mismatch: DigestMismatch, _ reason: String) {
+        do throws(FileError) {
+            try mismatch.record(reason, in: directory)
+        } catch {
+            note("cannot record the digest mismatch, so a restart would serve this tree: \(error)")
         }
     }
 }

@@ -18,6 +18,7 @@ extension ReplicaEngine {
     /// Adds one who submits and is answered. At most four in the life of an engine.
     package func register(_ gateway: any ClientGateway) {
         gateways.append(gateway)
+        if isInstalling { gateway.servingChanged(false) }
     }
 
     /// A new attachment of a gateway: the name under which one connection holds a session.

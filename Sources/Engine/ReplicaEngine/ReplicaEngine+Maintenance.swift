@@ -214,6 +214,7 @@ extension ReplicaEngine {
                 counters.failedCheckpoints += 1
                 counters.maintenanceTrouble = failure.message
                 checkpoints.checkpointFailed(retry: now.adding(milliseconds: Self.retryMilliseconds))
+                if failure.isPermanent { storeFailed("a checkpoint failed: \(failure.message)") }
             case .snapshot(let result, let isOwn, let done):
                 snapshotEnded(result, isOwn: isOwn)
                 done(result)

@@ -62,7 +62,11 @@ extension ReplicaEngine {
         guard stopReason == nil, let peers else { return }
         let payload = body.extracting(payloadOffset...)
         noteHeard(sender, peers)
+        peers.removed.heard(from: sender)
         switch message {
+        case .forward where isCutOff(sender.replica), .fetchSnapshot where isCutOff(sender.replica),
+            .consensus(.askLease) where isCutOff(sender.replica):
+            break
         case .consensus(let message): receive(message, payload, from: sender, peers)
         case .forward(let commandCount): takeForwarded(payload, Int(commandCount), from: sender.replica, peers)
         case .touches: takeTouches(payload, from: sender.replica)
@@ -167,7 +171,7 @@ extension ReplicaEngine {
         _ commands: RawSpan, _ count: Int, from sender: ReplicaID, _ peers: PeerTraffic
     ) {
         guard isLeading, commands.byteCount <= Limits.proposalByteCountMax, count > 0,
-            proposals.waiting.count < Limits.waitingBatchCountMax
+            proposals.waiting.hasRoomForForwarded
         else { return }
         let batch = proposals.makeBatch()
         batch.append(commands: commands, count: count)
@@ -221,6 +225,7 @@ extension ReplicaEngine {
         let (scratch, empty) = (peers.scratch, peers.empty)
         scratch.removeAll()
         if let (slot, _, value) = envelope.message.carriedValue, value.kind != .noOp {
+            if withholds(slot, from: envelope.receiver) { return }
             guard let batch = bytes(of: value, in: slot) else { return noteUnreadable(envelope.message, slot) }
             let bytes = batch.bytes
             PeerWire.append(.consensus(envelope.message), payload: bytes.bytes, to: scratch)
@@ -296,7 +301,7 @@ extension ReplicaEngine {
     ///
     /// A value that cannot be read any more is in the state that stands here: who gets it from nobody takes a snapshot.
     private func serve(_ request: ServeRequest, _ peers: PeerTraffic) {
-        guard let outbox = peers.outbox else { return }
+        guard let outbox = peers.outbox, !withholds(request.slots.first, from: request.receiver) else { return }
         let scratch = peers.scratch
         var slot = request.slots.first
         var byteCount = 0
@@ -309,7 +314,7 @@ extension ReplicaEngine {
             byteCount += Int(value.byteCount) + 64
             let isAtEnd =
                 slot == request.slots.last || byteCount >= PeerTraffic.serveByteCountMax
-                || options.applyClock() > deadline
+                || options.applyClock() > deadline || withholds(slot.next, from: request.receiver)
             next = isAtEnd ? nil : chosen(slot.next)
             let learn = ChosenValue(slot: slot, ballot: ballot, value: value, isLast: next == nil)
             let bytes = batch?.bytes ?? peers.empty

@@ -84,7 +84,8 @@ extension ReplicaEngine {
         }
         let batch = source(of: accept)
         if batch == nil, accept.value.kind != .noOp { return nil }
-        if accept.slot > appliedSlot {
+        // A value far ahead of the store is read back from the log when its turn comes.
+        if accept.slot > appliedSlot, accept.slot.rawValue - appliedSlot.rawValue <= 2 * Limits.pendingSlotCountMax {
             pending.hold(
                 PendingValue(ballot: accept.ballot, value: accept.value, batch: batch), in: accept.slot)
         }

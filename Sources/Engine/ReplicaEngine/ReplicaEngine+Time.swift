@@ -30,8 +30,12 @@ extension ReplicaEngine {
         appendRecords()
         doLongWork(since: last)
         if let peers {
+            // A record of the chosen prefix needs no write of its own, so no completion may come to release what waits for it.
+            if !peers.deferred.isEmpty { takeDurable() }
             peers.freshness.note(
                 applied: appliedSlot, announced: consensus.announcedThrough, confirmed: consensus.confirmedTick)
+            // A removed server votes until the newest membership is active.
+            if consensus.memberships.count == 1 { peers.removed.tick(now: self.now, nextSlot: appliedSlot.next) }
             reportTouches()
             reportClock()
             reportStanding(peers)

@@ -53,8 +53,15 @@ package struct StoreRebuild {
                 "\(path): the directory was made of a snapshot and never started, so there is nothing to make its store "
                     + "of but that snapshot: aviaryctl restore")
         }
-        return try StoreRebuild(directory, identity, policy: DirectoryState.founded(identity).policy)
+        let notice = try StoreRebuild(directory, identity, policy: DirectoryState.founded(identity).policy)
             .run(EngineError(.damagedStore, "a rebuild was asked for"))
+        do throws(FileError) {
+            // A replica that was outvoted still takes a peer's snapshot: its own may hold the same wrong tree.
+            if !DigestMismatch.outvoted.isRecorded(in: directory) { try DigestMismatch.forget(in: directory) }
+        } catch {
+            throw EngineError(file: error, purpose: "the record of the digest mismatch cannot be removed")
+        }
+        return notice
     }
 
     /// Does it.

@@ -32,8 +32,17 @@ extension ZooKeeperServer {
         return "the replica is behind the others: what it has is \(unconfirmed) ms old"
     }
 
-    /// What this server says it is: who reads that it leads, follows or observes can have a session here.
-    var mode: ReplicaMode { sessionRefusal == nil ? engine.mode : .electing }
+    /// Why this server is not ready; nil if it accepts sessions and another server may be restarted.
+    var outage: Outage? {
+        let ageMax = max(Self.electionMilliseconds, UInt64(configuration.sessionTimeoutMilliseconds.lowerBound) / 3)
+        if let outage = engine.outage(ageMax: ageMax) { return outage }
+        guard rootClosing != nil else { return nil }
+        return Outage(
+            .closingRoot, cause: "the root is not closed yet (aviary.closedRoot)", remedy: "see the server log")
+    }
+
+    /// The role that this server reports. Probes take any role but `electing` to mean that it is ready.
+    var mode: ReplicaMode { outage == nil ? engine.mode : .electing }
 
     func hold(_ connection: ClientConnection, _ request: ConnectRequest) {
         held.append(HeldClient(connection: connection, request: request, heldAt: now))

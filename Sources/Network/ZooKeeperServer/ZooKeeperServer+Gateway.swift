@@ -50,6 +50,11 @@ extension ZooKeeperServer: ClientGateway {
         }
     }
 
+    package func commandsDropped() {
+        outstandingCount = 0
+        noteCongestion()
+    }
+
     package func batchEnded() {
         noteCongestion()
         judgeHeld()

@@ -88,6 +88,7 @@ package final class ZooKeeperServer {
     var diskFullNote = RateLimitedNote()
     var faultNote = RateLimitedNote()
     var reconfigNote = RateLimitedNote()
+    private var readiness = ReadinessLog()
     /// The version of the list of servers, and when it was first seen here.
     var seenList = (version: UInt64(0), at: Int64(0))
 
@@ -255,6 +256,7 @@ package final class ZooKeeperServer {
             doorkeeper.passTime(self)
             closeRoot()
             endLateConnections()
+            readiness.note(outage, at: now, to: logger)
             writeNotices()
         }
     }

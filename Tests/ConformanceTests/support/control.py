@@ -6,13 +6,13 @@ import subprocess
 from .server import Aviary
 
 
-def aviaryctl(*arguments, status: int = 0, cwd=None, input: str = "") -> str:
+def aviaryctl(*arguments, status: int | tuple[int, ...] = 0, cwd=None, input: str = "") -> str:
     """What it prints; fails unless it ends with `status`. What it says on standard error comes behind that."""
     command = [str(Aviary.find().with_name("aviaryctl")), *map(str, arguments)]
     run = subprocess.run(command, input=input, capture_output=True, text=True, timeout=120, cwd=cwd)
-    assert run.returncode == status, f"{command} ended with {run.returncode}:\n{run.stdout}{run.stderr}"
+    assert run.returncode in (status if isinstance(status, tuple) else (status,)), f"{command} ended with {run.returncode}:\n{run.stdout}{run.stderr}"
     return run.stdout + run.stderr
 
 
-def aviaryctl_json(*arguments, cwd=None) -> dict:
-    return json.loads(aviaryctl(*arguments, "--json", cwd=cwd).splitlines()[0])
+def aviaryctl_json(*arguments, cwd=None, status=0) -> dict:
+    return json.loads(aviaryctl(*arguments, "--json", cwd=cwd, status=status).splitlines()[0])

@@ -217,6 +217,7 @@ extension ReplicaEngine {
                 try store.switchToPrepared()
                 return try ZnodeTree.open(store)
             }
+            try DigestMismatch.forget(in: directory)
         } catch {
             return stop("the store could not be exchanged for the snapshot of a peer: \(error); start it again")
         }
@@ -269,6 +270,7 @@ extension ReplicaEngine {
         watches = WatchTable()
         proposals.removeAll()
         peers.forgetClients()
+        for gateway in gateways.all { gateway.commandsDropped() }
         noteCongestion()
     }
 }

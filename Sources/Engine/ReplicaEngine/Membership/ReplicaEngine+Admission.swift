@@ -192,6 +192,12 @@ extension ReplicaEngine {
         return Membership(members)
     }
 
+    /// Whether this replica has a vote, or is about to get one.
+    var isMeantToVote: Bool {
+        consensus.memberships.last.map { wantedMembers(besides: $0.membership).voters.contains(options.replica) }
+            ?? false
+    }
+
     /// Who is to be a member. Without a list of servers, the configuration may give a vote to members, and takes nobody's.
     private func wantedMembers(besides present: Membership) -> ConfiguredMembers {
         if let listed = listedServers?.members { return listed }

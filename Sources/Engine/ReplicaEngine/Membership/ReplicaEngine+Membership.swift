@@ -39,6 +39,12 @@ extension ReplicaEngine {
         notedChosenSlot = max(notedChosenSlot, tree.appliedSlot)
         guard let row = tree.membership else { return }
         noteVotingAlone(MembershipCodec.decode(row.previous), MembershipCodec.decode(row.newest))
+        if let previous = MembershipCodec.decode(row.previous), let newest = MembershipCodec.decode(row.newest) {
+            // The tree keeps no older memberships.
+            for former in [identity.firstMembership, previous] {
+                followRemovals(newest, after: former, firstWithheldSlot: row.firstSlot)
+            }
+        }
         if let recovered {
             if row.newest == recovered.membership, !recovered.isMembershipUncertain { return }
             // Behind the damage others may have got a vote: the log must not take this replica for the only voter.
@@ -63,6 +69,7 @@ extension ReplicaEngine {
         consensus.membershipChanged(newest, chosenIn: slot, into: &effects)
         interpretEffects()
         noteVotingAlone(previous, newest)
+        followRemovals(newest, after: previous)
         record(membership: row.newest)
         tell(of: newest, insteadOf: previous, from: firstSlot)
         peers?.settleTick = now

@@ -75,7 +75,10 @@ extension ReplicaEngine {
             throw ServerChangeRefusal(
                 .badArguments, "\(far.name) is reached over a network: give the servers a secret first")
         }
-        let healthy = next.servers.map(\.member.replica).filter { health(of: $0) == .current }
+        let healthy = next.servers.map(\.member.replica).filter { replica in
+            // A removed server can only catch up after it is added.
+            isCutOff(replica) ? health(of: replica) != .away : health(of: replica) == .current
+        }
         let away = next.voters.filter { !healthy.contains($0) }
         guard change.risksOutage || away.count * 2 < next.voters.count else {
             let states = away.map { "\($0.rawValue) is \(health(of: $0).rawValue)" }.joined(separator: ", ")
@@ -94,6 +97,10 @@ extension ReplicaEngine {
         guard let present = servers else {
             throw ServerChangeRefusal(
                 .unimplemented, "this server stands alone: start it once with its own server.1 line and --initialize")
+        }
+        guard !isRemoved || isMember(options.replica) else {
+            throw ServerChangeRefusal(
+                .badArguments, "this server was removed from the cluster: make the change on a server that is a member")
         }
         guard commandVersionToPropose >= CommandVersion.third else {
             let missing = members.map(\.identity.replica).filter {

@@ -105,7 +105,7 @@ extension ReplicaEngine {
     package var learners: [ReplicaID] { servers?.voters.filter { !voters.contains($0) || isReplaced($0) } ?? [] }
 
     /// Whether the vote of a number is that of another directory than the one that is there.
-    private func isReplaced(_ replica: ReplicaID) -> Bool {
+    func isReplaced(_ replica: ReplicaID) -> Bool {
         let there = replica == options.replica ? identity.incarnation : peers?.standings.others[replica]?.incarnation
         return there != nil
             && members.contains { $0.isVoter && $0.identity.replica == replica && $0.identity.incarnation != there }

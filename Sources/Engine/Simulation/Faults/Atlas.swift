@@ -62,6 +62,19 @@ package struct Atlas: Sendable {
         }
     }
 
+    /// Remembers torn writes, if the cluster must recover from them.
+    ///
+    /// It must whenever every voter still has its directory, however many disks tore the same slot. The tears still count
+    /// against later damage.
+    ///
+    /// - Returns: false if a voter is wiped; then a tear counts like any other damage.
+    package mutating func grantTears(_ slots: [Slot], to replica: ReplicaID) -> Bool {
+        guard let index = index(of: replica), !records.contains(where: \.isWiped) else { return false }
+        records[index].ranges += slots.map { SlotRange(first: $0, last: $0) }
+        records[index].ranges.sort { $0.first < $1.first }
+        return true
+    }
+
     private func judge(_ damage: Damage, to replica: ReplicaID) throws(Denial) {
         guard let index = index(of: replica) else { throw .unknownReplica }
         if damage == .wiped {

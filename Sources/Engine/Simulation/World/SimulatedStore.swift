@@ -7,7 +7,6 @@ package import ZnodeTree
 
 /// The contract of the store in LMDB, without a disk: a checkpoint is there wholly or not at all.
 package final class SimulatedStore: EngineStore {
-    package let wasMissing = false
     package let conversionNotice: String? = nil
     private let base: ModelZnodeBase
     private let fileSystem: any FileSystem

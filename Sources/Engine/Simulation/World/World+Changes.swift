@@ -52,6 +52,11 @@ extension World {
         replicas.contains { $0.engine?.appliedSlot == agreement.highestSlot && $0.engine?.changeUnderWay == nil }
     }
 
+    /// Every replica starts as a member.
+    func wasRemoved(_ replica: SimulatedReplica, by engine: ReplicaEngine) -> Bool {
+        engine.listedServers.map { $0[replica.id] == nil } ?? false
+    }
+
     /// Counts what was changed, when its slot is applied for the first time.
     func noteVoters(of engine: ReplicaEngine) {
         guard engine.voters != knownVoters else { return }

@@ -145,7 +145,8 @@ extension World {
         var losses = site.losses
         for entry in after.accepted where entry.state != .whole {
             let known = before.accepted.first { $0.slot == entry.slot }
-            guard known?.state ?? .whole == .whole else { continue }
+            // A torn record becomes a corrupt one when the evidence of the tear is destroyed.
+            guard known?.state ?? .whole == .whole || known?.isTorn == true && !entry.isTorn else { continue }
             losses.append(Loss(slot: entry.slot, ballot: entry.ballot, segment: site.path))
         }
         return grant(losses, to: replica)
@@ -163,9 +164,13 @@ extension World {
             reviewLosses()
             guard grantAtOnce(losses, to: replica) else { return false }
         }
+        note(losses, of: replica)
+        return true
+    }
+
+    private func note(_ losses: [Loss], of replica: SimulatedReplica) {
         tellStory("replica \(replica.id.rawValue) loses slots \(losses.map { "\($0.slot.rawValue) of \($0.ballot)" })")
         for loss in losses where !replica.losses.contains(loss) { replica.losses.append(loss) }
-        return true
     }
 
     /// All or nothing.
@@ -212,8 +217,8 @@ extension World {
 
     // MARK: Torn writes
 
-    /// Whether a replica may come back to a disk on which a write may be torn, or lost after a sync that failed: what that
-    /// held counts as damaged, although it was never acknowledged before, for the replica cannot know.
+    /// Whether a replica may restart from a disk on which a write is torn, or lost after a failed sync. This is refused only if
+    /// the cluster would have to wait for a voter whose directory is lost.
     func mayTear(_ image: DiskImage, at replica: SimulatedReplica) -> Bool {
         guard replica.place < options.voterCount || options.isChanging, !replica.isOutdated, let map = map(of: image),
             let last = map.segments.last, let found = inspect(image)
@@ -222,6 +227,13 @@ extension World {
         for entry in found.accepted where entry.state != .whole {
             if replica.losses.contains(where: { $0.slot == entry.slot && $0.ballot >= entry.ballot }) { continue }
             losses.append(Loss(slot: entry.slot, ballot: entry.ballot, segment: last.path))
+        }
+        let isOnlyTorn = losses.allSatisfy { loss in
+            found.accepted.first { $0.slot == loss.slot }.map { $0.state == .whole || $0.isTorn } ?? true
+        }
+        if !found.mayMissRecords, isOnlyTorn, atlas.grantTears(losses.map(\.slot), to: replica.id) {
+            note(losses, of: replica)
+            return true
         }
         if !found.mayMissRecords, grant(losses, to: replica) { return true }
         counters.tearsDenied += 1

@@ -206,14 +206,22 @@ package final class World {
     }
 
     private var haveConverged: Bool {
-        guard let first = replicas[0].engine else { return false }
         if options.isChanging, !isChangeComplete { return false }
         if options.isGrowing, !options.isChanging,
             replicas.prefix(options.voterCount).contains(where: { $0.engine?.isVoting != true })
         {
             return false
         }
-        return replicas.allSatisfy { $0.engine?.appliedSlot == first.appliedSlot }
+        // A removed replica receives nothing new, and may be too far behind to learn of its removal.
+        guard let newest = mostAdvancedEngine else { return false }
+        return replicas.allSatisfy { replica in
+            guard let engine = replica.engine else { return false }
+            return engine.appliedSlot == newest.appliedSlot || wasRemoved(replica, by: newest)
+        }
+    }
+
+    private var mostAdvancedEngine: ReplicaEngine? {
+        replicas.compactMap(\.engine).max { $0.appliedSlot < $1.appliedSlot }
     }
 
     /// What everybody is at, for whoever reads that something does not end.
@@ -257,10 +265,13 @@ package final class World {
     private func checkHistory() -> Int {
         var undecidedCount = 0
         counters.unanswered = history.operations.count { $0.outcome == .unknown }
+        if let newest = mostAdvancedEngine {
+            for replica in replicas where wasRemoved(replica, by: newest) { agreement.stopped(replica.id) }
+        }
         expect { () throws(Violation) in try agreement.finish() }
         expect { () throws(Violation) in try ZxidOrder.check(history) }
         expect { () throws(Violation) in try SessionOrder.check(history) }
-        let settled = replicas[0].engine?.appliedZxid ?? .zero
+        let settled = mostAdvancedEngine?.appliedZxid ?? .zero
         expect { () throws(Violation) in try WatchOrder.check(history, settledThrough: settled) }
         expect { () throws(Violation) in try Ephemerals.check(history) }
         expect { () throws(Violation) in undecidedCount = try Linearizability.check(history).undecidedCount }

@@ -39,10 +39,10 @@ extension ServerOpening {
         return server
     }
 
-    /// Nil if a client can have a session.
+    /// Nil if the server is ready.
     private var reasonNotToServe: String? {
         guard let server else { return isForming ? "the other servers are waited for" : Self.notServing }
-        return server.stopReason ?? server.sessionRefusal
+        return server.stopReason ?? server.outage?.description
     }
 
     private func answer(toCommand name: String) -> HTTPAnswer {

@@ -10,9 +10,7 @@ extension ZooKeeperServer {
     func overview() -> String {
         let (status, replica) = (engine.status, replicaSummary())
         var page = Page()
-        if let refusal = sessionRefusal {
-            page.paragraph(html: "Clients are sent to other servers: " + Page.escaped(refusal), kind: "trouble")
-        }
+        if let outage { page.paragraph(html: "Not ready: " + Page.escaped("\(outage)"), kind: "trouble") }
         if let trouble = status.trouble { page.paragraph(html: Page.escaped(trouble), kind: "trouble") }
         if let shortage = status.shortage { page.paragraph(html: Page.escaped(shortage), kind: "trouble") }
         page.figures([
@@ -44,10 +42,12 @@ extension ZooKeeperServer {
             rows: engine.members.map { member in
                 let replica = member.identity.replica
                 let isOwn = Int(replica.rawValue) == configuration.serverNumber
-                let isAway = mode == .leader && !isOwn && (silences[replica] ?? .max) > 2_000
+                let isAway = engine.health(of: replica) == .away
                 let role =
                     isAway
-                    ? "<b>away</b>" : replica == engine.leader ? "leads" : member.isVoter ? "follows" : "observes"
+                    ? "<b>away</b>"
+                    : engine.leader == .none
+                        ? "no leader" : replica == engine.leader ? "leads" : member.isVoter ? "follows" : "observes"
                 let heard =
                     silences[replica].map { $0 < 10_000 ? "\($0) ms ago" : "\($0 / 1_000) s ago" } ?? "not lately"
                 return [

@@ -80,6 +80,9 @@ extension ZooKeeperServer {
         if let left = doorkeeper.protection.certificateSecondsLeft {
             pairs.append(("certificate_seconds_left", "\(left)"))
         }
+        let outage = outage
+        pairs += [("ready", outage == nil ? "1" : "0"), ("not_ready_reason", outage?.kind.rawValue ?? "none")]
+        if let outage { pairs.append(("not_ready_detail", "\(outage)")) }
         pairs += ofCluster()
         pairs += summary("readlatency", statistics.readLatency) + quantiles("readlatency", statistics.readTimes)
         pairs += summary("updatelatency", statistics.writeLatency) + quantiles("updatelatency", statistics.writeTimes)

@@ -90,9 +90,12 @@ extension ZooKeeperServer {
         guard let list = engine.servers else { return .failure("this server stands alone") }
         var fields = [("own", "\(engine.options.replica.rawValue)"), ("version", "\(list.version)")]
         if engine.leader != .none { fields.append(("leader", "\(engine.leader.rawValue)")) }
+        let isAnyCurrent = engine.serverStates.contains { $0.health == .current }
+        let clusterOutage = isAnyCurrent || sessionRefusal == nil ? nil : outage
         if let awaited = engine.changeUnderWay ?? (areClientsMoving ? "clients move to those who stay" : nil) {
-            fields.append(("waiting", awaited))
+            fields.append(("waiting", clusterOutage == nil ? awaited : "a working quorum"))
         }
+        if let clusterOutage { fields.append(("outage", "\(clusterOutage)")) }
         for server in engine.serverStates {
             let place = server.entry?.text.drop { $0 != "=" }.dropFirst() ?? "-"
             fields.append(

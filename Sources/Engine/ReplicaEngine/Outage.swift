@@ -1,0 +1,91 @@
+internal import Consensus
+internal import CoreTypes
+
+/// Why a replica is not a working member of its cluster, and what an operator can do about it.
+package struct Outage: Equatable, Sendable, CustomStringConvertible {
+    /// The values of the metric `not_ready_reason`.
+    package enum Kind: String, Sendable {
+        case notMember = "not_member"
+        case noQuorum = "no_quorum"
+        case installingSnapshot = "installing_snapshot"
+        case undecidedSlot = "undecided_slot"
+        case electing
+        case lagging
+        case awaitingVote = "awaiting_vote"
+        case closingRoot = "closing_root"
+    }
+
+    package var kind: Kind
+    package var description: String
+
+    package init(_ kind: Kind, cause: String, remedy: String) {
+        self.kind = kind
+        description = "\(cause); \(remedy)"
+    }
+}
+
+extension ReplicaEngine {
+    /// Diagnoses this replica; nil if it is a member, is up to date, and votes if it should.
+    ///
+    /// - Parameter ageMax: the age in milliseconds up to which the applied state counts as up to date.
+    package func outage(ageMax: UInt64) -> Outage? {
+        guard let peers else { return nil }
+        if isLeftOut {
+            return Outage(
+                .notMember, cause: "this server is no member of the cluster",
+                remedy: "add it with aviaryctl cluster add on a member, or stop it")
+        }
+        let isCurrent = peers.freshness.tick != nil && unconfirmedMilliseconds ?? 0 <= ageMax
+        guard isCurrent, mode != .electing else { return undecidedSlot ?? missingQuorum ?? missingProgress }
+        guard !isVoting, isMeantToVote else { return nil }
+        return Outage(
+            .awaitingVote, cause: "this server does not vote yet",
+            remedy:
+                "restart no other server until it does; if this lasts, check that no other process uses its server ID, "
+                + "or restart it with an empty data directory")
+    }
+
+    private var missingQuorum: Outage? {
+        let missing = voters.filter { health(of: $0) == .away || isReplaced($0) }
+        let quorumCount = voters.count / 2 + 1
+        // A replica that lags may know only voters of long ago, so a leader disproves this.
+        guard voters.count - missing.count < quorumCount, leader == .none || health(of: leader) == .away else {
+            return nil
+        }
+        return Outage(
+            .noQuorum,
+            cause:
+                "no quorum: \(quorumCount) of \(voters.count) voters are needed, and these are unreachable or have lost "
+                + "their data: \(missing.listed)",
+            remedy: "start them or restore the network; if their data is lost, see aviaryctl recover-quorum")
+    }
+
+    private var undecidedSlot: Outage? {
+        guard let undecided = consensus.undecidedSlot else { return nil }
+        let missing = undecided.missingVoters
+        return Outage(
+            .undecidedSlot,
+            cause:
+                "slot \(undecided.slot.rawValue) may hold an acknowledged write, and is torn or corrupt in the transaction "
+                + "log of every server that has it and has answered",
+            remedy: missing.isEmpty
+                ? "if this lasts, stop the servers and see aviaryctl repair"
+                : "start server \(missing.listed); if its data is lost, see aviaryctl recover-quorum")
+    }
+
+    private var missingProgress: Outage {
+        if isInstalling {
+            return Outage(
+                .installingSnapshot, cause: "this server is receiving a snapshot from another one",
+                remedy: "wait; snapshot_taking_done_bytes shows the progress")
+        }
+        if mode == .electing {
+            return Outage(
+                .electing, cause: "no leader is known",
+                remedy: "if this lasts, check the network between the servers, and their logs")
+        }
+        return Outage(
+            .lagging, cause: "this server is behind the leader, or the leader has no confirmed quorum",
+            remedy: "if this lasts, check this server's disk and the log of server \(leader.rawValue)")
+    }
+}

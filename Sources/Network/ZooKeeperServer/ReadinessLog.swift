@@ -1,0 +1,27 @@
+import Logging
+import ReplicaEngine
+
+/// Logs why a server is not ready, and when it is ready again.
+struct ReadinessLog {
+    /// When the server stopped being ready.
+    private var since: Int64?
+    private var logged: (outage: Outage, at: Int64)?
+
+    /// An ordinary start or failover is over by then. Also the least time between two messages.
+    private static let patienceNanoseconds: Int64 = 2_000_000_000
+
+    mutating func note(_ outage: Outage?, at now: Int64, to logger: Logger) {
+        guard let outage else {
+            if logged != nil, let since {
+                logger.notice("server is ready", metadata: ["not_ready_ms": "\((now - since) / 1_000_000)"])
+            }
+            self = ReadinessLog()
+            return
+        }
+        let begun = since ?? now
+        since = begun
+        guard outage != logged?.outage, now - (logged?.at ?? begun) >= Self.patienceNanoseconds else { return }
+        logged = (outage, now)
+        logger.warning("server is not ready", metadata: ["kind": "\(outage.kind.rawValue)", "reason": "\(outage)"])
+    }
+}

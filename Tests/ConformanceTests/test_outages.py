@@ -1,0 +1,230 @@
+"""Ordinary accidents must neither stop nor split a cluster, and a server that cannot serve must say why."""
+
+import os
+import shutil
+import struct
+import urllib.error
+import urllib.request
+
+import pytest
+
+from support.clients import kazoo
+from support.cluster import Cluster, Replica
+from support.control import aviaryctl
+from support.server import free_ports, wait_until
+from test_reconfig import arrive, begin, change, entry, wait_for_health, write
+
+BLOCK = 4096
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    with Cluster(tmp_path, 3) as three:
+        yield three
+        three.check_no_crash()
+
+
+def metrics(server):
+    lines = (line.split("\t") for line in server.word(b"mntr").splitlines())
+    return {line[0].removeprefix("zk_"): line[1] for line in lines if len(line) == 2}
+
+
+def http(port, path):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    try:
+        with opener.open(f"http://127.0.0.1:{port}{path}", timeout=10) as response:
+            return response.status, response.read().decode()
+    except urllib.error.HTTPError as error:
+        return error.code, error.read().decode()
+
+
+def grow(cluster):
+    """Grows a cluster from one server to three. The first configuration still names only the first server."""
+    first, *others = cluster
+    first.options = ["--initialize"]
+    begin(cluster, 1)
+    first.options = []
+    write(first, "/before")
+    arrive([first], *others)
+    change(first, "add", *map(entry, others))
+    return first
+
+
+def test_a_sole_voter_does_not_need_its_observer(tmp_path):
+    with Cluster(tmp_path, 1, observers=1) as pair:
+        voter, observer = pair.start()
+        write(voter, "/before")
+        observer.kill()
+        killed = int(metrics(voter)["uptime"])
+        wait_until(lambda: int(metrics(voter)["uptime"]) > killed + 3000, 30, "three seconds pass")
+        assert voter.mode == "leader"
+        assert write(voter, "/after") == {"before", "after"}
+        change(voter, "remove", 2)
+
+
+def tear(server, value):
+    """Leaves the log as if power had failed in the middle of the value."""
+    for path in (server.data / "log").glob("log-*"):
+        offset = path.read_bytes().find(value[:64])
+        if offset >= 0:
+            with path.open("r+b") as file:
+                file.seek((offset + len(value) // 2) // BLOCK * BLOCK)
+                file.write(bytes(4 * len(value)))
+            return
+    raise AssertionError(f"the value is not in the log of {server.name}")
+
+
+def test_a_slot_torn_on_two_disks_is_discarded_once_every_voter_has_answered(cluster):
+    leader = cluster.start().leader()
+    follower, absent = cluster.followers()
+    value = os.urandom(65536)
+    with kazoo(leader) as client:
+        client.create("/key", b"acknowledged")
+        absent.kill()
+        client.set("/key", value)
+        leader.kill()
+        follower.kill()
+    # The second start finds groups after the torn one.
+    for start in range(2):
+        for server in (leader, follower):
+            tear(server, value) if start == 0 else server.kill()
+        for server in (leader, follower):
+            server.launch()
+
+        def waits():
+            details = [metrics(server).get("not_ready_detail", "") for server in (leader, follower) if server.mode]
+            return any("slot" in detail and f"start server {absent.number}" in detail for detail in details)
+
+        wait_until(waits, 30, "the leader names the slot and the missing server")
+    cluster.start(absent)
+    with kazoo(cluster.leader()) as client:
+        assert client.get("/key")[0] == b"acknowledged"
+        client.set("/key", b"later")
+
+
+def test_a_second_process_with_the_same_id_is_refused(cluster, tmp_path):
+    one, two, three = cluster.start()
+    twin = Replica(tmp_path / "twin", cluster, 3, *free_ports(2), observes=False)
+    twin.named = [one, two, twin]
+    with twin:
+        twin.launch()
+        for server in (one, two, twin):
+            server.wait_for_output("duplicate server ID 3", seconds=30)
+    assert metrics(one)["readmissions"] == "0"
+    two.stop()
+    assert write(three, "/after") == {"after"}
+
+
+def test_the_first_server_with_an_empty_disk_serves_no_second_tree(cluster):
+    first = grow(cluster)
+    first.stop()
+    shutil.rmtree(first.data)
+    assert "it would serve a second tree" in first.refuse(status=78)
+    # With the other servers unreachable it cannot know, until one of them connects.
+    for other in cluster.running:
+        other.pause()
+    first.launch()
+    wait_until(lambda: first.mode == "standalone", 30, "it serves")
+    cluster[2].resume()
+    cluster[3].resume()
+    assert first.process.wait(30) == 78
+    assert "second-tree" in first.refuse(status=78)
+    # The remedy works.
+    shutil.rmtree(first.data)
+    first.named = None
+    cluster.start(first)
+    assert write(first, "/after") == {"before", "after"}
+
+
+def test_a_member_rebuilds_a_missing_store_from_its_own_snapshot(cluster):
+    first = grow(cluster)
+    aviaryctl("snapshot", first.data)
+    first.stop()
+    (first.data / "store/znodes.mdb").unlink()
+    first.named = None
+    cluster.start(first)
+    first.wait_for_output("file was missing .* rebuilt from .*snapshot-")
+    assert write(first, "/after") == {"before", "after"}
+
+
+def test_a_removed_server_receives_no_later_writes_until_it_is_added_again(cluster):
+    one, two, three = begin(cluster, 3)
+    change(one, "remove", 3)
+    with kazoo(cluster[1]) as client:
+
+        def is_cut_off():
+            client.set("/", b"")
+            return int(metrics(one)["applied_slot"]) > int(metrics(three)["applied_slot"]) + 20
+
+        wait_until(is_cut_off, 30, "the removed server stops following")
+        wait_for_health(one, "behind", three)
+        client.create("/secret", b"written after the removal")
+        assert "was removed" in change(three, "add", entry(three), status=1)
+        three.stop()
+        three.launch()
+        wait_for_health(one, "behind", three)
+        client.set("/secret", b"written after the removal, again")
+        three.stop()
+    assert not any(b"after the removal" in path.read_bytes() for path in (three.data / "log").glob("log-*"))
+    three.launch()
+    wait_for_health(two, "behind", three)
+    change(two, "add", entry(three))
+    assert write(three, "/back") == {"secret", "back"}
+
+
+def test_a_checkpoint_that_finds_corruption_replaces_the_store(cluster):
+    leader = cluster.start().leader()
+    victim = cluster.followers()[0]
+    for number in range(4):
+        write(victim, f"/early-{number}")
+        aviaryctl("snapshot", victim.data)
+    with (victim.data / "store/znodes.mdb").open("r+b") as file:
+        # In each of LMDB 0.9's two meta pages: the transaction at 144, and the root of the free list at 80.
+        metas = [file.read(BLOCK), file.read(BLOCK)]
+        _, root = max((struct.unpack_from("<Q", meta, 144)[0], struct.unpack_from("<q", meta, 80)[0]) for meta in metas)
+        file.seek(root * BLOCK)
+        file.write(bytes(BLOCK))
+    with kazoo(leader) as client:
+
+        def is_repaired():
+            client.create("/filler-", os.urandom(500_000), sequence=True)
+            return metrics(victim)["store_repairs"] == "1"
+
+        wait_until(is_repaired, 60, "a checkpoint finds the corruption")
+    assert "early-3" in write(victim, "/after")
+
+
+def test_a_rejoining_server_is_not_ready_before_it_votes(cluster):
+    cluster.start()
+    for server in cluster:
+        server.stop()
+        shutil.rmtree(server.data)
+        server.launch()
+
+        def ready(server=server):
+            found = metrics(server) if server.mode else {}
+            return found if found.get("server_state") in ("leader", "follower") else None
+
+        found = wait_until(ready, 30, f"{server.name} is ready", pause=0.002)
+        assert found["voting"] == "1" and found["ready"] == "1"
+
+
+def test_loss_of_quorum_is_reported_everywhere(cluster):
+    one, two, three = cluster
+    port = free_ports(1)[0]
+    one.options = ["--admin-port", str(port)]
+    cluster.start()
+    two.kill()
+    three.kill()
+    reason = "no quorum: 2 of 3 voters are needed"
+    one.wait_for_output(f"server is not ready.*{reason}.*recover-quorum", seconds=30)
+    assert metrics(one)["not_ready_reason"] == "no_quorum" and reason in metrics(one)["not_ready_detail"]
+    status, text = http(port, "/readyz")
+    assert status == 503 and reason in text
+    page = http(port, "/")[1]
+    assert reason in page and page.count("<b>away</b>") == 2 and "follows" not in page
+    text = aviaryctl("cluster", "status", one.data, status=69)
+    assert reason in text and "handed over" not in text
+    cluster.start(two)
+    one.wait_for_output("server is ready", seconds=30)
+    assert http(port, "/readyz")[0] == 200
