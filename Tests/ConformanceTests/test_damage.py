@@ -147,7 +147,7 @@ def sparse_copy(source: str, target: str):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", ["clean", "marked", "killed"])
+@pytest.mark.parametrize("kind", [pytest.param("clean", marks=pytest.mark.campaign), pytest.param("marked", marks=pytest.mark.campaign), "killed"])
 def test_a_flipped_bit_makes_no_lie(kind, tmp_path, request, report):
     seed = request.config.getoption("--seed") or random.SystemRandom().randrange(1 << 32)
     generator = random.Random(seed)

@@ -74,6 +74,7 @@ def check(client, wanted: dict[str, bytes], acknowledged: dict[str, int]):
 
 
 @pytest.mark.slow
+@pytest.mark.campaign
 def test_load_survives_a_kill(server, report):
     wanted = {ROOT: b""}
     for name, fields in packages().items():

@@ -59,6 +59,7 @@ def test_a_long_turn_goes_to_the_log_in_parts(server):
 
 
 @pytest.mark.slow
+@pytest.mark.alone
 def test_three_servers(tmp_path):
     """Written at a follower and at the leader; a replica that was away gets it, too."""
     with Cluster(tmp_path, 3, settings={"jute.maxbuffer": MOST}) as cluster:

@@ -213,7 +213,7 @@ def test_a_large_snapshot_is_waited_for(short_logs, report):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_leader", [False, True])
+@pytest.mark.parametrize("is_leader", [pytest.param(False, marks=pytest.mark.campaign), True])
 def test_a_damaged_log_is_repaired(cluster, writes, report, request, is_leader):
     seed = request.config.getoption("--seed") or random.SystemRandom().randrange(1 << 32)
     write(cluster.leader(), writes)
@@ -287,6 +287,7 @@ def test_a_store_damaged_while_it_serves_is_replaced(cluster, report):
 
 
 @pytest.mark.slow
+@pytest.mark.campaign
 def test_a_wiped_replica_with_much_to_learn(short_logs, writes, report):
     cluster = short_logs
     write(cluster.leader(), writes)

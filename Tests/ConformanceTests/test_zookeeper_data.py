@@ -89,7 +89,7 @@ def zookeeper(tmp_path):
         yield server
 
 
-@pytest.mark.parametrize("snapshot_count, packed", [(100_000, ""), (300, ""), (300, "gz"), (300, "snappy")])
+@pytest.mark.parametrize("snapshot_count, packed", [(100_000, ""), pytest.param(300, "", marks=pytest.mark.campaign), (300, "gz"), (300, "snappy")])
 def test_everything_comes_over_and_goes_back(zookeeper, tmp_path, snapshot_count, packed):
     """From the log alone, and from a snapshot that was taken while others wrote, packed or not."""
     seed = random.randrange(1 << 32)

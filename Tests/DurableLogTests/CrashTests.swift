@@ -46,7 +46,7 @@ struct CrashTests {
     }
 
     @Test("a crash during recovery itself does no harm")
-    func recoveryCrashes() throws {
+    func recoveryCrashesCampaign() throws {
         let moments = try CrashWorkload.run(.syncCall)
         var count = 0
         for (number, moment) in moments.enumerated() where number % 3 == 0 {

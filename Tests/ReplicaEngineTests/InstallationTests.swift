@@ -114,7 +114,7 @@ struct InstallationTests {
     }
 
     @Test("whatever step of it is the last one before it dies")
-    func receiverDies() throws {
+    func receiverDiesCampaign() throws {
         var bases: Set<String> = []
         for step in stride(from: 1, to: 1_000, by: 11) {
             let (cluster, away) = try Self.leftBehind()

@@ -31,7 +31,10 @@ struct WorldTests {
         #expect(World(options(8)).run().traceHash != first.traceHash)
     }
 
-    @Test("no promise is broken, and everything comes to its end", arguments: 1...20)
+    @Test("more seeds pass with debug assertions", arguments: 6...20)
+    func seedsCampaign(seed: UInt64) { seeds(seed: seed) }
+
+    @Test("no promise is broken, and everything comes to its end", arguments: 1...5)
     func seeds(seed: UInt64) {
         let report = World(options(seed)).run()
         #expect(report.failure == nil, "\(report)")

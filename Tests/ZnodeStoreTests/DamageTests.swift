@@ -66,10 +66,10 @@ struct StoreDamageTests {
         do { _ = try makeSampleStore(source.path) }
         let bytes = try source.read(Self.name)
         var pageCount = 0
-        for page in stride(from: 8_192, to: bytes.count, by: 4_096) where bytes[page + 10] & 3 != 0 {
+        for page in stride(from: 8_192, to: bytes.count, by: 4_096) where bytes[page + format.flagsOffset] & 3 != 0 {
             let directory = try ScratchDirectory("damage-pointer")
             var damaged = bytes
-            damaged[page + 19] ^= 4
+            damaged[page + format.headerByteCount + 3] ^= 4
             try directory.write(damaged, to: Self.name)
             // Pages that no tree uses may be as they like.
             guard (try? ZnodeStore.checkPages(in: directory.path)) == nil else { continue }
@@ -80,12 +80,14 @@ struct StoreDamageTests {
         #expect(pageCount > 2)
     }
 
+    private var format: PageFormat { PageFormat(file: LibraryVersion.linked.fileFormat ?? .lmdb09) }
+
     /// The header, the pointers, the first bytes of entries, and some bytes anywhere.
     private func interestingOffsets(_ page: [UInt8], _ random: inout SplitMix64) -> [Int] {
-        var offsets = Array(0..<24)
-        let lower = min(Int(page[12]) | Int(page[13]) << 8, 4_096)
-        for pointer in stride(from: 16, to: max(lower - 1, 16), by: 2).prefix(3) {
-            let node = Int(page[pointer]) | Int(page[pointer + 1]) << 8
+        var offsets = Array(0..<(format.headerByteCount + 8))
+        let lower = min(format.position(in: page.span.bytes, at: format.lowerOffset), 4_096)
+        for pointer in stride(from: format.headerByteCount, to: lower - 1, by: 2).prefix(3) {
+            let node = format.position(in: page.span.bytes, at: pointer)
             offsets += [pointer, pointer + 1]
             if node + 20 < 4_096 { offsets += Array(node..<(node + 20)) }
         }

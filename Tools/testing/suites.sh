@@ -3,7 +3,7 @@
 
 # Left out of the quick tier.
 # shellcheck disable=SC2034
-slow_swift_tests='Campaign'
+slow_swift_tests='Campaign|^(Simulation|DirectoryTools|Program)Tests\.|Crash|Explorer|\.(Simulation|Children|Installation)Tests/'
 
 # swift_tests OPTION...: the options select tests, as for `swift test`.
 swift_tests() {
@@ -28,34 +28,51 @@ swift_tests() {
     fi
 }
 
-# in_parallel COMMAND...: runs command lines, one per CPU at a time; each is one test.
-in_parallel() {
-    local commands=("$@") index
-    for index in "${!commands[@]}"; do
-        while [ "$(jobs -rp | wc -l)" -ge "$(nproc)" ]; do wait -n; done
-        { timeout 900 bash -c "${commands[index]}"; echo $? >"$logs/status-$index"; } >"$logs/output-$index" 2>&1 </dev/null &
-    done
-    wait
-    for index in "${!commands[@]}"; do
-        echo "${commands[index]}"
-        check "${commands[index]}" [ "$(cat "$logs/status-$index")" = 0 ] || tail -40 "$logs/output-$index"
+# start_in_parallel COMMAND...: starts command lines in the background, at low priority and one per CPU at a time.
+start_in_parallel() {
+    parallel_commands=("$@")
+    (
+        for index in "${!parallel_commands[@]}"; do
+            while [ "$(jobs -rp | wc -l)" -ge "$(nproc)" ]; do wait -n; done
+            {
+                nice -n 19 timeout 1800 bash -c "${parallel_commands[index]}"
+                echo $? >"$logs/status-$index"
+            } >"$logs/output-$index" 2>&1 </dev/null &
+        done
+        wait
+    ) &
+    parallel_runner=$!
+}
+
+# Waits for those command lines; each is one test.
+check_parallel() {
+    local index
+    wait "$parallel_runner"
+    for index in "${!parallel_commands[@]}"; do
+        echo "${parallel_commands[index]}"
+        check "${parallel_commands[index]}" [ "$(cat "$logs/status-$index")" = 0 ] || tail -40 "$logs/output-$index"
     done
 }
 
 # Every commit runs seeds of its own, always the same ones.
 first_seed() { echo $((16#0$(git rev-parse HEAD 2>/dev/null | cut -c1-7) + 1)); }
 
-simulation() {
+start_simulation() {
     local first simulate=.build/release/simulate
-    phase "simulation"
     first=$(first_seed)
     # From seed 5021 on, each mutant is found early.
-    in_parallel "$simulate --changing --first-seed $first --seeds 100" \
+    start_in_parallel "$simulate --changing --first-seed $first --seeds 100" \
         "$simulate --first-seed $first --seeds 250" \
         "$simulate --first-seed $((first + 250)) --seeds 250" \
         "$simulate --mutant all --first-seed 5021" \
         "$simulate --growing --first-seed $first --seeds 50" \
         ".build/release/decoder-inputs 2000000"
+}
+
+simulation() {
+    phase "simulation"
+    start_simulation
+    check_parallel
 }
 
 # blackbox PHASE PROGRAMS [argument of pytest]...: tests the programs in that folder.
@@ -81,24 +98,30 @@ blackbox() {
 }
 
 # Most tests wait for timeouts and for other processes, so there are more workers than CPUs.
-workers=(--numprocesses "$(($(nproc) < 7 ? $(nproc) + 1 : 8))" --dist worksteal)
+workers=(--numprocesses "$(($(nproc) < 6 ? $(nproc) + 2 : 8))" --dist worksteal)
 
-blackbox_default() {
+# The simulator uses the CPU time that the black-box tests leave while they wait.
+simulation_and_blackbox() {
+    start_simulation
     blackbox "black-box tests in parallel" .build/release Tests/ConformanceTests "${workers[@]}" -m "not campaign and not alone"
-    blackbox "black-box tests that run alone" .build/release Tests/ConformanceTests -m "alone and not campaign"
     # A machine with many CPUs has client loops by default.
-    blackbox "black-box tests with client loops" .build/release "${workers[@]}" --client-loops 2 -m "not campaign" \
-        Tests/ConformanceTests/test_{bad_input,tls,early_clients,open_files,large_requests}.py
+    blackbox "black-box tests with client loops" .build/release "${workers[@]}" --client-loops 2 \
+        -m "not campaign and not alone" Tests/ConformanceTests/test_{bad_input,tls,early_clients,open_files,large_requests}.py
+    phase "the rest of the simulation"
+    check_parallel
+    blackbox "black-box tests that run alone" .build/release Tests/ConformanceTests -m "alone and not campaign"
 }
 
 blackbox_smoke() {
     blackbox "black-box smoke tests" .build/debug "${workers[@]}" -m "not slow" \
-        Tests/ConformanceTests/test_{kazoo,cluster,offline_tools,client_commands,access}.py
+        Tests/ConformanceTests/test_{kazoo,cluster,client_commands}.py
 }
 
 campaigns() {
     swift_tests --filter Campaign
     blackbox "black-box campaigns" .build/release Tests/ConformanceTests -m campaign
+    blackbox "black-box campaigns with client loops" .build/release --client-loops 2 -m alone \
+        Tests/ConformanceTests/test_large_requests.py
     phase "the library without the trait Network"
     check "$phase_name" swift build --disable-default-traits --scratch-path .build/without-network --target Aviary
     return 0

@@ -39,7 +39,7 @@ with_lmdb_1() {
     build_lmdb_1 "$folder" || { fail "build of LMDB 1.0"; return; }
     LD_LIBRARY_PATH=$folder swift_tests --filter '^(LMDBTests|ZnodeStoreTests)\.'
     LD_LIBRARY_PATH=$folder blackbox "black-box tests with LMDB 1.0" .build/release "${workers[@]}" \
-        Tests/ConformanceTests/test_{backup,kills,large_requests,offline_tools,repair,full_disk}.py
+        Tests/ConformanceTests/test_{backup,kills,offline_tools,repair,full_disk}.py
     blackbox "change of the LMDB version" .build/release --lmdb-1 "$folder" Tests/ConformanceTests/test_lmdb_change.py
 }
 
@@ -66,10 +66,11 @@ sanitizers() {
     blackbox "black-box tests under Thread Sanitizer" $programs --client-loops 2 "${workers[@]}" \
         Tests/ConformanceTests/test_{kazoo,cluster,tls_cluster,early_clients,sample_programs,swift_client}.py
     blackbox "the same without client loops" $programs "${workers[@]}" \
-        Tests/ConformanceTests/test_{differential,busy_server,kills,dpkg}.py
+        Tests/ConformanceTests/test_{busy_server,kills,dpkg}.py
     phase "simulation with exclusivity checks"
-    in_parallel "$programs/simulate --first-seed $(first_seed) --seeds 10" \
+    start_in_parallel "$programs/simulate --first-seed $(first_seed) --seeds 10" \
         "$programs/simulate --changing --first-seed $(first_seed) --seeds 5"
+    check_parallel
     check "Thread Sanitizer reports no race (reports: $reports)" [ -z "$(ls "$reports")" ] ||
         cat "$reports"/* | grep SUMMARY | swift demangle --simplified | sort | uniq -c
 }
