@@ -43,11 +43,13 @@ with_lmdb_1() {
     blackbox "change of the LMDB version" .build/release --lmdb-1 "$folder" Tests/ConformanceTests/test_lmdb_change.py
 }
 
-# Copies the package without `@exclusivity(unchecked)`. Unchanged files keep their times, so a rebuild is incremental.
+# Copies the package without `@exclusivity(unchecked)`, which leaves some `unsafe` markers unnecessary.
+# Unchanged files keep their times, so a rebuild is incremental.
 copy_with_exclusivity_checks() {
     local staged=$logs/checked
     mkdir -p "$staged" "$1" && cp -r Package.swift Sources Tests Tools Benchmarks "$staged" &&
         find "$staged/Sources" -name '*.swift' -exec sed -i -E 's/(@safe )?@exclusivity\(unchecked\) //' {} + &&
+        sed -i 's/treatAllWarnings(as: .error)/treatAllWarnings(as: .warning)/; s/ + \[.strictMemorySafety()\]//' "$staged/Package.swift" &&
         ! grep -r --include '*.swift' '@exclusivity' "$staged" &&
         rsync --recursive --checksum --delete --exclude /.build --exclude /Package.resolved "$staged/" "$1"
 }
