@@ -164,7 +164,7 @@ struct OutageTests {
         victim.isMaintenanceHeld = false
         cluster.wait("the snapshot") { victim.engine?.isInstalling == false }
         cluster.expectAgreement()
-        #expect(try !victim.disk.exists("/data/store/outvoted"))
+        #expect(try victim.disk.exists("/data/store/outvoted") == false)
     }
 
     @Test("replicas that found no quorum for any tree do not start again")

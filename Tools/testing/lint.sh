@@ -30,5 +30,5 @@ lint() {
 
 documentation() {
     phase "documentation"
-    check "documentation: no warnings" swift package generate-documentation --target Aviary --warnings-as-errors
+    check "documentation: no warnings" Tools/documentation --skip-build
 }
