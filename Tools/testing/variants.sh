@@ -58,7 +58,8 @@ sanitizers() {
     local copy=.build/checked programs=.build/checked/.build/release reports=$PWD/.build/checked-reports product
     phase "build with Thread Sanitizer and exclusivity checks"
     { need_packages rsync && copy_with_exclusivity_checks $copy; } || { fail "copy of the sources"; return; }
-    for product in aviaryd aviaryctl embedded-workload sample-programs client-check simulate; do
+    # Swift 6.3 crashes on client-check with this sanitizer. aviaryctl and sample-programs use the same client.
+    for product in aviaryd aviaryctl embedded-workload sample-programs simulate; do
         swift build -c release --sanitize thread --package-path $copy --product $product ||
             { fail "build of $product with Thread Sanitizer"; return; }
     done
@@ -66,7 +67,7 @@ sanitizers() {
     # A race is written to a file; an exclusivity violation ends the process, which fails its test.
     local -x TSAN_OPTIONS="log_path=$reports/report exitcode=0 suppressions=$PWD/Tools/testing/tsan-suppressions.txt"
     blackbox "black-box tests under Thread Sanitizer" $programs --client-loops 2 "${workers[@]}" \
-        Tests/ConformanceTests/test_{kazoo,cluster,tls_cluster,early_clients,sample_programs,swift_client}.py
+        Tests/ConformanceTests/test_{kazoo,cluster,tls_cluster,early_clients,sample_programs}.py
     blackbox "the same without client loops" $programs "${workers[@]}" \
         Tests/ConformanceTests/test_{busy_server,kills,dpkg}.py
     phase "simulation with exclusivity checks"
