@@ -119,7 +119,7 @@ blackbox_smoke() {
 
 campaigns() {
     swift_tests --filter Campaign
-    blackbox "black-box campaigns" .build/release Tests/ConformanceTests -m campaign
+    blackbox "black-box campaigns" .build/release Tests/ConformanceTests --numprocesses 2 -m campaign
     blackbox "black-box campaigns with client loops" .build/release --client-loops 2 -m alone \
         Tests/ConformanceTests/test_large_requests.py
     phase "the library without the trait Network"

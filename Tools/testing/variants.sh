@@ -43,6 +43,13 @@ with_lmdb_1() {
     blackbox "change of the LMDB version" .build/release --lmdb-1 "$folder" Tests/ConformanceTests/test_lmdb_change.py
 }
 
+add_sanitized_mutex() {
+    local module
+    for module in "$1"/Sources/Aviary* "$1"/Sources/{Core,Storage,Engine,Network}/*; do
+        if grep -rqw --include '*.swift' Mutex "$module"; then cp Tools/testing/SanitizedMutex.swift "$module" || return; fi
+    done
+}
+
 # Copies the package without `@exclusivity(unchecked)`, which leaves some `unsafe` markers unnecessary.
 # Unchanged files keep their times, so a rebuild is incremental.
 copy_with_exclusivity_checks() {
@@ -51,6 +58,7 @@ copy_with_exclusivity_checks() {
         find "$staged/Sources" -name '*.swift' -exec sed -i -E 's/(@safe )?@exclusivity\(unchecked\) //' {} + &&
         sed -i 's/treatAllWarnings(as: .error)/treatAllWarnings(as: .warning)/; s/ + \[.strictMemorySafety()\]//' "$staged/Package.swift" &&
         ! grep -r --include '*.swift' '@exclusivity' "$staged" &&
+        add_sanitized_mutex "$staged" &&
         rsync --recursive --checksum --delete --exclude /.build --exclude /Package.resolved "$staged/" "$1"
 }
 
