@@ -49,11 +49,17 @@ struct WorldTests {
     }
 
     @Test("a replica whose start is refused when the faults end is told of its connections after the next")
-    func refusedStartAtTheEndCampaign() {
-        var options = options(1_130_000_158, steps: 20_000)
-        options.isChanging = true
-        let report = World(options).run()
-        #expect(report.failure == nil && report.counters.refusedStarts == 1, "\(report)")
+    func refusedStartAtTheEnd() {
+        let world = World(options(1))
+        for replica in world.replicas { world.start(replica) }
+        let (refused, other) = (world.replicas[0], world.replicas[1])
+        world.crash(refused)
+        world.network.heal(at: world.now)
+        #expect(world.network.isConnected(refused.id, other.id))
+        world.start(refused)
+        // The new process must connect by itself, or its engine would never hear of the connection.
+        #expect(!world.network.isConnected(refused.id, other.id))
+        for replica in world.replicas { world.abandon(replica) }
     }
 
     @Test(
