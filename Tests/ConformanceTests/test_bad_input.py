@@ -333,6 +333,7 @@ def test_one_request_for_gigabytes_is_refused(shared):
         assert wire.delete(path).error == 0
 
 
+@pytest.mark.alone
 def test_linearizable_reads_do_not_gather_without_end(tmp_path):
     """One answer of the leader lets all of them go at once."""
     with Cluster(tmp_path, 3) as cluster:
@@ -354,6 +355,7 @@ def test_linearizable_reads_do_not_gather_without_end(tmp_path):
         cluster.check_no_crash()
 
 
+@pytest.mark.alone
 def test_reads_behind_a_write_do_not_gather_without_end(shared):
     """They are all answered before the next slot: whoever asks for gigabytes so is cut off, and nobody else notices."""
     path, data = fresh_path("behind"), b"x" * 1_000_000

@@ -147,15 +147,17 @@ def test_watches_fire_once_and_in_order(client, path):
 
 
 def test_watch_of_another_client_sees_the_new_data(shared, client, path):
-    seen, done = [], threading.Event()
+    seen, done, reading = [], threading.Event(), threading.Lock()
     client.create(f"{path}/a", b"0")
 
     with kazoo(shared) as watcher:
 
         def read(_=None):
-            seen.append(watcher.get(f"{path}/a", watch=lambda _: watcher.handler.spawn(read))[0])
-            if seen[-1] == b"20":
-                done.set()
+            # Each read has a thread of its own, which could otherwise overtake the one before it.
+            with reading:
+                seen.append(watcher.get(f"{path}/a", watch=lambda _: watcher.handler.spawn(read))[0])
+                if seen[-1] == b"20":
+                    done.set()
 
         read()
         for number in range(1, 21):

@@ -98,7 +98,7 @@ blackbox() {
 }
 
 # Most tests wait for timeouts and for other processes, so there are more workers than CPUs.
-workers=(--numprocesses "$(($(nproc) < 6 ? $(nproc) + 2 : 8))" --dist worksteal)
+workers=(--numprocesses "$(($(nproc) < 7 ? $(nproc) + 1 : 8))" --dist worksteal)
 
 # The simulator uses the CPU time that the black-box tests leave while they wait.
 simulation_and_blackbox() {
@@ -121,7 +121,7 @@ campaigns() {
     swift_tests --filter Campaign
     blackbox "black-box campaigns" .build/release Tests/ConformanceTests --numprocesses 2 -m campaign
     blackbox "black-box campaigns with client loops" .build/release --client-loops 2 -m alone \
-        Tests/ConformanceTests/test_large_requests.py
+        Tests/ConformanceTests/test_{bad_input,large_requests}.py
     phase "the library without the trait Network"
     check "$phase_name" swift build --disable-default-traits --scratch-path .build/without-network --target Aviary
     return 0

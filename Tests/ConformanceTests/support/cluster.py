@@ -69,6 +69,7 @@ class Replica(Aviary):
             wait_until(serves, seconds, f"{self.name} serves on port {self.port}", pause=0.01)
         except AssertionError as failure:
             raise AssertionError(f"{failure}; it says {self.mode}\n{self.cluster.outputs()}") from None
+        self.wait_for_announcement()
 
     def kill(self):
         self.is_stopped = False

@@ -84,6 +84,8 @@ class Server:
     #: Exit statuses of a graceful stop.
     good_exits = (0,)
 
+    earlier_output_length = 0
+
     def __init__(self, folder: pathlib.Path, port: int | None = None):
         self.folder = pathlib.Path(folder)
         self.is_stopped = False
@@ -115,6 +117,7 @@ class Server:
     def launch(self, extra: list[str] = [], wrapper: list[str] = [], environment: dict[str, str] = {}):
         """Starts the process and does not wait for it."""
         assert self.process is None or self.process.poll() is not None, f"{self.name} is still running"
+        self.earlier_output_length = len(self.output)
         with open(self.output_path, "ab") as output:
             self.process = subprocess.Popen(
                 ENDS_WITH_THE_TESTS + wrapper + self.command() + extra,
@@ -235,6 +238,18 @@ class Aviary(Server):
             if pathlib.Path(place).exists():
                 return pathlib.Path(place).resolve()
         raise ServerFailure(f"no aviaryd at {', '.join(map(str, places))}; build it with Tools/test or swift build")
+
+    def wait_until_serving(self, seconds: float = START_SECONDS):
+        super().wait_until_serving(seconds)
+        self.wait_for_announcement()
+
+    def wait_for_announcement(self):
+        """The first port answers before the others are open and the start-up notices are logged.
+
+        Some log levels hide the announcement, so the wait is bounded and does not fail."""
+        deadline = time.monotonic() + 3
+        while "serving " not in self.output[self.earlier_output_length :] and time.monotonic() < deadline:
+            time.sleep(0.005)
 
     def command(self) -> list[str]:
         options = ["--data-dir", str(self.data), "--client-address", "127.0.0.1", "--client-port", str(self.port)]
