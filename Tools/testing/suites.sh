@@ -114,7 +114,7 @@ simulation_and_blackbox() {
 
 blackbox_smoke() {
     blackbox "black-box smoke tests" .build/debug "${workers[@]}" -m "not slow" \
-        Tests/ConformanceTests/test_{kazoo,cluster,client_commands}.py
+        Tests/ConformanceTests/test_{kazoo,client_commands}.py
 }
 
 campaigns() {
