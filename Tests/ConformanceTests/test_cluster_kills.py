@@ -111,6 +111,17 @@ def test_the_judge_is_content_with_a_good_history():
     assert history.ghost_count == 0
 
 
+@pytest.mark.parametrize("has_ghost", [True, False])
+def test_an_unanswered_set_skips_a_version_only_after_another_unanswered_one(has_ghost):
+    records = good_records()
+    records[-2]["version"] = -1
+    records[-1]["result"]["version"] = 4
+    if has_ghost:
+        records.append(records[-2] | {"c": "r1-0", "data": "never read"})
+    history = judge_records(records, {"/a": (10, 4, "a4", 0, 1)})
+    assert bool(history.problems) != has_ghost, history.report()
+
+
 def stale(records):
     records[4]["result"] = dict(records[3]["result"])
 

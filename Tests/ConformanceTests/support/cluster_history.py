@@ -118,7 +118,7 @@ class History:
             if record["o"] == "unknown":
                 record["until"] = contact.get(record["c"], math.inf)
                 if record["k"] in WRITES and record.get("data") in seen:
-                    record["z"], record["seen as"] = seen[record["data"]]
+                    record["z"], record["seen as"], record["seen version"] = seen[record["data"]]
             else:
                 contact[record["c"]] = record["r"]
                 if record["k"] in WRITES and record["o"] == "done":
@@ -127,13 +127,13 @@ class History:
             record["k"] in WRITES and record["o"] == "unknown" and record["z"] is None for record in self.operations
         )
 
-    def observations(self) -> dict[str, tuple[int, str]]:
-        """By data, which no two writes share: the zxid that wrote it, and where it was seen."""
-        seen: dict[str, tuple[int, str]] = {}
+    def observations(self) -> dict[str, tuple[int, str, int]]:
+        """By data, which no two writes share: the zxid that wrote it, where it was seen, and with which version."""
+        seen: dict[str, tuple[int, str, int]] = {}
         for record in self.operations:
             if record["k"] in ("read", "synced read") and record["o"] == "done":
                 result = record["result"]
-                known = seen.setdefault(result["data"], (result["mzxid"], record["keys"][0]))
+                known = seen.setdefault(result["data"], (result["mzxid"], record["keys"][0], result["version"]))
                 if known[0] != result["mzxid"]:
                     self.wrong(f"the same write was seen at zxid {known[0]:#x} and again as another one", record)
         return seen
@@ -222,6 +222,8 @@ class History:
     def replay_set(self, state, zxid, record, key, ghosts):
         result = record.get("result", {})
         version = result.get("version", result.get("versions", [None])[0])
+        if version is None and record.get("seen as") == key:
+            version = record["seen version"]
         if state is None:
             self.wrong(f"{key} was set, and did not exist", record)
             return State(zxid, zxid, version or 0, record["data"])
