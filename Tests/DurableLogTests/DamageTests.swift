@@ -251,33 +251,6 @@ struct DamageTests {
         }
     }
 
-    @Test(
-        "a torn value behind a membership that ended its group is cut by the only voter", arguments: [false, true])
-    func tornBehindMembership(isEarlierOneLost: Bool) throws {
-        let fixture = try LogFixture(policy: .cluster)
-        let (log, _) = try fixture.open()
-        _ = try log.append(membership: Array("of several".utf8).span.bytes)
-        log.flush()
-        try log.accept(1)
-        _ = try log.append(membership: Array("alone".utf8).span.bytes, endsGroup: true)
-        _ = try log.append(accepted: Slot(rawValue: 2), ballot: ballot(1), payload: Array("torn".utf8).span.bytes)
-        log.flush()
-        var image = fixture.fileSystem.image.crashed { _ in .lost }
-        let files = try LogFiles(MemoryFileSystem(image: image), LogFixture.directory, isSyncing: false)
-        let segment = try #require(files.segments.first)
-        var scan = SegmentScan(segment.file, segment.path, segment.header)
-        try scan.scan()
-        for group in [scan.groups.count - 1] + (isEarlierOneLost ? [scan.groups.count - 3] : []) {
-            let payload = scan.groups[group].header.offset + UInt64(Layout.groupHeaderByteCount)
-            image.damage(segment.path, at: payload, flipping: 1)
-        }
-        var again = try LogFixture(image, policy: .cluster)
-        again.options.isOnlyVoter = { $0 == Array("alone".utf8) }
-        let (_, recovered) = try again.open()
-        #expect(recovered.accepted.map(\.slot.rawValue) == [1] && recovered.report.cut?.slots == 2...2)
-        #expect(recovered.report.damages.count == (isEarlierOneLost ? 2 : 1))
-    }
-
     @Test("several groups that are destroyed make those slots suspect that they can have held, and no others")
     func severalGroups() throws {
         let victim = try Victim(isMarked: true)

@@ -65,6 +65,9 @@ struct RandomSample {
         case .snapshotPiece: return Sample(.snapshotPiece(name(), offset: number()), [1, 2, 3])
         case .admission: return Sample(.admission)
         case .standing: return Sample(.standing(durableThrough: slot(), isCurrent: flag()))
+        case .synced:
+            let incarnation = Incarnation(Identifier128(high: slot().rawValue, low: slot().rawValue))
+            return Sample(.synced(SyncedPosition(incarnation: incarnation, promised: ballot(), slot: slot())))
         default:
             let message = message(kind)
             return Sample(.consensus(message), bytes(message.payloadByteCount))
@@ -99,7 +102,7 @@ struct RandomSample {
         case .askLease: return .askLease(token: ReadToken(rawValue: number()), ballot: ballot())
         case .lease: return .lease(token: ReadToken(rawValue: number()), ballot: ballot(), floor: slot())
         case .readIndexReply, .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission,
-            .standing:
+            .standing, .synced:
             return .readIndexReply(
                 token: ReadToken(rawValue: number()), ballot: ballot(), slot: flag() ? slot() : nil)
         }

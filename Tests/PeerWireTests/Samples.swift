@@ -137,5 +137,13 @@ extension Sample {
         ("noSnapshot", Sample(.snapshotPiece(.none, offset: 0))),
         ("admission", Sample(.admission)),
         ("standing", Sample(.standing(durableThrough: slot(24), isCurrent: true))),
+        (
+            "synced",
+            Sample(
+                .synced(
+                    SyncedPosition(
+                        incarnation: Incarnation(Identifier128(high: 1, low: 2)),
+                        promised: Ballot(round: 3, replica: ReplicaID(rawValue: 4)), slot: Slot(rawValue: 5))))
+        ),
     ]
 }

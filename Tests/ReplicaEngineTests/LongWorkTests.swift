@@ -41,10 +41,10 @@ struct LongWorkTests {
         openSessions(first, count: 1_200)
         try first.engine.close()
         let driver = try open(after: first)
-        #expect(driver.engine.tracker.count == 0)
+        #expect(driver.engine.sessions.tracker.count == 0)
         for count in [500, 1_000, 1_200, 1_200] {
             pass(driver, milliseconds: period)
-            #expect(driver.engine.tracker.count == count)
+            #expect(driver.engine.sessions.tracker.count == count)
         }
         pass(driver, milliseconds: 3_900)
         #expect(driver.engine.counters.expiredSessions == 0)
@@ -189,7 +189,7 @@ struct LongWorkTests {
         try first.engine.close()
         let driver = try open(after: first)
         pass(driver, milliseconds: 3_600_000)
-        #expect(driver.engine.tracker.count == stepCountMax)
+        #expect(driver.engine.sessions.tracker.count == stepCountMax)
         try driver.engine.close()
     }
 }

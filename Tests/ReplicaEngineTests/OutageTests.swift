@@ -110,6 +110,96 @@ struct OutageTests {
         #expect(cluster.replicas.contains { $0.engine?.outage(ageMax: 1_000)?.kind == .undecidedSlot })
     }
 
+    @Test("a sole voter recovers its corrupt last group from an observer, or discards it", arguments: [true, false])
+    func soleVoterKeepsLastGroup(isObserverUp: Bool) throws {
+        let cluster = try TestCluster.serving(count: 1, observers: 1)
+        cluster[1].create("/last")
+        cluster.settle()
+        #expect(cluster[2].has("/last"))
+        cluster[1].crash()
+        if !isObserverUp { cluster[2].wipe() }
+        #expect(cluster[1].damageLog(at: "/last"))
+        try cluster[1].start(now: cluster.now)
+        #expect(cluster[1].engine?.status.recoveryNotices.contains { $0.contains("is torn") } == true)
+        cluster.wait("a leader") { cluster.leader != nil }
+        #expect(cluster[1].has("/last") == isObserverUp)
+    }
+
+    @Test("a voter that starts from an old disk image stops at its first contact, and does not start again")
+    func oldDiskImage() throws {
+        let cluster = try TestCluster.serving()
+        let leader = try #require(cluster.leader)
+        let reverted = try #require(cluster.replicas.first { $0 !== leader })
+        let (image, base) = (reverted.disk.image.crashed { _ in .lost }, reverted.base.copy())
+        func reconnect(messageVersion: UInt16 = PeerWire.version) throws {
+            try reverted.start(now: cluster.now)
+            leader.outbox.removeAll()
+            leader.engine?.peerConnected(reverted.identity.replica, messageVersion: messageVersion)
+        }
+        leader.create("/later")
+        cluster.pass(milliseconds: 100)
+        reverted.crash()
+        try reconnect()
+        cluster.pass(milliseconds: 100)
+        #expect(reverted.stopReason == nil, "an ordinary restart")
+
+        reverted.revert(to: image, base)
+        try reconnect(messageVersion: 2)
+        let messages = try leader.outbox.map { try PeerWire.decode($0.body.span.bytes).message }
+        #expect(!messages.contains { if case .synced = $0 { true } else { false } }, "0.2 cannot decode it")
+
+        reverted.revert(to: image, base)
+        try reconnect()
+        cluster.settle()
+        #expect(reverted.stopReason?.contains("old copy") == true)
+        reverted.crash()
+        #expect(throws: EngineError.self) { try reverted.start(now: cluster.now) }
+    }
+
+    @Test("two idle voters with different trees stop serving until the third one decides")
+    func disputeWithoutThirdVoter() throws {
+        let cluster = try TestCluster.serving(digestPeriodSlotCount: 1 << 30)
+        let leader = try #require(cluster.leader)
+        let others = cluster.replicas.filter { $0 !== leader }
+        let (wrong, absent) = (others[0], others[1])
+        leader.create("/a")
+        cluster.pass(milliseconds: 100)
+        absent.crash()
+        wrong.crash()
+        wrong.forgetEverythingApplied()
+        try wrong.start(now: cluster.now)
+        cluster.pass(milliseconds: 4_000)
+        for replica in [leader, wrong] { #expect(replica.engine?.outage(ageMax: 1_000)?.kind == .treeDisputed) }
+        try absent.start(now: cluster.now)
+        cluster.wait("the repair", milliseconds: 20_000) { wrong.engine?.counters.installations == 1 }
+        cluster.expectAgreement()
+        cluster.wait("service") { cluster.replicas.allSatisfy { $0.engine?.outage(ageMax: 1_000) == nil } }
+    }
+
+    @Test("repeated stalls of the network raise the election timeout, and it falls again")
+    func stallsRaiseTheTimeout() throws {
+        let cluster = try TestCluster.serving()
+        func stall(_ milliseconds: UInt64, count: Int) {
+            for _ in 0..<count {
+                cluster.loses = { _, _, _ in true }
+                cluster.pass(milliseconds: milliseconds)
+                cluster.loses = { _, _, _ in false }
+                cluster.pass(milliseconds: 100)
+            }
+        }
+        var timeouts: [UInt64?] { cluster.replicas.map { $0.engine?.consensus.electionTimeoutMilliseconds } }
+        let ballot = cluster.leader?.engine?.consensus.promised
+        stall(300, count: 1)
+        #expect(timeouts == [400, 400, 400])
+        stall(300, count: 2)
+        stall(500, count: 3)
+        stall(900, count: 3)
+        #expect(timeouts == [1_600, 1_600, 1_600])
+        #expect(cluster.leader?.engine?.consensus.promised == ballot)
+        cluster.pass(milliseconds: 30_000)
+        #expect(timeouts == [400, 400, 400])
+    }
+
     @Test("a sole voter stays confirmed without its observer")
     func observerDown() throws {
         let cluster = try TestCluster.serving(count: 1, observers: 1)

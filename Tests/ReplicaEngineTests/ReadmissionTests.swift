@@ -105,11 +105,11 @@ struct ReadmissionTests {
         // Once the change is applied, the third is gone: the no-ops of the window find no quorum.
         var isGone = false
         cluster.loses = { sender, receiver, _ in
-            if leader.engine?.membershipFirstSlot != Slot.none { isGone = true }
+            if leader.engine?.membership.firstSlot != Slot.none { isGone = true }
             return isGone && (sender == third.identity.replica || receiver == third.identity.replica)
         }
         cluster.pass(milliseconds: 3_000)
-        let first = try #require(leader.engine?.membershipFirstSlot)
+        let first = try #require(leader.engine?.membership.firstSlot)
         #expect(first > .none)
         let applied = try #require(leader.engine?.appliedSlot)
         #expect(applied < first)
@@ -164,14 +164,14 @@ struct ReadmissionTests {
         }
         cluster.pass(milliseconds: 1_000)
         #expect(leader.engine?.counters.refusedAdmissions == 3)
-        #expect(leader.engine?.membershipFirstSlot == Slot.none)
+        #expect(leader.engine?.membership.firstSlot == Slot.none)
         let notices = try #require(leader.engine).takeNotices()
         #expect(notices.filter { !$0.contains(" leads, from slot ") }.count == 1)
 
         let former = follower.identity
         try wipe(follower, in: cluster)
         cluster.wait("the readmission", milliseconds: 10_000) { follower.engine?.isVoting == true }
-        let first = leader.engine?.membershipFirstSlot
+        let first = leader.engine?.membership.firstSlot
         let refusedCount = try #require(leader.engine?.counters.refusedAdmissions)
         cluster.isolated = [follower.identity.replica]
         cluster.pass(milliseconds: 1_000)
@@ -179,7 +179,7 @@ struct ReadmissionTests {
         cluster.isolated = []
         cluster.pass(milliseconds: 1_000)
         #expect(leader.engine?.counters.refusedAdmissions == refusedCount + 1)
-        #expect(leader.engine?.membershipFirstSlot == first)
+        #expect(leader.engine?.membership.firstSlot == first)
     }
 
     @Test("a restart of everybody keeps the membership", arguments: [false, true])
@@ -212,10 +212,10 @@ struct ReadmissionTests {
         let (cluster, wiped) = try cluster()
         let leader = try #require(cluster.leader)
         try wipe(wiped, in: cluster)
-        for _ in 0..<400 where leader.engine?.membershipFirstSlot == Slot.none {
+        for _ in 0..<400 where leader.engine?.membership.firstSlot == Slot.none {
             cluster.pass(milliseconds: 10)
             // The window is filled at once: its messages must not arrive.
-            cluster.loses = { _, _, _ in leader.engine?.membershipFirstSlot != Slot.none }
+            cluster.loses = { _, _, _ in leader.engine?.membership.firstSlot != Slot.none }
         }
         #expect(leader.engine?.consensus.memberships.count == 2)
         for replica in cluster.replicas { replica.crash() }
@@ -278,8 +278,8 @@ struct ReadmissionTests {
         cluster.wait("the readmission", milliseconds: 10_000) { wiped.engine?.isVoting == true }
         for replica in cluster.replicas {
             let engine = try #require(replica.engine)
-            #expect(engine.unrecordedMembership == nil && engine.isAppliedDurable)
-            engine.unrecordedMembership = [1]
+            #expect(engine.membership.isRecorded && engine.isAppliedDurable)
+            engine.membership.unrecorded = ([1], isSoleVoter: false)
             #expect(!engine.isAppliedDurable)
             let expected = newest(replica)
             replica.crash()

@@ -96,6 +96,12 @@ final class TestReplica: ClientGateway, PeerOutbox {
         identity.incarnation.value.high += 1
     }
 
+    /// The machine is reset to an earlier image of its disk.
+    func revert(to image: DiskImage, _ earlier: ModelZnodeBase) {
+        crash()
+        (disk, base) = (MemoryFileSystem(image: image), earlier.copy())
+    }
+
     /// Ends cleanly, with a checkpoint.
     func close() throws {
         let engine = try #require(engine)

@@ -59,7 +59,7 @@ struct EditCommand: AsyncParsableCommand {
     private static func refuseOthers(_ place: DirectoryOptions) throws {
         do throws(EngineError) {
             let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
-            if directory.hasLog, directory.state.policy == .alone { return }
+            if directory.hasLog, directory.state.isSoleVoter { return }
             let reason =
                 directory.hasLog
                 ? "it is a replica of a cluster, and would differ from the others: name a superuser in the configuration"

@@ -28,7 +28,7 @@ package final class CallLimit: Sendable {
 
     /// How long a cancelled task still waits: a store that serves has answered by then.
     package static let grace = Duration.milliseconds(100)
-    /// The same for writes: whoever cleans up after a cancellation can do so while another leader is elected.
+    /// The same for writes: a caller that cleans up after a cancellation can do so while another leader is elected.
     package static let graceOfWrites = Duration.seconds(1)
 
     package static var isOver: Bool { deadline.map { $0 <= .now } ?? false }

@@ -14,7 +14,7 @@ extension ConsensusReplica {
             leaveRole(following: .none, ballot: promised, into: &effects)
             restartElectionWait()
         }
-        let isLed = now.rawValue < leaderTick.rawValue + configuration.electionTimeoutMilliseconds
+        let isLed = now.rawValue < leaderTick.rawValue + electionTimeoutMilliseconds
         guard !isLed, !isServing, slot > chosenThrough else { return }
         catchUp.target = max(catchUp.target, slot)
         requestMissing(preferring: replica, into: &effects)
@@ -119,7 +119,7 @@ extension ConsensusReplica {
             leadership.learnedTick = now
             effects.snapshotNeed = SnapshotNeed(from: sender.replica, firstSlot: firstSlot)
             catchUp.asked = asked
-            catchUp.deadline = now.adding(milliseconds: configuration.electionTimeoutMilliseconds)
+            catchUp.deadline = now.adding(milliseconds: electionTimeoutMilliseconds)
         } else {
             catchUp.deadline = now.adding(milliseconds: configuration.retransmitMilliseconds)
             catchUp.asked = asked

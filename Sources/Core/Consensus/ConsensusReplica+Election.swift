@@ -23,7 +23,7 @@ extension ConsensusReplica {
     mutating func restartElectionWait() {
         lastContact = now
         electionWaitMilliseconds =
-            configuration.electionTimeoutMilliseconds + handicapMilliseconds
+            electionTimeoutMilliseconds + handicapMilliseconds
             + jitter(below: configuration.electionJitterMilliseconds)
     }
 
@@ -60,7 +60,7 @@ extension ConsensusReplica {
 
     /// False once there was no leader for as long as it takes several elections to succeed: then nobody else is there.
     private var mayOthersLead: Bool {
-        now.rawValue < leaderTick.rawValue + 5 * configuration.electionTimeoutMilliseconds
+        now.rawValue < leaderTick.rawValue + 5 * electionTimeoutMilliseconds
     }
 
     /// Leaves the lead to others, to whom it cannot be handed over: this replica lacks values and has no room for them.
@@ -130,7 +130,7 @@ extension ConsensusReplica {
         let isLeaderAlive =
             role == .leader
             || leader != .none && !isLeaderLost && leader != sender.replica
-                && now.rawValue < lastContact.rawValue + configuration.electionTimeoutMilliseconds
+                && now.rawValue < lastContact.rawValue + electionTimeoutMilliseconds
         let isGranted =
             ballot > promised && !isLeaderAlive && slot.next >= firstRetainedSlot
             && !(mayLead && hasRoom && mayOthersLead && isFar(slot, behind: chosenThrough))
@@ -238,7 +238,9 @@ extension ConsensusReplica {
         isLeaderLost = false
         lastContact = now
         leaderTick = now
-        if electionWaitMilliseconds < configuration.electionTimeoutMilliseconds { restartElectionWait() }
+        // The wait was shortened, or the timeout has changed since it was drawn.
+        let longest = electionTimeoutMilliseconds + handicapMilliseconds + configuration.electionJitterMilliseconds
+        if !(electionTimeoutMilliseconds...longest).contains(electionWaitMilliseconds) { restartElectionWait() }
     }
 
     /// Becomes a follower. What was proposed and not chosen stays accepted, and may yet be chosen by another leader.

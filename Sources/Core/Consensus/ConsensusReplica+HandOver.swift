@@ -11,7 +11,7 @@ extension ConsensusReplica {
         else { return }
         leadership.transferTarget = replica
         leadership.isTransferSent = false
-        leadership.transferDeadline = now.adding(milliseconds: configuration.electionTimeoutMilliseconds)
+        leadership.transferDeadline = now.adding(milliseconds: electionTimeoutMilliseconds)
         transferTick(into: &effects)
     }
 
@@ -68,7 +68,7 @@ extension ConsensusReplica {
     /// A leader without a vote turns to the shunned if there is nobody else, or one of the others has let it pass: only a voter
     /// changes the membership, and it is a change that gives others a vote.
     private var mostAdvancedPeer: ReplicaID? {
-        let since = now.rawValue - min(now.rawValue, configuration.electionTimeoutMilliseconds)
+        let since = now.rawValue - min(now.rawValue, electionTimeoutMilliseconds)
         let heard = peers.indices.filter {
             $0 != ownIndex && hasVote(peers[$0]) && (peers[$0].lastHeard?.rawValue ?? 0) >= since
         }

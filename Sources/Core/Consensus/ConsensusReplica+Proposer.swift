@@ -11,7 +11,7 @@ extension ConsensusReplica {
     package mutating func propose(_ value: ValueDescriptor, into effects: inout Effects) -> Slot? {
         guard role == .leader, leadership.isServing, leadership.transferTarget == .none else { return nil }
         let slot = leadership.nextSlot
-        guard slot > leadership.inheritedThrough, !isHandingOverVotes(at: slot) else { return nil }
+        guard slot > leadership.inheritedThrough else { return nil }
         guard slot.rawValue <= appliedThrough.rawValue + UInt64(configuration.windowSlotCountMax),
             slot <= leadership.promisedThrough, window.contains(slot)
         else { return nil }
@@ -24,13 +24,6 @@ extension ConsensusReplica {
         }
         place(value, source: leadership.ballot, into: &effects)
         return slot
-    }
-
-    /// Whether a slot is the first on which others vote, and the replica that voted alone before has not got there: what it alone
-    /// voted on is all durable before its log has anything else. So a torn end is of one kind or of the other.
-    private func isHandingOverVotes(at slot: Slot) -> Bool {
-        guard memberships.count > 1, memberships[0].membership.quorumCount == 1 else { return false }
-        return slot >= memberships[1].firstSlot && chosenThrough.next < memberships[1].firstSlot
     }
 
     /// Accepts a value in the next slot of the own ballot, here and, by message, at the peers.

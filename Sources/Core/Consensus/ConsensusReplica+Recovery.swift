@@ -120,7 +120,7 @@ extension ConsensusReplica {
         let mayBeHeld = slot <= leadership.highestHeldSlot
         guard !mayBeHeld || leadership.heldSlot == slot else { return false }
         let since = mayBeHeld ? leadership.heldSince : leadership.nonVotersAskedSince
-        return now >= since.adding(milliseconds: 2 * configuration.electionTimeoutMilliseconds)
+        return now >= since.adding(milliseconds: 2 * electionTimeoutMilliseconds)
     }
 
     private func decision(for slot: Slot) -> RecoveryDecision {
@@ -186,7 +186,7 @@ extension ConsensusReplica {
             leadership.heldSince = now
         }
         guard let holder, !isValueArriving(from: holder.replica), !leadership.silentHolders.contains(holder),
-            now.rawValue >= leadership.heldSince.rawValue + configuration.electionTimeoutMilliseconds
+            now.rawValue >= leadership.heldSince.rawValue + electionTimeoutMilliseconds
         else { return }
         leadership.silentHolders.append(holder)
         leadership.heldSince = now
@@ -253,7 +253,7 @@ extension ConsensusReplica {
             leadership.learnedThrough = chosenThrough
             leadership.learnedTick = now
         }
-        return now.rawValue >= leadership.learnedTick.rawValue + 2 * configuration.electionTimeoutMilliseconds
+        return now.rawValue >= leadership.learnedTick.rawValue + 2 * electionTimeoutMilliseconds
             && leadership.replies.contains { $0.promise.chosenThrough > chosenThrough }
     }
 

@@ -43,8 +43,8 @@ extension ConsensusReplica {
             if knowsWhatWasChosen { confirmedTick = now }
             return
         }
-        let since = now.rawValue - min(now.rawValue, configuration.electionTimeoutMilliseconds)
-        if now.rawValue >= leadership.beginning.rawValue + configuration.electionTimeoutMilliseconds {
+        let since = now.rawValue - min(now.rawValue, electionTimeoutMilliseconds)
+        if now.rawValue >= leadership.beginning.rawValue + electionTimeoutMilliseconds {
             let known = peers
             if !isQuorumEverywhere({ (known[$0].lastHeard?.rawValue ?? 0) > since }) {
                 // Check-quorum (Ongaro, §6.2): who cannot reach a quorum must not keep clients waiting.

@@ -49,6 +49,8 @@ package struct ConsensusReplica: Hashable, Sendable {
 
     /// Every slot through this one is chosen. Invariant: never falls.
     package var chosenThrough: Slot { window.base }
+    /// The highest slot that was accepted here or is known to be chosen.
+    package var lastAcceptedSlot: Slot { max(window.lastUsed, chosenThrough) }
     /// Every slot through this one is in the state machine. Invariant: at most `chosenThrough`.
     package internal(set) var appliedThrough: Slot
     /// `chosenThrough` in the last chosen record.
@@ -86,6 +88,8 @@ package struct ConsensusReplica: Hashable, Sendable {
     var leaderTick = Tick(rawValue: 0)
     /// False while the log has no room for values. To be set before each tick.
     package var hasRoom = true
+    /// Starts at the configured value. The shell may raise it before a tick, on a network that delays heartbeats.
+    package var electionTimeoutMilliseconds: UInt64
     /// Who is not to lead: none of them asks for the lead, or is asked to take it.
     package var shunned: [ReplicaID] = []
     /// When the leader was last heard of, or the present wait began.
@@ -122,6 +126,7 @@ package struct ConsensusReplica: Hashable, Sendable {
             configuration.windowSlotCountMax <= configuration.membershipDelaySlotCount,
             "the window is longer than the delay of a membership")
         self.configuration = configuration
+        electionTimeoutMilliseconds = configuration.electionTimeoutMilliseconds
         self.generator = SplitMix64(
             seed: configuration.seed ^ (UInt64(configuration.identity.replica.rawValue) << 56))
         let highest = recovered.accepted.map(\.ballot).max() ?? .none

@@ -60,6 +60,13 @@ extension ByteBuilder {
         }
     }
 
+    func append(_ position: SyncedPosition) {
+        append(littleEndian: position.incarnation.value.high)
+        append(littleEndian: position.incarnation.value.low)
+        append(position.promised)
+        append(position.slot)
+    }
+
     func append(_ name: SnapshotName) {
         append(name.slot)
         append(littleEndian: name.byteCount)

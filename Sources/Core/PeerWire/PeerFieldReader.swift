@@ -108,6 +108,9 @@ extension PeerFieldReader {
         case .snapshotPiece: return .snapshotPiece(try snapshotName(), offset: try integer())
         case .admission: return .admission
         case .standing: return .standing(durableThrough: try slot(), isCurrent: try flag())
+        case .synced:
+            let incarnation = Incarnation(Identifier128(high: try integer(), low: try integer()))
+            return .synced(SyncedPosition(incarnation: incarnation, promised: try ballot(), slot: try slot()))
         case let kind: return .consensus(try message(of: kind))
         }
     }
@@ -154,7 +157,7 @@ extension PeerFieldReader {
                 token: ReadToken(rawValue: try integer()), ballot: try ballot(), slot: try optionalSlot())
         case .askLease: return .askLease(token: ReadToken(rawValue: try integer()), ballot: try ballot())
         case .lease: return .lease(token: ReadToken(rawValue: try integer()), ballot: try ballot(), floor: try slot())
-        case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .standing:
+        case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .standing, .synced:
             invariantBroken("no message of consensus", #fileID, #line)
         }
     }

@@ -29,6 +29,21 @@ package enum PeerMessage: Hashable, Sendable {
     case admission
     /// The sender has every slot through `durableThrough` applied and on its disk, and keeps up with a leader or does not.
     case standing(durableThrough: Slot, isCurrent: Bool)
+    /// The sender knows that the receiver had synced this much. It is the first message of the engine on a connection.
+    case synced(SyncedPosition)
+}
+
+/// How far one incarnation of a replica has synced its log.
+package struct SyncedPosition: Hashable, Sendable {
+    package var incarnation: Incarnation
+    package var promised: Ballot
+    package var slot: Slot
+
+    package init(incarnation: Incarnation, promised: Ballot, slot: Slot) {
+        self.incarnation = incarnation
+        self.promised = promised
+        self.slot = slot
+    }
 }
 
 extension Message {

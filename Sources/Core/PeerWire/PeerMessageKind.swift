@@ -35,6 +35,7 @@ enum PeerMessageKind: UInt8, CaseIterable {
     case snapshotPiece = 69
     case admission = 70
     case standing = 71
+    case synced = 72
 }
 
 extension PeerMessageKind {
@@ -49,6 +50,7 @@ extension PeerMessageKind {
         case .snapshotPiece: self = .snapshotPiece
         case .admission: self = .admission
         case .standing: self = .standing
+        case .synced: self = .synced
         }
     }
 

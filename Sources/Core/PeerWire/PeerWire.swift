@@ -10,8 +10,10 @@ package import CoreTypes
 package enum PeerWire {
     /// Of all the layouts together: the newest that this code knows, and the oldest that it still speaks. Replicas that
     /// connect talk in the newest that both know.
-    package static let version: UInt16 = 2
+    package static let version: UInt16 = 3
     package static let versionMin: UInt16 = 2
+    /// The version that added `PeerMessage.synced`.
+    package static let versionWithSynced: UInt16 = 3
 
     /// Appends one frame body.
     ///
@@ -52,6 +54,9 @@ package enum PeerWire {
             builder.append(littleEndian: slot.rawValue)
             builder.append(littleEndian: UInt8(isCurrent ? 1 : 0))
             expected = 0
+        case .synced(let position):
+            builder.append(position)
+            expected = 0
         }
         invariant(
             expected == nil || expected == payload.byteCount, "a payload other than its message says")
@@ -76,7 +81,7 @@ package enum PeerWire {
             try check(actual, isAtMost: Limits.proposalByteCountMax, at: reader.offset)
         case .touches(let count):
             try check(actual, is: Int(count) * MemoryLayout<UInt64>.size, at: reader.offset)
-        case .digest, .fetchSnapshot, .admission, .standing:
+        case .digest, .fetchSnapshot, .admission, .standing, .synced:
             try check(actual, is: 0, at: reader.offset)
         case .snapshotPiece:
             try check(actual, isAtMost: Limits.snapshotPieceByteCountMax, at: reader.offset)
@@ -105,7 +110,7 @@ package enum PeerWire {
         }
         switch kind {
         case .preVote, .preVoteReply, .prepare, .promise, .reject, .accepted, .heartbeat, .heartbeatReply, .readIndex,
-            .readIndexReply, .askLease, .lease, .touches, .standing:
+            .readIndexReply, .askLease, .lease, .touches, .standing, .synced:
             return true
         case .lead, .accept, .chosen, .fetch, .learn, .unavailable, .fetchAccepted, .held, .forward, .digest,
             .formation, .fetchSnapshot, .snapshotPiece, .admission:

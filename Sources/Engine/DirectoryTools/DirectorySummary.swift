@@ -69,7 +69,7 @@ package struct DirectorySummary: Sendable {
             }
         } catch {
             // The others fill it.
-            if error.kind == .damagedStore, state.policy == .cluster {
+            if error.kind == .damagedStore, !state.isSoleVoter {
                 notices.append("\(error)")
             } else {
                 problems.append("\(error)")
@@ -85,7 +85,8 @@ package struct DirectorySummary: Sendable {
             byteCount: log.segments.reduce(0) { $0 + $1.byteCount })
         // The others have it.
         let damages = found.report.damages.map { "\($0)" }
-        if state.policy == .cluster { notices += damages } else { problems += damages }
+        let isRepaired = state.policy == .cluster && found.accepted.allSatisfy { $0.state == .whole }
+        if !state.isSoleVoter || isRepaired { notices += damages } else { problems += damages }
         if found.report.cut?.mayHaveBeenAcknowledged == true {
             problems.append("the log's last group is torn, and may have been acknowledged: run aviaryctl verify")
         }

@@ -63,7 +63,7 @@ final class OwnLog: ProposalSource {
     }
 
     var lastSlot: Slot {
-        directory.state.policy == .alone
+        directory.state.isSoleVoter
             ? recovered.highestSlot : min(recovered.highestSlot, recovered.chosenThrough)
     }
 
@@ -71,7 +71,7 @@ final class OwnLog: ProposalSource {
 
     /// Whether there may have been more behind the last slot.
     var isEndDoubtful: Bool {
-        recovered.mayMissRecords || recovered.report.cut?.mayHaveBeenAcknowledged == true
+        recovered.mayMissRecords || recovered.mayHaveLostLastGroup
             || recovered.report.wasUnsafeNoSync
     }
 
@@ -83,7 +83,8 @@ final class OwnLog: ProposalSource {
         let entry = next < recovered.accepted.count ? recovered.accepted[next] : nil
         let found = try EngineError.ofLog { () throws(LogError) in try reader.read(slot, into: proposal) }
         guard let entry, entry.slot == slot, entry.state == .whole, found?.state == .whole else {
-            if directory.state.policy == .cluster { return nil }
+            // The next start decides what becomes of a torn record.
+            if !directory.state.isSoleVoter || entry?.slot == slot && entry?.isTorn == true { return nil }
             if isLossy {
                 lostSlots.append(slot)
                 proposal.removeAll()

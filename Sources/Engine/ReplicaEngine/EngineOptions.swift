@@ -77,7 +77,7 @@ package struct ReplicationOptions: Sendable {
     package var seed: UInt64?
     /// How keen this replica is to lead, 0 to 7.
     package var priority: UInt8 = 7
-    /// Silence of the leader after which a follower asks for an election.
+    /// The leader's silence after which a follower starts an election, on a good network; see `ElectionTimeout`.
     package var electionTimeoutMilliseconds: UInt64 = 400
     package var heartbeatMilliseconds: UInt64 = 40
     /// Digests are compared at slots that this divides. The same on every replica.
@@ -88,7 +88,8 @@ package struct ReplicationOptions: Sendable {
     package var snapshotPieceByteCount = 256 * 1_024
     /// Bytes of snapshots that are read in a second for peers, first to verify them and then to send them: the clients of
     /// this replica should hardly notice. A gigabyte takes a minute.
-    package var snapshotBytesPerSecond: UInt64 = 32 * 1_048_576
+    package var snapshotBytesPerSecond = defaultSnapshotBytesPerSecond
+    static let defaultSnapshotBytesPerSecond: UInt64 = 32 * 1_048_576
 
     package init(founding: Founding) { self.founding = founding }
 

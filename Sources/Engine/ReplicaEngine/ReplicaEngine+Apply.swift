@@ -10,39 +10,57 @@ extension ReplicaEngine {
         processMaintenance()
         guard stopReason == nil else { return }
         if !records.isTaken { appendRecords() }
-        recordMembership()
+        membership.record(self)
         takeDurable()
-        if let peers {
-            peers.outbox?.flush()
-            switchIfRecorded()
-        }
+        if isClustered { links.flush() }
+        receiver.switchIfRecorded(self)
         applyChosen()
         if let failure = log.failure { stop("the log failed: \(failure)") }
-        scheduleMaintenance()
-        sendOutstanding()
+        checkpointer.startDueWork(self)
+        forwarder.sendUnsent(self)
         proposeWaiting()
         endTurn()
     }
+
+    /// Hands the results of the maintenance threads to the components that wait for them.
+    func processMaintenance() {
+        for outcome in maintenance.takeOutcomes() {
+            switch outcome {
+            case .checkpoint(let result): checkpointer.checkpointEnded(result, self)
+            case .snapshot(let result, let isOwn, let done):
+                checkpointer.snapshotEnded(result, isOwn: isOwn, done, self)
+            case .scrub(let findings): checkpointer.scrubEnded(findings, self)
+            case .pieceWritten(let failure): receiver.pieceWritten(failure, self)
+            case .prepared(let prepared): receiver.storeIsPrepared(prepared, self)
+            case .offered(let answer, let request): snapshotSender.finished(answer, request, self)
+            case .done: break
+            }
+        }
+    }
+
+    /// Whether all applied slots are durable in this replica's log. A quorum can choose a slot before that.
+    var isAppliedDurable: Bool { isAppliedRecorded && appliedSequence <= log.durableSequence }
+
+    /// Whether the log holds all applied slots, at or before `appliedSequence`.
+    var isAppliedRecorded: Bool { membership.isRecorded && !records.lacksValue(through: appliedSlot) }
 
     /// Tells consensus what the log has made durable since the last call.
     func takeDurable() {
         let durable = log.durableSequence
         if records.isDiskBehind { noteBacklog() }
         guard let token = records.takeDurable(through: durable) else { return }
-        effects.removeAll()
-        consensus.persisted(through: token, into: &effects)
-        interpretEffects()
-        releaseDeferred()
+        step { $0.persisted(through: token, into: &$1) }
+        sender.releaseDeferred(self)
     }
 
     /// Applies what is known here to be chosen, before somebody reads: what another client was told of may be among it.
     package func catchUpForReads() {
-        if isClustered, stopReason == nil { applyChosen() }
+        if isClustered { applyChosen() }
     }
 
     /// Applies chosen slots in order, and delivers their results.
     func applyChosen() {
-        guard appliedSlot < chosenSlot else { return }
+        guard appliedSlot < chosenSlot, stopReason == nil else { return }
         let before = appliedSlot
         tellOthersFirst()
         while appliedSlot < chosenSlot, stopReason == nil, mayApply {
@@ -59,18 +77,16 @@ extension ReplicaEngine {
             }
         }
         guard appliedSlot > before else { return }
-        effects.removeAll()
-        consensus.applied(through: appliedSlot, into: &effects)
-        interpretEffects()
+        step { $0.applied(through: appliedSlot, into: &$1) }
         for gateway in gateways.all { gateway.batchEnded() }
     }
 
     /// A leader tells the replicas that have clients what is chosen before its own clients get their answers: one of them may
     /// ask there, or have somebody ask there, at once (`Decisions/0009`). What waits for a slot goes along.
     private func tellOthersFirst() {
-        guard let peers, isProposing, mayOthersHaveClients(peers) else { return }
+        guard isClustered, isProposing, sessions.mayOthersHaveClients(self) else { return }
         closeCurrent()
-        sendOutstanding()
+        forwarder.sendUnsent(self)
         proposeWaiting()
         tellPeers()
     }
@@ -80,29 +96,39 @@ extension ReplicaEngine {
         guard reportedDamage != slot else { return }
         reportedDamage = slot
         counters.damagedSlots += 1
-        effects.removeAll()
-        consensus.damaged(SlotRange(first: slot, last: slot), into: &effects)
-        interpretEffects()
+        step { $0.damaged(SlotRange(first: slot, last: slot), into: &$1) }
     }
 
     /// A follower does not let its delta grow without bound; a leader proposes no more (`hasRoom`), and applies. Nothing
     /// is applied to a store that another one is about to replace.
     private var mayApply: Bool {
-        guard let peers else { return true }
-        if let installation = peers.installation, installation.isRepair || installation.phase != .receiving {
-            return false
-        }
-        return isLeading || !checkpoints.mustWait(options) && !checkpoints.isStuck(options)
+        if receiver.blocksApply { return false }
+        return isLeading || !checkpointer.schedule.mustWait(options) && !checkpointer.schedule.isStuck(options)
+    }
+
+    /// Looks up the ephemerals that a slot deletes, a bounded number in each iteration, so that heartbeats are handled in
+    /// between. The deletion itself is atomic. A standalone server has no heartbeats, and does it all at once.
+    ///
+    /// - Returns: false if the slot must wait for a later iteration.
+    private func hasFoundEndings(of slot: Slot, _ batch: ProposalBatch?) -> Bool {
+        let countMax = options.ephemeralCountPerTurn
+        guard isClustered, let batch, shared.withLock({ $0.ephemeralCount }) > countMax else { return true }
+        var place = endingSearch?.slot == slot ? endingSearch?.place ?? EndingPlace() : EndingPlace()
+        let bytes = batch.bytes
+        let isDone = shared.withLock { $0.lookUpEndings(of: bytes.bytes, from: &place, count: countMax) }
+        endingSearch = isDone ? nil : (slot, place)
+        return isDone
     }
 
     private func apply(_ slot: Slot, _ batch: ProposalBatch?, _ sequence: LogSequence) {
+        invariant(slot <= chosenSlot && slot == pending.base.next, "a slot is applied out of order or unchosen")
         let bytes = batch?.bytes ?? noBytes
         if let refusal = options.refusal(of: bytes.bytes, in: slot) { return stop(refusal) }
-        if let batch { releaseBarriers(before: batch) }
+        if let batch { barriers.release(before: batch, self) }
         let output = output
         output.removeAll()
         output.keepsEvents = !inPlace(&watches) { $0.isEmpty } || keepsAllEvents
-        let isTimed = batch?.hidesReplayTime != true && checkpoints.isWorthTiming(bytes: bytes.count)
+        let isTimed = batch?.hidesReplayTime != true && checkpointer.schedule.isWorthTiming(bytes: bytes.count)
         let start = isTimed ? options.applyClock() : 0
         let (newestFirstSlot, version): (Slot, UInt16)
         var serverChangeCount = 0
@@ -114,7 +140,7 @@ extension ReplicaEngine {
                 return (tree.deltaByteCount, tree.membershipFirstSlot, tree.commandVersion)
             }
             (newestFirstSlot, version) = (firstSlot, commandVersion)
-            checkpoints.noteApplied(
+            checkpointer.schedule.noteApplied(
                 commands: batch?.commandCount ?? 1, bytes: bytes.count, deltaByteCount: deltaByteCount,
                 nanoseconds: isTimed ? options.applyClock() - start : nil)
         } catch {
@@ -124,53 +150,18 @@ extension ReplicaEngine {
         pending.removeFirst()
         appliedSlot = slot
         appliedSequence = max(appliedSequence, sequence)
-        followMembership(of: slot, newestFirstSlot)
-        if serverChangeCount != seenServerChangeCount {
-            seenServerChangeCount = serverChangeCount
-            followServers()
-        }
+        membership.applied(slot, firstSlot: newestFirstSlot, listChangeCount: serverChangeCount, self)
         followCommandVersion(version, since: slot)
-        if let excess = output.exceededQuota { tell(excess) }
+        if let excess = output.exceededQuota, isProposing { notices.append(excess, now: now) }
         counters.commands += UInt64(output.executedCount)
         observer?.applied(slot, proposal: bytes.bytes, lastZxid: appliedZxid, output: output)
         deliver()
-        if let batch { recycleUnlessRefused(batch) }
+        if let batch { recycle(batch) }
         if isClustered {
-            dropDone()
-            exchangeDigest(of: slot)
+            forwarder.releaseCompleted(self)
+            digests.applied(slot, self)
         }
-        releaseBarriers()
-    }
-
-    /// Tells an operator that a subtree outgrows its quota: once a minute at most, and one replica alone.
-    private func tell(_ excess: QuotaExcess) {
-        guard isProposing else { return }
-        toldQuotas.removeAll { now >= $0.quietUntil }
-        guard toldQuotas.count < Self.toldQuotaCountMax,
-            !toldQuotas.contains(where: { $0.path == excess.path && $0.isRefused == excess.isRefused })
-        else { return }
-        toldQuotas.append((excess.path, excess.isRefused, now.adding(milliseconds: 60_000)))
-        let (path, limits) = (
-            String(decoding: excess.path, as: UTF8.self), String(decoding: excess.limits, as: UTF8.self)
-        )
-        let what = excess.isRefused ? "is refused more than its quota allows" : "has more than its quota asks for"
-        // The limits are text of users.
-        note(
-            "\(path) \(what): \(excess.nodeCount) znodes, \(excess.byteCount) bytes; "
-                + limits.filter { $0.isASCII && !$0.isWhitespace })
-    }
-
-    private static let toldQuotaCountMax = 16
-
-    /// Lets go of batches of which everything was seen applied.
-    private func dropDone() {
-        guard let peers else { return }
-        while let batch = peers.outstanding.popDone() {
-            proposals.byteCount -= batch.commandByteCount
-            // One that was sent away is nobody else's; one that was proposed here may still stand in its slot.
-            if !batch.isTaken { proposals.reuse(batch) }
-        }
-        noteCongestion()
+        barriers.release(self)
     }
 
     /// For each command its events, its result, and what it did to sessions; then the gateways may read.
@@ -193,7 +184,7 @@ extension ReplicaEngine {
         for result in output.results {
             while session < sessionCount, output.sessionEvents[session].commandIndex < result.commandIndex {
                 if event < eventCount { fire(from: &event, through: output.sessionEvents[session].commandIndex) }
-                follow(output.sessionEvents[session])
+                sessions.follow(output.sessionEvents[session], self)
                 session += 1
             }
             if event < eventCount { fire(from: &event, through: result.commandIndex) }
@@ -201,11 +192,12 @@ extension ReplicaEngine {
             if result.attachment != attachment {
                 (attachment, gateway) = (result.attachment, gateways[result.attachment])
             }
-            if gateway != nil, takeAsAnswer(result) { gateway?.commandApplied(result, body: output.body(of: result)) }
+            guard gateway != nil, !isClustered || forwarder.completes(result) else { continue }
+            gateway?.commandApplied(result, body: output.body(of: result))
         }
         for rest in output.sessionEvents[session...] {
             if event < eventCount { fire(from: &event, through: rest.commandIndex) }
-            follow(rest)
+            sessions.follow(rest, self)
         }
         if event < eventCount { fire(from: &event, through: .max) }
         guard isSlotEndAwaited else { return }
@@ -219,24 +211,13 @@ extension ReplicaEngine {
         while next < output.events.count, output.events[next].commandIndex <= commandIndex {
             fire(output.events[next])
             next += 1
-            if next % 4_096 == 0 { keepInTouch() }
+            if next % 4_096 == 0 { sender.keepInTouch(self) }
         }
     }
 
     private func count(_ outcome: CommandOutcome) {
         if case .repeated = outcome { counters.repeatedCommands += 1 }
         if case .gap = outcome { counters.refusedGaps += 1 }
-    }
-
-    /// Whether somebody waits for a result; from now on nobody does.
-    ///
-    /// In a cluster a command may turn up more than once. The first execution is the answer; a repetition is none, and
-    /// neither is a gap: what is missing comes again, and this command after it.
-    private func takeAsAnswer(_ result: CommandResult) -> Bool {
-        guard let peers else { return true }
-        if result.outcome == .gap { peers.outstanding.noteGap() }
-        if result.outcome == .gap || result.outcome == .repeated { return false }
-        return peers.outstanding.complete(result.attachment, result.sequence)
     }
 
     private func fire(_ event: TreeEvent) {
@@ -252,75 +233,40 @@ extension ReplicaEngine {
         }
     }
 
-    /// Keeps the tracker in step with the replicated sessions, and tells the gateway.
-    private func follow(_ event: SessionEvent) {
-        peers?.hosts = nil
-        switch event.kind {
-        case .opened, .attached:
-            // Only a leader watches over sessions; a new one begins with all that there are.
-            if !event.isHidden, !isClustered || isProposing {
-                tracker.add(event.session, timeoutMilliseconds: UInt64(event.timeoutMilliseconds), now: now)
-            }
-        case .closed:
-            tracker.remove(event.session)
-        case .expired:
-            tracker.remove(event.session)
-            counters.expiredSessions += 1
-        case .refused, .moved:
-            break
-        }
-        guard let gateway = gateways[event.attachment] else { return }
-        var event = event
-        if let peers, event.kind == .opened || event.kind == .attached || event.kind == .refused {
-            // An earlier attempt that turns up once more is not the answer to the one under way.
-            if event.kind == .refused, peers.asking[event.attachment]?.isRefused(by: event) == false { return }
-            guard peers.outstanding.complete(event.attachment, 0) else { return }
-            let request = peers.asking.removeValue(forKey: event.attachment)
-            if event.kind == .refused, let request {
-                switch askAgain(event.attachment, request) {
-                case nil: break
-                case .accepted: return
-                // To say that it is refused would tell the client that its session is over.
-                case .diskFull, .stopped: event.kind = .moved
-                }
-            }
-        }
-        gateway.sessionEvent(event)
-    }
-
-    /// A session was refused that can be had: it is asked for once more.
-    ///
-    /// An attach is refused when somebody else had taken the session since this replica looked, or a copy of this very
-    /// request came late; an open, when a leader change put a later session of this replica before it.
-    ///
-    /// - Returns: nil if it is refused for good.
-    private func askAgain(_ attachment: AttachmentID, _ request: SessionRequest) -> SubmitResult? {
-        switch request {
-        case .attach(let session, let password, let timeout, seen: _):
-            guard shared.withLock({ $0.session(session) })?.password == password else { return nil }
-            return attachSession(attachment, session: session, password: password, timeoutMilliseconds: timeout)
-        case .open(let number, let timeout, let password, let isHidden):
-            let highest = shared.withLock { $0.highestSessions[options.replica.rawValue] }
-            guard number <= highest.rawValue else { return nil }
-            nextSessionNumber = max(nextSessionNumber, highest.rawValue + 1)
-            return openSession(attachment, timeoutMilliseconds: timeout, password: password, isHidden: isHidden)
-        }
-    }
-
-    /// Keeps a batch for later use, unless it still stands among the outstanding ones.
+    /// Keeps a batch for reuse, unless the forwarder or a record that waits for the log still holds it.
     func recycle(_ batch: ProposalBatch) {
-        guard batch.number == 0 || !isClustered else { return }
-        proposals.reuse(batch)
+        if batch.number == 0 || !isClustered, !records.holds(batch) { proposals.reuse(batch) }
     }
 
-    /// Stops for good: nothing is proposed, applied or answered any more, and the reason is kept.
-    func stop(_ reason: String) {
-        guard stopReason == nil else { return }
-        stopReason = reason
-        effects.removeAll()
-        consensus.storageFailed(into: &effects)
-        if isClustered { postMessages() }
-        failSnapshotRequests(reason)
-        for gateway in gateways.all { gateway.engineStopped(reason) }
+    /// Continues after the tree was replaced with a snapshot. All clients were disconnected when the installation began.
+    func continueFromSnapshot(at slot: Slot) {
+        appliedSequence = .none
+        let (memberships, version) = shared.withLock { tree in
+            invariant(tree.appliedSlot == slot, "another snapshot was installed than was recorded")
+            appliedZxid = tree.lastZxid
+            lastStamp = max(lastStamp, tree.lastTime)
+            sessions.reset(highest: tree.highestSessions[options.replica.rawValue])
+            membership.adopt(tree, self)
+            return (MembershipSchedule.memberships(of: tree, founding: identity.firstMembership), tree.commandVersion)
+        }
+        guard let memberships else { return stop(MembershipSchedule.unreadable(in: "\(directory.path)")) }
+        requireCommandVersion(version)
+        followCommandVersion(version, since: slot)
+        (appliedSlot, chosenSlot) = (slot, max(chosenSlot, slot))
+        membership.readList(self)
+        (reportedDamage, endingSearch) = (nil, nil)
+        pending.skip(through: slot)
+        barriers.removeAll()
+        watches = WatchTable()
+        proposals.removeAll()
+        forwarder.outstanding = OutstandingBatches()
+        digests.reset()
+        for gateway in gateways.all { gateway.commandsDropped() }
+        noteCongestion()
+        checkpointer.schedule.installed(slot: slot, now: now)
+        checkpointer.schedule.noteStore(byteCount: store.byteCount)
+        step { $0.installed(through: slot, memberships, into: &$1) }
+        _ = try? log.append(chosenThrough: slot)
+        checkpointer.releaseLog(self)
     }
 }

@@ -32,32 +32,15 @@ extension ReplicaEngine {
     package func openSession(
         _ attachment: AttachmentID, timeoutMilliseconds: UInt32, password: SessionPassword, isHidden: Bool = false
     ) -> SubmitResult {
-        let session = SessionID(rawValue: nextSessionNumber)
-        nextSessionNumber += 1
-        peers?.asking[attachment] = .open(
-            number: session.rawValue, timeoutMilliseconds: timeoutMilliseconds, password, isHidden: isHidden)
-        return submitInternal(.openSession, session: session, attachment: attachment) { body in
-            OpenSessionBody(
-                replica: options.replica, timeoutMilliseconds: timeoutMilliseconds, password: password,
-                isHidden: isHidden
-            ).append(to: body)
-        }
+        sessions.open(
+            attachment, timeoutMilliseconds: timeoutMilliseconds, password: password, isHidden: isHidden, self)
     }
 
     /// Asks to hold a session that exists. Answered by a session event, judged at apply.
     package func attachSession(
         _ attachment: AttachmentID, session: SessionID, password: SessionPassword, timeoutMilliseconds: UInt32
     ) -> SubmitResult {
-        // In a cluster it may come more than once: it is void unless the session is still held by whom it was seen with.
-        // If the session is not known here yet, a name that nobody has stands for that, and it is asked again.
-        let seen = isClustered ? shared.withLock { $0.session(session) }?.attachment.rawValue ?? 1 : 0
-        peers?.asking[attachment] = .attach(
-            session, password, timeoutMilliseconds: timeoutMilliseconds, seen: seen)
-        return submitInternal(.attachSession, session: session, attachment: attachment, sequence: seen) { body in
-            AttachSessionBody(
-                replica: options.replica, timeoutMilliseconds: timeoutMilliseconds, password: password
-            ).append(to: body)
-        }
+        sessions.attach(attachment, to: session, password: password, timeoutMilliseconds: timeoutMilliseconds, self)
     }
 
     /// Takes in a command of a session. Answered through the gateway after it was applied.
@@ -76,7 +59,7 @@ extension ReplicaEngine {
         let refusal = refusal(
             ofByteCount: identities.byteCount + body.byteCount, leaving: isWrite ? sessionsRoomByteCount : 0)
         guard refusal == .accepted else { return refusal }
-        if isWrite, checkpoints.isStuck(options) { return .diskFull }
+        if isWrite, checkpointer.schedule.isStuck(options) { return .diskFull }
         if !isClustered, commandVersion < options.commandVersionMax {
             let needed = CommandVersion.needed(by: kind, body)
             if needed > 1 { wantedCommandVersion = max(wantedCommandVersion, needed) }
@@ -88,24 +71,23 @@ extension ReplicaEngine {
 
     /// Ends the hidden sessions of earlier lives of this process, with their ephemerals.
     package func endHiddenSessions() {
-        let sessions = shared.withLock { $0.openSessions }
-        for session in sessions where session.isHidden && session.replica == options.replica {
+        let open = shared.withLock { $0.openSessions }
+        for session in open where session.isHidden && session.replica == options.replica {
             _ = submitInternal(.expireSession, session: session.id, attachment: session.attachment) { _ in }
         }
     }
 
     /// Notes that a session was heard of: now as of the last tick, or at a later moment.
     package func touch(_ session: SessionID, at tick: Tick? = nil) {
-        tracker.touch(session, now: max(now, tick ?? now))
-        if let peers, !isLeading { peers.touched.insert(session) }
+        sessions.touch(session, at: max(now, tick ?? now), isLeading: isLeading)
     }
 
     /// The connection of an attachment is gone: its watches go, its session waits for its timeout or a new attachment.
     package func detach(_ attachment: AttachmentID) {
         watches.removeAll(of: attachment)
-        barriers.removeAll { $0.attachment == attachment }
-        peers?.asking[attachment] = nil
-        peers?.outstanding.forgetAttaching(attachment)
+        barriers.remove(of: attachment)
+        sessions.detach(attachment)
+        forwarder.outstanding.forgetAttaching(attachment)
     }
 
     /// Calls `barrierReached` of the attachment's gateway once everything accepted here before this call is applied here
@@ -117,25 +99,21 @@ extension ReplicaEngine {
     package func barrier(
         _ attachment: AttachmentID, token: UInt64, followsCommands: Bool = true, mayUseLease: Bool = false
     ) {
-        guard let peers else { return barrierAlone(attachment, token: token) }
-        barriers.append(
-            PendingBarrier(
-                slot: nil, batchNumber: followsCommands ? proposals.lastNumber : 0, attachment: attachment,
-                token: token, mayUseLease: mayUseLease))
-        if mayUseLease { peers.wantsLease = true }
-        peers.hasNewBarriers = true
+        if isClustered {
+            let batchNumber = followsCommands ? proposals.lastNumber : 0
+            barriers.add(attachment, token: token, afterBatch: batchNumber, mayUseLease: mayUseLease)
+        } else if proposals.isEmpty && pending.isEmpty {
+            gateways[attachment]?.barrierReached(attachment, token: token)
+        } else {
+            // Batches get their slots in order, so this is the slot of the current batch.
+            let slot = Slot(rawValue: appliedSlot.rawValue + UInt64(pending.slotCount + proposals.slotCount))
+            barriers.add(attachment, token: token, afterSlot: slot)
+        }
     }
 
-    private func barrierAlone(_ attachment: AttachmentID, token: UInt64) {
-        if proposals.isEmpty && pending.isEmpty {
-            gateways[attachment]?.barrierReached(attachment, token: token)
-            return
-        }
-        // Batches get their slots in order, so the one under way now gets this slot.
-        let slotsAhead = UInt64(pending.slotCount + proposals.slotCount)
-        let slot = Slot(rawValue: appliedSlot.rawValue + slotsAhead)
-        barriers.append(PendingBarrier(slot: slot, attachment: attachment, token: token))
-    }
+    /// Whether a lease proves that this replica has applied every acknowledged write. The reads that have arrived are then
+    /// linearizable without a barrier.
+    package func isFreshByLease() -> Bool { barriers.isFreshByLease(self) }
 
     /// Ends a turn: the commands taken in since the last call share one slot.
     ///
@@ -149,7 +127,7 @@ extension ReplicaEngine {
         let appliesLater = writesLog && isClustered && !records.isDurable
         if isClustered, !appliesLater { applyChosen() }
         closeCurrent()
-        sendOutstanding()
+        forwarder.sendUnsent(self)
         proposeWaiting()
         return endTurn(writesLog: writesLog) || appliesLater
     }
@@ -172,16 +150,12 @@ extension ReplicaEngine {
 
     /// Says to the peers what no other message carries, and lets all messages leave.
     func tellPeers() {
-        guard let peers else { return }
-        if peers.wantsLease { useLease(peers) }
-        let isAsking = peers.hasNewBarriers && peers.barrierToken.rawValue == 0
-        if isAsking { askForBarriers() }
-        effects.removeAll()
-        consensus.flush(into: &effects)
-        interpretEffects()
-        // Who is a quorum by itself has its answer.
-        if isAsking { releaseBarriers() }
-        peers.outbox?.flush()
+        guard isClustered else { return }
+        let hasRequested = barriers.endIteration(self)
+        step { $0.flush(into: &$1) }
+        // A sole voter answers its own request at once.
+        if hasRequested { barriers.release(self) }
+        links.flush()
     }
 
     /// Lets what is pending be looked up while `write` waits for the disk.
@@ -201,7 +175,7 @@ extension ReplicaEngine {
     /// - Returns: false if there was nothing to do.
     package func prepare() -> Bool {
         guard Prefetcher.isWorthwhile, !isClustered else { return false }
-        if !proposals.waiting.isEmpty, !checkpoints.mustWait(options) { proposeWaiting() }
+        if !proposals.waiting.isEmpty, !checkpointer.schedule.mustWait(options) { proposeWaiting() }
         guard let batch = pending.firstBatch(where: { !$0.isLookedUp && !Prefetcher.leavesOut($0) }) else {
             return false
         }
@@ -263,10 +237,10 @@ extension ReplicaEngine {
     }
 
     private func take(_ header: CommandHeader, identities: RawSpan, body: RawSpan) {
-        if let peers, header.isDecision {
+        if isClustered, header.isDecision {
             let byteCount = CommandHeader.encodedByteCount + body.byteCount
-            if !peers.decisions.hasRoom(commandByteCount: byteCount) { closeDecisions(peers) }
-            peers.decisions.append(header, identities: identities, body: body)
+            if !decisions.hasRoom(commandByteCount: byteCount) { closeDecisions() }
+            decisions.append(header, identities: identities, body: body)
             return
         }
         let byteCount = CommandHeader.encodedByteCount + identities.byteCount + body.byteCount
@@ -282,20 +256,20 @@ extension ReplicaEngine {
     }
 
     /// What this replica decided as the leader is proposed by it, or not at all: another leader decides for itself.
-    private func closeDecisions(_ peers: PeerTraffic) {
-        guard !peers.decisions.isEmpty else { return }
+    private func closeDecisions() {
+        guard !decisions.isEmpty else { return }
         if isProposing {
-            proposals.waiting.append(peers.decisions)
-            peers.decisions = proposals.makeBatch()
+            proposals.waiting.append(decisions)
+            decisions = proposals.makeBatch()
         } else {
-            peers.decisions.removeAll()
+            decisions.removeAll()
         }
     }
 
     func closeCurrent() {
-        if let peers { closeDecisions(peers) }
+        closeDecisions()
         guard let batch = proposals.closeCurrent() else { return }
-        if let peers { peers.outstanding.append(batch) } else { proposals.waiting.append(batch) }
+        if isClustered { forwarder.outstanding.append(batch) } else { proposals.waiting.append(batch) }
     }
 }
 

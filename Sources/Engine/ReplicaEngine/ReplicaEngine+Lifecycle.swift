@@ -1,3 +1,4 @@
+internal import Consensus
 package import CoreTypes
 internal import DurableLog
 package import PosixIO
@@ -38,8 +39,44 @@ extension ReplicaEngine {
                 try DiskStore(directory, byteCountMax: options.storeByteCountMax)
             },
             rebuildStore: { directory, identity, cause throws(EngineError) in
-                try StoreRebuild(directory, identity, policy: DirectoryState.founded(identity).policy).run(cause)
+                try StoreRebuild(directory, identity).run(cause)
             }, wake: onProgress)
+    }
+
+    /// Takes a snapshot that holds all writes acknowledged so far.
+    ///
+    /// - Parameters:
+    ///   - path: the file, which may replace only another snapshot; nil for a snapshot in the data directory.
+    ///   - done: called on the driver's thread.
+    package func requestSnapshot(
+        to path: String?, done: @escaping @Sendable (Result<SnapshotReport, MaintenanceFailure>) -> Void
+    ) {
+        if let stopReason { return done(.failure(MaintenanceFailure(stopReason))) }
+        checkpointer.requestSnapshot(to: path.map { FilePath($0) }, done: done, self)
+    }
+
+    /// Starts a checkpoint soon, even if none is due.
+    package func requestCheckpoint() {
+        checkpointer.schedule.isRequested = true
+        checkpointer.startDueWork(self)
+    }
+
+    /// Replaces a store that is corrupt, or differs from those of the other replicas, with a peer's snapshot. A replica without
+    /// peers stops, and rebuilds the store at its next start.
+    ///
+    /// - Parameter reason: for the operator.
+    package func storeFailed(_ reason: String) { if stopReason == nil { receiver.repair(reason, self) } }
+
+    /// Stops for good: nothing more is proposed, applied or answered.
+    func stop(_ reason: String) {
+        guard stopReason == nil else { return }
+        stopReason = reason
+        effects.removeAll()
+        consensus.storageFailed(into: &effects)
+        sender.sendEffects(self)
+        _ = forwarder.follow(.none, ballot: .none)
+        checkpointer.failRequests(reason)
+        for gateway in gateways.all { gateway.engineStopped(reason) }
     }
 
     /// Ends in order: what was accepted is made durable, applied and answered, a checkpoint is taken, the log gets the
@@ -50,9 +87,9 @@ extension ReplicaEngine {
     package func close() throws(EngineError) {
         finishInFlight()
         prefetcher.stop()
-        failSnapshotRequests("the store was closed before it")
-        scrubbing.running?.cancel()
-        incoming.cancel()
+        checkpointer.failRequests("the store was closed before it")
+        checkpointer.cancelScrub()
+        receiver.cancel()
         maintenance.stop()
         processMaintenance()
         var trouble = stopReason
@@ -81,7 +118,7 @@ extension ReplicaEngine {
                 // A slow disk or a checkpoint under way is waited for; a full disk, or one that hangs, is not.
                 let isProgress = progress.wait(nanoseconds: 1_000_000_000)
                 idleSecondCount = isProgress ? 0 : idleSecondCount + 1
-                if !isProgress, log.status.isShortOfSpace || checkpoints.retryTick != nil { return }
+                if !isProgress, log.status.isShortOfSpace || checkpointer.schedule.retryTick != nil { return }
                 if idleSecondCount == Self.hangSecondCountMax { return }
             } else {
                 log.stepWriter()
@@ -99,7 +136,7 @@ extension ReplicaEngine {
     /// Writes what is in memory to the store, here and now.
     private func lastCheckpoint() -> String? {
         do throws(MaintenanceFailure) {
-            guard appliedSlot > checkpoints.checkpointSlot else { return nil }
+            guard appliedSlot > checkpointer.schedule.checkpointSlot else { return nil }
             guard isAppliedDurable else {
                 return "the log could not be written; the next start fetches what is missing"
             }

@@ -41,11 +41,30 @@ extension ReplicaEngine {
     /// The deltas may grow up to their bounds; beyond them writers wait for the checkpoint under way.
     func hasRoom(for batch: ProposalBatch) -> Bool {
         guard stopReason == nil, records.isTaken else { return false }
-        if records.isDiskBehind || checkpoints.mustWait(options) || isClustered && checkpoints.isStuck(options) {
+        // If checkpoints keep failing, a replica without peers refuses writes on submission, and still serves sessions.
+        let isStuck = checkpointer.schedule.isStuck(options) && members.count > 1
+        if records.isDiskBehind || checkpointer.schedule.mustWait(options) || isStuck {
             counters.congestions += 1
             return false
         }
         return log.hasRoom(forByteCount: batch.bytes.count, longest: batch.bytes.count)
+    }
+
+    /// Whether a peer's value is accepted. If too much is chosen and not applied, only the values that let the apply
+    /// continue are.
+    func hasRoom(forValueOf byteCount: Int, in slot: Slot) -> Bool {
+        let isApplyBehind =
+            pending.byteCount >= Limits.unappliedByteCountMax && appliedSlot < chosenSlot && slot != appliedSlot.next
+        return records.isTaken && !records.isDiskBehind && log.hasRoom(forByteCount: byteCount + 4_096)
+            && pending.slotCount < Limits.pendingSlotCountMax && !isApplyBehind
+    }
+
+    /// Whether the log has room for values of a common size.
+    var hasRoomForValues: Bool { records.isTaken && !records.isDiskBehind && log.hasRoom(forByteCount: 16_384) }
+
+    /// Checks whether the disk lags behind a quorum. That cannot happen without peers, where the window bounds the backlog.
+    func noteBacklog() {
+        if isClustered { records.note(waitingByteCount: log.waitingByteCount, max: options.undurableByteCountMax) }
     }
 
     /// Does what consensus asked for, in the order that its effects prescribe.
@@ -62,13 +81,17 @@ extension ReplicaEngine {
             records.append(effects.persistThrough)
             appendRecords()
         }
-        if isClustered { postMessages() }
+        if inPlace(&effects, { $0.hasMessages }) { sender.sendEffects(self) }
         if let chosen = effects.chosenThrough { chosenSlot = max(chosenSlot, chosen) }
-        guard isClustered else { return }
         if let role = effects.role { roleChanged(role) }
-        if !effects.readAnswers.isEmpty { takeReadAnswers() }
+        if !effects.readAnswers.isEmpty { for answer in effects.readAnswers { barriers.receive(answer) } }
         if !effects.divergences.isEmpty { noteDivergences() }
-        if let need = effects.snapshotNeed { noteSnapshotNeed(need) }
+        if let need = effects.snapshotNeed { receiver.note(need, self) }
+    }
+
+    private func noteDivergences() {
+        let slots = effects.divergences.map { "\($0.rawValue)" }.joined(separator: ", ")
+        stop("slot \(slots): another replica has a different chosen value; this replica must be rebuilt")
     }
 
     /// Finds the bytes of the value that a record accepts, and holds them until they are applied.
@@ -96,7 +119,7 @@ extension ReplicaEngine {
     private func source(of accept: AcceptRecord) -> ProposalBatch? {
         guard accept.value.kind != .noOp else { return nil }
         if let held = pending[accept.slot], held.value == accept.value, let batch = held.batch { return batch }
-        if let arrived = peers?.arrived, arrived.slot == accept.slot, arrived.batch.descriptor == accept.value {
+        if let arrived, arrived.slot == accept.slot, arrived.batch.descriptor == accept.value {
             return arrived.batch
         }
         return bytes(of: accept.value, in: accept.slot)
@@ -116,7 +139,7 @@ extension ReplicaEngine {
     private func append(_ held: RecordQueue.Held) throws(LogRefusal) -> LogSequence {
         switch held.record {
         case .accept(let accept):
-            if accept.slot >= membershipFirstSlot { try appendMembership() }
+            if accept.slot >= membership.firstSlot { try membership.append(self) }
             let bytes = held.batch?.bytes ?? noBytes
             let sequence = try log.append(
                 accepted: accept.slot, ballot: accept.ballot, payload: bytes.bytes,
@@ -127,7 +150,40 @@ extension ReplicaEngine {
         case .promise(let ballot):
             return try log.append(promise: ballot)
         case .chosen(let slot):
-            return try append(chosenThrough: slot)
+            return try membership.append(chosenThrough: slot, self)
         }
+    }
+
+    // MARK: Reading values
+
+    /// The value of a chosen slot, from memory or the log; nil if it cannot be read.
+    func chosenValue(in slot: Slot) -> (ValueDescriptor, Ballot, ProposalBatch?)? {
+        if let held = pending[slot], held.batch != nil || held.value.kind == .noOp {
+            return (held.value, held.ballot, held.batch)
+        }
+        guard let (entry, batch) = readChosen(slot) else { return nil }
+        return entry.byteCount == 0 ? (.noOp, entry.ballot, nil) : (batch.descriptor, entry.ballot, batch)
+    }
+
+    /// The bytes of a value that was accepted in a slot; nil if they are no longer here.
+    func bytes(of value: ValueDescriptor, in slot: Slot) -> ProposalBatch? {
+        if let held = pending[slot], held.value == value, let batch = held.batch { return batch }
+        guard let (_, batch) = readLog(slot), batch.descriptor == value else { return nil }
+        return batch
+    }
+
+    /// The log's value for a chosen slot; nil if it is unreadable, or if a later record of the slot may have been lost.
+    func readChosen(_ slot: Slot) -> (AcceptedEntry, ProposalBatch)? {
+        readLog(slot).flatMap { $0.0.state == .whole ? $0 : nil }
+    }
+
+    private func readLog(_ slot: Slot) -> (AcceptedEntry, ProposalBatch)? {
+        let bytes = ByteBuilder()
+        guard let entry = try? log.read(slot, into: bytes), entry.state != .faulty else { return nil }
+        let batch = ProposalBatch()
+        guard bytes.count > 0 else { return (entry, batch) }
+        guard let header = try? ProposalHeader(bytes.bytes) else { return nil }
+        batch.replace(with: bytes.bytes, commandCount: Int(header.commandCount))
+        return (entry, batch)
     }
 }

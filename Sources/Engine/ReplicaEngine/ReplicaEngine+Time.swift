@@ -1,59 +1,68 @@
 internal import Consensus
 package import CoreTypes
 internal import DurableLog
+internal import ZnodeTree
 
 extension ReplicaEngine {
-    /// How often it is looked whether memory for reads is still of use.
-    private static let idlenessPeriodMilliseconds: UInt64 = 1_000
-    /// What is longer between two ticks counts as time in which nobody could be heard; only what is longer, so that one
-    /// who is always late misses a leader in the end, too.
+    /// The steps of background work, about a microsecond each, that a tick does for each millisecond since the previous one.
+    /// Clients decide the size of that work, so it is spread out to let requests and heartbeats through.
+    static let stepCountPerMillisecond = 100
+    /// A driver that was held up does not make up for it in one tick.
+    static let stepMillisecondsMax: UInt64 = 100
+    /// Time beyond this between two ticks counts as a pause of this process. Only the excess counts, so a replica whose ticks
+    /// are always late still notices a failed leader.
     private static let pauseMillisecondsMax: UInt64 = 100
 
-    /// Time passed: sessions expire, checkpoints and snapshots come due. To be called several times a second; what it
-    /// submits is proposed at the next `endOfInput`.
+    /// Advances the time: sessions expire, and checkpoints and snapshots become due. Call it several times a second. The
+    /// commands that it submits are proposed at the next `endOfInput`.
     package func tick(now: Tick) {
         let last = self.now
         self.now = max(last, now)
         guard stopReason == nil else { return }
-        effects.removeAll()
-        if isClustered {
-            consensus.hasRoom = hasRoomForValues
-            // Who was busy, or did not run, has heard nobody meanwhile.
-            let pause = self.now.rawValue - last.rawValue
-            if pause > Self.pauseMillisecondsMax {
-                consensus.heardNothing(milliseconds: pause - Self.pauseMillisecondsMax)
-            }
-        }
-        consensus.tick(self.now, into: &effects)
-        interpretEffects()
-        // The log may have room again, and nothing else under way that would say so.
+        let elapsed = self.now.rawValue - last.rawValue
+        if isClustered { prepareElections(elapsed: elapsed) }
+        step { [now = self.now] in $0.tick(now, into: &$1) }
+        // The log may have free space again, and no completion would say so.
         appendRecords()
-        doLongWork(since: last)
-        if let peers {
-            // A record of the chosen prefix needs no write of its own, so no completion may come to release what waits for it.
-            if !peers.deferred.isEmpty { takeDurable() }
-            peers.freshness.note(
+        let stepCount = Int(min(max(elapsed, 1), Self.stepMillisecondsMax)) * Self.stepCountPerMillisecond
+        watches.clear(pathCount: stepCount)
+        if isProposing {
+            sessions.expire(stepCount: stepCount, self)
+            reaper.reap(stepCount: stepCount, self)
+        }
+        if isClustered { clusterTick() }
+        checkpointer.tick(self)
+    }
+
+    private func prepareElections(elapsed: UInt64) {
+        leaderPolicy.restrictElections(self)
+        consensus.electionTimeoutMilliseconds = electionTimeout.milliseconds(now: now)
+        // Silence during a pause of this process says nothing about the peers.
+        if elapsed > Self.pauseMillisecondsMax {
+            consensus.heardNothing(milliseconds: elapsed - Self.pauseMillisecondsMax)
+        }
+    }
+
+    private func clusterTick() {
+        // A record of the chosen prefix needs no write of its own, so no completion may come to release its messages.
+        if sender.hasDeferred { takeDurable() }
+        // A tree that may be wrong counts as stale, so the replica stops serving it.
+        if !digests.isDisputed {
+            freshness.note(
                 applied: appliedSlot, announced: consensus.announcedThrough, confirmed: consensus.confirmedTick)
-            // A removed server votes until the newest membership is active.
-            if consensus.memberships.count == 1 { peers.removed.tick(now: self.now, nextSlot: appliedSlot.next) }
-            reportTouches()
-            reportClock()
-            reportStanding(peers)
-            askForAdmission()
-            followPreferences(peers)
-            repeatOutstanding()
-            yieldIfStuck()
-            installationTick()
-            givingTick()
-            askForBarriers()
-            releaseBarriers()
         }
-        let written = log.writtenByteCount
-        checkpoints.noteWritten(byteCount: Int(written - exchange(&notedLogByteCount, with: written)))
-        scheduleMaintenance()
-        if self.now >= idlenessTick.adding(milliseconds: Self.idlenessPeriodMilliseconds) {
-            idlenessTick = self.now
-            store.forgetReadsIfIdle()
-        }
+        // A removed server votes until the newest membership is active.
+        if consensus.memberships.count == 1 { membership.removed.tick(now: now, nextSlot: appliedSlot.next) }
+        sessions.reportTouches(self)
+        reportClock()
+        reports.tick(self)
+        digests.tick(self)
+        admission.tick(self)
+        leaderPolicy.stepDownIfUnfit(self)
+        forwarder.tick(now: now, isLeading: isLeading)
+        receiver.tick(self)
+        snapshotSender.tick(self)
+        barriers.requestReadIndex(self)
+        barriers.release(self)
     }
 }

@@ -27,7 +27,7 @@ extension ReplicaEngine {
         var common = options.commandVersionMax
         for scheduled in consensus.memberships {
             for member in scheduled.membership.members where member.identity.replica != options.replica {
-                common = min(common, peers?.commandVersions[member.identity.replica] ?? 0)
+                common = min(common, links.commandVersion(of: member.identity.replica))
             }
         }
         return max(common, commandVersion)

@@ -1,9 +1,7 @@
 internal import Consensus
 package import CoreTypes
-internal import DequeModule
 internal import DurableLog
 internal import PosixIO
-internal import SnapshotFile
 package import ZnodeTree
 
 /// One replica: consensus, log, tree and store, driven by one thread.
@@ -37,9 +35,6 @@ package final class ReplicaEngine {
     let maintenance: Maintenance
     /// Looks up what is being written, for the apply.
     let prefetcher: Prefetcher
-    let offers: SnapshotOffers
-    let incoming: IncomingSnapshot
-    var scrubbing: ScrubSchedule
     /// Set whenever the log or the maintenance thread got on: for a driver that waits, at the start and at the end.
     let progress: WakeSignal
     let wallClock: @Sendable () -> WallClockTime
@@ -75,8 +70,10 @@ package final class ReplicaEngine {
     package var isCongested: Bool { proposals.isCongested }
     /// Accepted and not yet applied.
     @safe @exclusivity(unchecked) var pending: PendingValues
-    /// What a replica has to do with others; nil alone.
-    let peers: PeerTraffic?
+    /// Leader only: the expiries, deletions and membership changes of this iteration. They are never forwarded.
+    @safe @exclusivity(unchecked) var decisions = ProposalBatch()
+    /// The value that came with the message that is being handled.
+    @safe @exclusivity(unchecked) var arrived: (slot: Slot, batch: ProposalBatch)?
     /// What is to be durable and is not yet.
     @safe @exclusivity(unchecked) var records = RecordQueue()
     /// Every slot up to here is applied. Invariant: at most `chosenSlot`.
@@ -88,21 +85,6 @@ package final class ReplicaEngine {
     var reportedDamage: Slot?
     /// Where in the log the value of the last applied slot stands.
     @safe @exclusivity(unchecked) var appliedSequence = LogSequence.none
-    /// The first slot of the newest membership that consensus was told of; `none` for the founding one.
-    @safe @exclusivity(unchecked) var membershipFirstSlot = Slot.none
-    /// The newest membership, while the log has no record of it.
-    @safe @exclusivity(unchecked) var unrecordedMembership: [UInt8]?
-    /// How often the tree had changed its list of servers when that was read last.
-    var seenServerChangeCount = 0
-    /// Whether this replica was the only voter before the newest membership.
-    var hasVotedAlone = false
-    /// Whether it is the only one in it.
-    var willVoteAlone = false
-    @safe @exclusivity(unchecked) var notices: [String] = []
-    /// Quotas that were exceeded, and when each may be told of again.
-    var toldQuotas: [(path: [UInt8], isRefused: Bool, quietUntil: Tick)] = []
-    /// The highest slot that the log was told to be chosen.
-    var notedChosenSlot = Slot.none
     /// The version of commands that is in force; see `ReplicaEngine+Versions.swift`.
     @safe @exclusivity(unchecked) package internal(set) var commandVersion: UInt16
     /// The version that somebody asked for who has something new to do; counts alone.
@@ -111,26 +93,41 @@ package final class ReplicaEngine {
     @safe @exclusivity(unchecked) package internal(set) var appliedZxid: Zxid
     /// The same as replies carry it. Computed here: another module would check the access at run time.
     package var appliedWireZxid: Int64 { appliedZxid.wireValue }
-    @safe @exclusivity(unchecked) var barriers: Deque<PendingBarrier> = []
 
-    @safe @exclusivity(unchecked) var tracker: SessionTracker
     @safe @exclusivity(unchecked) var now: Tick
     /// When this replica was opened.
     let openTick: Tick
-    var nextSessionNumber: UInt64
+    /// When this replica last began to serve as the leader.
+    var leadingSince = Tick(rawValue: 0)
     @safe @exclusivity(unchecked) var lastStamp: WallClockTime
-    var reaping: ReapSearch
-    var idlenessTick: Tick
-
-    @safe @exclusivity(unchecked) var checkpoints = CheckpointSchedule()
-    /// What the log had written when that was last told to `checkpoints`.
-    var notedLogByteCount: UInt64 = 0
-    /// What the next checkpoint is made of, until the log has it.
-    var frozen: FrozenDelta?
     @safe @exclusivity(unchecked) package internal(set) var counters = EngineCounters()
-    @safe @exclusivity(unchecked) var snapshotRequests: [SnapshotRequest] = []
     /// Why the engine stopped for good; nil while it serves.
     @safe @exclusivity(unchecked) package internal(set) var stopReason: String?
+
+    // Each component owns the state of one job, and is passed the engine when it needs the rest.
+    let sessions: Sessions
+    let reaper: Reaper
+    let barriers: Barriers
+    let checkpointer: Checkpointer
+    let membership: MembershipRecord
+    let admission = Admission()
+    let reports = ProgressReports()
+    let leaderPolicy = LeaderPolicy()
+    let links = PeerLinks()
+    let sender = ConsensusSender()
+    let forwarder = Forwarder()
+    let snapshotSender: SnapshotSender
+    let receiver: SnapshotReceiver
+    let digests = DigestExchange()
+    let syncedPositions = SyncedPositions()
+    let notices = Notices()
+    @safe @exclusivity(unchecked) var clocks = PeerClocks()
+    var freshness = Freshness()
+    var electionTimeout: ElectionTimeout
+
+    /// False for a standalone server. That is a cluster of one that can have no peers, so it skips the work that only peers
+    /// need: forwarding, read-index requests, and the timers of `clusterTick`.
+    package let isClustered: Bool
 
     init(_ parts: EngineParts) {
         options = parts.options
@@ -141,17 +138,17 @@ package final class ReplicaEngine {
         log = parts.log
         maintenance = parts.maintenance
         prefetcher = Prefetcher(parts.shared)
-        let snapshots = SnapshotDirectory(directory.snapshotPath, fileSystem: directory.fileSystem)
-        offers = SnapshotOffers(
-            snapshots, directory.fileSystem,
-            pieceByteCount: parts.options.cluster?.snapshotPieceByteCount ?? Limits.snapshotPieceByteCountMax)
-        incoming = IncomingSnapshot(
-            snapshots, directory.fileSystem, identity, commandVersionMax: parts.options.commandVersionMax)
-        let scrubDelay = parts.options.scrub.map {
-            parts.replay.notices.isEmpty && (parts.replay.log.wasCleanStop || parts.replay.log.isNew)
-                ? $0.intervalMilliseconds : $0.delayMilliseconds
-        }
-        scrubbing = ScrubSchedule(tick: parts.now.adding(milliseconds: scrubDelay ?? 0))
+        isClustered = parts.options.cluster != nil
+        sessions = Sessions(
+            nextNumber: parts.nextSessionNumber, periodMilliseconds: parts.options.sessionPeriodMilliseconds,
+            now: parts.now)
+        reaper = Reaper(now: parts.now)
+        barriers = Barriers(lifeNumber: parts.lifeNumber)
+        checkpointer = Checkpointer(parts)
+        membership = MembershipRecord(chosenSlot: parts.chosenSlot)
+        snapshotSender = SnapshotSender(parts.directory, parts.options.cluster)
+        receiver = SnapshotReceiver(parts.directory, parts.identity, commandVersionMax: parts.options.commandVersionMax)
+        electionTimeout = ElectionTimeout(milliseconds: parts.consensus.electionTimeoutMilliseconds)
         progress = parts.progress
         wallClock = parts.wallClock
         consensus = parts.consensus
@@ -163,30 +160,24 @@ package final class ReplicaEngine {
         if hasQuotas { wantedCommandVersion = CommandVersion.second }
         chosenSlot = parts.chosenSlot
         pending = PendingValues(after: parts.appliedSlot)
-        peers = parts.peers
-        // A leader may still have questions of the life before.
-        parts.peers?.readTokenCount = parts.lifeNumber &<< 32
-        notedChosenSlot = parts.chosenSlot
         appliedZxid = parts.appliedZxid
         replay = parts.replay
         now = parts.now
         openTick = parts.now
-        reaping = ReapSearch(tick: parts.now)
-        idlenessTick = parts.now
-        tracker = SessionTracker(periodMilliseconds: parts.options.sessionPeriodMilliseconds, now: parts.now)
-        nextSessionNumber = parts.nextSessionNumber
         lastStamp = parts.lastStamp
-        checkpoints.checkpointSlot = parts.replay.checkpointSlot
-        checkpoints.snapshotSlot = parts.snapshotSlot
-        checkpoints.noteStore(byteCount: parts.store.byteCount)
-        checkpoints.checkpointTick = parts.now
-        checkpoints.snapshotTick = parts.now
-        checkpoints.noteReplayed(
-            commands: parts.replay.activeCommandCount, nanoseconds: parts.replay.replayNanoseconds,
-            deltaByteCount: parts.shared.withLock { $0.deltaByteCount },
-            isCut: parts.shared.withLock { $0.frozenDelta != nil })
-        output.onLongWork = { [unowned self] in keepInTouch() }
+        output.onLongWork = { [unowned self] in sender.keepInTouch(self) }
     }
+
+    /// Gives consensus one input, and carries out the effects.
+    @inline(__always)
+    func step(_ input: (inout ConsensusReplica, inout Effects) -> Void) {
+        effects.removeAll()
+        input(&consensus, &effects)
+        interpretEffects()
+    }
+
+    /// The lines for the server log since the last call, oldest first.
+    package func takeNotices() -> [String] { notices.takeAll() }
 
     /// Runs `body` with the tree; for reads of the driver's thread.
     package func read<Result, Failure: Error>(
@@ -194,18 +185,4 @@ package final class ReplicaEngine {
     ) throws(Failure) -> Result {
         try shared.withLock(body)
     }
-}
-
-/// A barrier that waits for what was accepted before it.
-struct PendingBarrier {
-    /// What must be applied; nil while the leader has not yet said it.
-    var slot: Slot?
-    /// The last batch of this replica that must be applied too, if it is one of several.
-    var batchNumber: UInt64 = 0
-    /// The question under way; each is asked once (`ReadToken`).
-    var readToken = ReadToken(rawValue: 0)
-    var attachment: AttachmentID
-    var token: UInt64
-    /// It is of a read, and may rely on a lease; `sync` relies on no clock.
-    var mayUseLease = false
 }

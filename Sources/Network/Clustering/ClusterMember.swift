@@ -43,8 +43,8 @@ package final class ClusterMember {
     private var engine: ReplicaEngine?
     /// Who is connected, by rising number.
     private var connected: [ReplicaIdentity] = []
-    /// The highest version of commands that the program of each of them executes.
-    private var commandVersions: [ReplicaID: UInt16] = [:]
+    /// The highest versions that each of them supports.
+    private var peerVersions: [ReplicaID: (commands: UInt16, messages: UInt16)] = [:]
     /// Told of the engine, once; nil afterwards.
     private var onOpened: ((Result<ReplicaEngine, any Error>) -> Void)?
     /// What last kept the replica from a peer, or from its cluster; nil if nothing did.
@@ -143,10 +143,14 @@ package final class ClusterMember {
 
     /// A peer has proved who it is. An earlier connection to it is over.
     ///
-    /// - Parameter version: the highest version of commands that its program executes.
+    /// - Parameters:
+    ///   - version: the highest command version that the peer supports.
+    ///   - messageVersion: the highest version of `PeerWire` that it supports.
     /// - Returns: why it is not welcome, and the connection is to be ended; nil if it is.
-    package func peerConnected(_ peer: ReplicaIdentity, commandVersion version: UInt16) -> String? {
-        commandVersions[peer.replica] = version
+    package func peerConnected(
+        _ peer: ReplicaIdentity, commandVersion version: UInt16, messageVersion: UInt16 = PeerWire.version
+    ) -> String? {
+        peerVersions[peer.replica] = (version, messageVersion)
         connected.removeAll { $0.replica == peer.replica }
         connected.append(peer)
         connected.sort { $0.replica < $1.replica }
@@ -157,7 +161,7 @@ package final class ClusterMember {
             return refusal
         }
         perform { formation, effects in formation.connected(peer, into: &effects) }
-        return engine?.peerConnected(peer.replica, commandVersion: version)
+        return engine?.peerConnected(peer.replica, commandVersion: version, messageVersion: messageVersion)
     }
 
     /// The connection with a peer is gone.
@@ -244,9 +248,9 @@ package final class ClusterMember {
             if !engine.isVoting, !record.contains(identity) { sayThatItMustBeReadmitted(record) }
             if let network { engine.connect(network) }
             for peer in connected {
-                let version = commandVersions[peer.replica] ?? 1
-                guard let refusal = engine.peerConnected(peer.replica, commandVersion: version) else { continue }
-                network?.disconnect(peer.replica, reason: refusal)
+                let (commands, messages) = peerVersions[peer.replica] ?? (1, PeerWire.versionMin)
+                let refusal = engine.peerConnected(peer.replica, commandVersion: commands, messageVersion: messages)
+                if let refusal { network?.disconnect(peer.replica, reason: refusal) }
             }
             self.engine = engine
             wasMember = !engine.isLeftOut

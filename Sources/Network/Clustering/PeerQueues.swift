@@ -44,9 +44,9 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
         inbox.withLock { swap(&$0, &messages) }
         for item in messages.items {
             switch item {
-            case .connected(let peer, let connection, let version):
+            case .connected(let peer, let connection, let version, let messageVersion):
                 connections[Int(peer.replica.rawValue)] = connection
-                if let refusal = member.peerConnected(peer, commandVersion: version) {
+                if let refusal = member.peerConnected(peer, commandVersion: version, messageVersion: messageVersion) {
                     disconnect(peer.replica, reason: refusal)
                 }
             case .disconnected(let replica):
@@ -107,9 +107,12 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
 
     /// - Parameter version: the highest version of commands that the peer's program executes.
     package func connected(
-        _ peer: ReplicaIdentity, connection: UInt64, commandVersion version: UInt16 = ReplicaEngine.commandVersionMax
+        _ peer: ReplicaIdentity, connection: UInt64, commandVersion version: UInt16 = ReplicaEngine.commandVersionMax,
+        messageVersion: UInt16 = PeerWire.version
     ) {
-        inbox.withLock { $0.append(.connected(peer, connection: connection, commandVersion: version)) }
+        inbox.withLock {
+            $0.append(.connected(peer, connection: connection, commandVersion: version, messageVersion: messageVersion))
+        }
     }
 
     package func disconnected(_ replica: ReplicaID) { inbox.withLock { $0.append(.disconnected(replica)) } }
@@ -141,7 +144,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
 struct IncomingMessages: Sendable {
     enum Item: Sendable {
         /// A connection stands, by its number: 1 or more, higher than that of any earlier one with the peer.
-        case connected(ReplicaIdentity, connection: UInt64, commandVersion: UInt16)
+        case connected(ReplicaIdentity, connection: UInt64, commandVersion: UInt16, messageVersion: UInt16)
         case disconnected(ReplicaID)
         /// A message, by its place in `bytes`.
         case received(ReplicaIdentity, Range<Int>)

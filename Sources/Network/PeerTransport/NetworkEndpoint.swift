@@ -175,7 +175,8 @@ extension EndpointTransport: PeerTransportDelegate {
         connectionCount += 1
         connections[Int(facts.identity.replica.rawValue)] = connectionCount
         queues.connected(
-            facts.identity, connection: connectionCount, commandVersion: facts.versions.commands)
+            facts.identity, connection: connectionCount, commandVersion: facts.versions.commands,
+            messageVersion: facts.versions.messages.upperBound)
         queues.announce()
         return nil
     }

@@ -136,6 +136,12 @@ extension PeerTransport {
         for (name, value) in values {
             try options.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: name)), value: value)
         }
+        // By default TCP retransmits after 200 ms and doubles that each time, so a few losses in a row stall writes for seconds.
+        // TCP_THIN_LINEAR_TIMEOUTS stops the doubling while few packets are in flight. TCP_RTO_MAX_MS and TCP_RTO_MIN_US need
+        // Linux 6.15; an older kernel refuses them, and the election timeout adapts instead.
+        for (name, value): (CInt, Int) in [(16, 1), (44, 1_000), (45, 20_000)] {
+            try? options.setOption(.tcpOption(NIOBSDSocket.Option(rawValue: name)), value: value)
+        }
         #endif
     }
 

@@ -127,11 +127,9 @@ package final class DurableLog: @unchecked Sendable {
     }
 
     /// Notes the membership in force.
-    ///
-    /// - Parameter endsGroup: what is appended behind it is written only when it is durable: no crash tears both.
-    package func append(membership: RawSpan, endsGroup: Bool = false) throws(LogRefusal) -> LogSequence {
+    package func append(membership: RawSpan) throws(LogRefusal) -> LogSequence {
         let copy = [UInt8](copying: membership)
-        return try appendState(.membership, .none, membership, endsGroup: endsGroup) { shared.membership = copy }
+        return try appendState(.membership, .none, membership) { shared.membership = copy }
     }
 
     /// Notes that a snapshot is installed: what the state is up to its slot comes from there.
@@ -155,7 +153,7 @@ package final class DurableLog: @unchecked Sendable {
     }
 
     private func appendState(
-        _ kind: RecordKind, _ slot: Slot, _ payload: RawSpan, endsGroup: Bool = false, _ change: () -> Void
+        _ kind: RecordKind, _ slot: Slot, _ payload: RawSpan, _ change: () -> Void
     ) throws(LogRefusal) -> LogSequence {
         shared.lock.lock()
         defer { shared.lock.unlock() }
@@ -165,7 +163,6 @@ package final class DurableLog: @unchecked Sendable {
         change()
         let group = shared.openGroup(for: payload.byteCount)
         group.append(kind, slot, .none, payload)
-        group.isEnded = endsGroup
         return note(in: group, 0)
     }
 

@@ -9,9 +9,6 @@ package struct LogOptions: Sendable {
     /// How groups are made durable; nil takes the fastest way that this file system supports.
     package var syncMode: SyncMode?
     package var policy = RecoveryPolicy.alone
-    /// In a cluster: whether a membership, as it was noted here, gives nobody else a vote. Then nobody else could fill a torn end,
-    /// which is cut as it is alone.
-    package var isOnlyVoter: (@Sendable (_ membership: [UInt8]) -> Bool)?
     /// Whether a directory without a log gets one. A caller whose store has a checkpoint says no.
     package var mayCreate = true
     /// Bytes of segments below the retained slot that are kept for peers that are a little behind.

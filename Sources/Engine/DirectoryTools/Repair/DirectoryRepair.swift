@@ -107,7 +107,7 @@ package struct DirectoryRepair {
             }
         }
         if damaged.contains(where: { $0.part == "log" || $0.part == "fit" }) {
-            if directory.state.policy == .cluster {
+            if !directory.state.isSoleVoter {
                 planForMember(directory, &plan)
             } else {
                 try planAlone(directory, isStoreDamaged: isStoreDamaged, &plan)
@@ -143,7 +143,7 @@ package struct DirectoryRepair {
     private func planStore(_ directory: StoppedDirectory, _ plan: inout Plan) throws(EngineError) {
         guard case .founded(let identity) = directory.state else { return }
         do throws(EngineError) {
-            let trial = StoreRebuild(directory.directory, identity, policy: directory.state.policy, isTrial: true)
+            let trial = StoreRebuild(directory.directory, identity, isTrial: true)
             _ = try trial.run(EngineError(.damagedStore, "the store is damaged"))
             plan.steps.append(.rebuildStore)
         } catch {

@@ -43,11 +43,6 @@ extension DirectoryIdentity {
         return membership.quorumCount == 1 && membership.voterIndex(of: own) != nil
     }
 
-    /// The same of one as the log has it.
-    var isOnlyVoter: @Sendable ([UInt8]) -> Bool {
-        { bytes in MembershipCodec.decode(bytes).map(isOnlyVoter) ?? false }
-    }
-
     /// The membership before any change: that of the foundation, or this replica alone.
     package var firstMembership: Membership {
         if let foundingMembers { return foundingMembers }

@@ -64,19 +64,13 @@ struct RemovedServers {
 extension ReplicaEngine {
     /// Whether a replica may not receive a slot, because it was removed and has not been added again.
     func withholds(_ slot: Slot, from replica: ReplicaID) -> Bool {
-        guard let peers, let first = peers.removed.firstWithheldSlot(of: replica) else { return false }
-        return slot >= first && peers.listed?[replica] == nil && !isMember(replica)
+        guard let first = membership.removed.firstWithheldSlot(of: replica) else { return false }
+        return slot >= first && listedServers?[replica] == nil && !isMember(replica)
     }
 
     /// Whether a replica receives no new slots.
     func isCutOff(_ replica: ReplicaID) -> Bool { withholds(Slot(rawValue: .max), from: replica) }
 
     /// Whether this replica was a member and is none any more.
-    package var isRemoved: Bool { isLeftOut && peers?.removed.contains(options.replica) == true }
-
-    func followRemovals(_ newest: Membership, after previous: Membership, firstWithheldSlot: Slot? = nil) {
-        guard let peers else { return }
-        peers.removed.follow(newest, after: previous, firstWithheldSlot: firstWithheldSlot, now: now)
-        peers.removed.heard(from: consensus.configuration.identity)
-    }
+    package var isRemoved: Bool { isLeftOut && membership.removed.contains(options.replica) }
 }

@@ -1,4 +1,4 @@
-internal import Consensus
+package import Consensus
 package import CoreTypes
 internal import DequeModule
 internal import PeerWire
@@ -6,13 +6,13 @@ internal import ZnodeTree
 internal import ZooKeeperWire
 
 /// The list of servers: whoever is asked works out the next one, and the tree takes it if the former one still stands. The leader
-/// then brings the membership there (`ReplicaEngine+Admission.swift`). `Decisions/0012` has the argument.
+/// then brings the membership there (`Admission`). `Decisions/0012` has the argument.
 extension ReplicaEngine {
     /// The cluster's own list; nil as long as it was never changed.
-    package var listedServers: ServerList? { peers?.listed }
+    package var listedServers: ServerList? { membership.listed }
 
     /// Its version; 0 without one.
-    package var listedVersion: UInt64 { peers?.listed?.version ?? 0 }
+    package var listedVersion: UInt64 { membership.listed?.version ?? 0 }
 
     /// The list that counts: the cluster's own, or the members as the configuration has them. Nil alone.
     package var servers: ServerList? {
@@ -28,26 +28,27 @@ extension ReplicaEngine {
         consensus.memberships.contains { $0.membership.index(of: replica) != nil }
     }
 
-    /// Those who vote in the newest membership.
-    package var voters: [ReplicaID] { consensus.memberships.last?.membership.voters ?? [] }
+    var newestMembership: Membership {
+        guard let newest = inPlace(&consensus, { $0.memberships.last }) else {
+            invariantBroken("a replica without a membership", #fileID, #line)
+        }
+        return newest.membership
+    }
+
+    /// The memberships that govern a slot that is not applied yet, oldest first.
+    package var activeMemberships: [Membership] { consensus.memberships.map(\.membership) }
+
+    /// All members of the newest membership.
+    package var members: [Member] { newestMembership.members }
+
+    /// Whether this replica's vote counts in the next slot. A new voter says so only once it has synced all earlier slots.
+    package var isVoting: Bool { consensus.mayVote && admission.isVoting != false }
+
+    /// The voters of the newest membership.
+    package var voters: [ReplicaID] { newestMembership.voters }
 
     /// Whether this replica is not to belong to the cluster any more, or not yet. It learns what is chosen, and serves nobody.
-    package var isLeftOut: Bool { peers?.isLeftOut ?? false }
-
-    /// Reads the list anew: at the start, after a command changed it, and after another state took the place of the own one.
-    func followServers() {
-        guard let peers else { return }
-        do {
-            let found = try shared.withLock { tree throws(StorageFault) in try tree.servers() }
-            peers.listed = try found.map { try ServerList($0.text, version: $0.version) }
-        } catch let flaw as ServerEntryFlaw {
-            return stop("this version cannot read the cluster's list of servers: \(flaw.text)")
-        } catch {
-            return storeFailed("the list of servers could not be read: \(error)")
-        }
-        peers.isLeftOut = peers.listed.map { $0[options.replica] == nil } ?? !isMember(options.replica)
-        (peers.admissionTick, peers.settleTick) = (now, now)
-    }
+    package var isLeftOut: Bool { membership.isLeftOut }
 
     // MARK: Changing it
 
@@ -104,7 +105,7 @@ extension ReplicaEngine {
         }
         guard commandVersionToPropose >= CommandVersion.third else {
             let missing = members.map(\.identity.replica).filter {
-                $0 != options.replica && peers?.commandVersions[$0] ?? 0 < CommandVersion.third
+                $0 != options.replica && links.commandVersion(of: $0) < CommandVersion.third
             }
             throw ServerChangeRefusal(
                 .unimplemented,
@@ -126,15 +127,15 @@ extension ReplicaEngine {
     /// Sends a change to the leader without a session. It may be lost, and be sent again: it takes effect once, since it names the
     /// list that it was made of.
     package func submit(_ plan: ServerChangePlan) {
-        guard let peers, refusal(ofByteCount: plan.command.text.count) == .accepted else { return }
+        guard refusal(ofByteCount: plan.command.text.count) == .accepted else { return }
         let (body, batch) = (ByteBuilder(), proposals.makeBatch())
         plan.command.append(to: body)
         batch.append(
             CommandHeader(.setServers, session: .none, attachment: .none), identities: RawSpan(), body: body.bytes)
         if isLeading {
             proposals.waiting.append(batch)
-        } else if peers.target != .none {
-            forward(batch, peers)
+        } else if forwarder.leader != .none {
+            forwarder.send(batch, self)
         }
     }
 }

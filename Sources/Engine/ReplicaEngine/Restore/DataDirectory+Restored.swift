@@ -69,12 +69,3 @@ extension RecoveredLog {
         baseSlot = base.slot
     }
 }
-
-extension ReplicaEngine {
-    /// A log that begins behind a slot proves what the store holds only together with a snapshot: if there is none, one is
-    /// taken at once.
-    func replaceMissingSnapshot(behind slot: Slot) {
-        guard slot > .none, checkpoints.snapshotSlot == .none else { return }
-        snapshotRequests.append(SnapshotRequest(path: nil, slot: slot, isOwn: true) { _ in })
-    }
-}

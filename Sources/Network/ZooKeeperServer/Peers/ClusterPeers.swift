@@ -137,7 +137,8 @@ extension ClusterPeers: PeerTransportDelegate {
     }
 
     func peerConnected(_ facts: PeerFacts) -> String? {
-        let refusal = member.peerConnected(facts.identity, commandVersion: facts.versions.commands)
+        let refusal = member.peerConnected(
+            facts.identity, commandVersion: facts.versions.commands, messageVersion: facts.versions.messages.upperBound)
         onInput()
         return refusal
     }

@@ -28,7 +28,7 @@ struct LogOpening {
         let files = try LogFiles(fileSystem, directory, isSyncing: options.syncMode != .unsafeNoSync)
         let owner = try Self.owner(of: files, expected: identity) ?? LogIdentity(using: &random)
         var recovery = LogRecovery(
-            policy: options.policy, firstSlotNeeded: firstSlotNeeded, identity: owner, isOnlyVoter: options.isOnlyVoter)
+            policy: options.policy, firstSlotNeeded: firstSlotNeeded, identity: owner)
         try recovery.run(files)
         var log = recovery.log
         log.report.isNew = log.report.groupCount == 0

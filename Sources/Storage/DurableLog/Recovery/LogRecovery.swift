@@ -13,7 +13,6 @@ internal import SystemPackage
 ///    segment, so that what was cut stays to be looked at and can never come back.
 struct LogRecovery {
     let policy: RecoveryPolicy
-    private let isOnlyVoter: (@Sendable ([UInt8]) -> Bool)?
     let firstSlotNeeded: Slot
     /// So many segments are read; what is behind them counts as not written yet. A log is sound at every moment of its life,
     /// so each of its beginnings is, too.
@@ -37,10 +36,8 @@ struct LogRecovery {
     private var isCut = false
 
     init(
-        policy: RecoveryPolicy, firstSlotNeeded: Slot, identity: LogIdentity, segmentCountMax: Int = .max,
-        isOnlyVoter: (@Sendable ([UInt8]) -> Bool)? = nil
+        policy: RecoveryPolicy, firstSlotNeeded: Slot, identity: LogIdentity, segmentCountMax: Int = .max
     ) {
-        self.isOnlyVoter = isOnlyVoter
         self.segmentCountMax = segmentCountMax
         self.policy = policy
         self.firstSlotNeeded = firstSlotNeeded
@@ -201,10 +198,6 @@ struct LogRecovery {
         _ group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64, isTorn: Bool
     ) throws(LogError) {
         let wasDurable = durableThrough >= group.header.ordinal
-        var policy = policy
-        if !wasDurable, !group.areRecordsWhole, !log.isMembershipUncertain, isOnlyVoter?(log.membership) == true {
-            policy = .alone
-        }
         let facts = GroupFacts(
             header: .whole, areRecordsWhole: group.areRecordsWhole, wasDurable: wasDurable, isSuperseded: false,
             policy: policy)

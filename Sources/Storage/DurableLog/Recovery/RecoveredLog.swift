@@ -23,6 +23,11 @@ package struct RecoveredLog: Sendable {
     package var isMembershipUncertain = false
     package var report = RecoveryReport()
 
+    /// Whether a last group was cut or is torn. It may have been acknowledged before it was corrupted.
+    package var mayHaveLostLastGroup: Bool {
+        report.cut?.mayHaveBeenAcknowledged == true || accepted.contains { $0.isTorn && $0.state != .whole }
+    }
+
     /// How far the log stands: no store of its directory stands beyond it. The record of the last base may be damaged; the
     /// headers of the groups behind it tell its slot, too.
     package var reachedSlot: Slot { max(highestSlot, baseSlot) }

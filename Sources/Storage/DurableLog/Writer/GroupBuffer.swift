@@ -24,8 +24,6 @@ final class GroupBuffer {
     var segmentByteCountMin = 0
     /// Clients that wait for its records.
     private(set) var writerCount = 0
-    /// It takes no more records.
-    var isEnded = false
 
     init(byteCount: Int) {
         memory = AlignedBuffer(byteCount: byteCount)
@@ -40,7 +38,7 @@ final class GroupBuffer {
     var payloadByteCount: Int { payloadEnd - Layout.groupHeaderByteCount }
 
     func fits(_ byteCount: Int) -> Bool {
-        !isEnded && payloadEnd + byteCount + (entries.count + 1) * Layout.recordEntryByteCount <= memory.byteCount
+        payloadEnd + byteCount + (entries.count + 1) * Layout.recordEntryByteCount <= memory.byteCount
     }
 
     /// Copies a record in. The caller has asked whether it fits.
@@ -89,6 +87,5 @@ final class GroupBuffer {
         firstSequence = .none
         lastSequence = .none
         writerCount = 0
-        isEnded = false
     }
 }

@@ -56,41 +56,34 @@ struct PeerClocks {
 }
 
 extension ReplicaEngine {
-    /// What time it is for all replicas, more or less.
+    /// The time that the replicas roughly agree on.
     func clusterTime() -> WallClockTime {
         let own = wallClock()
-        guard let peers else { return own }
-        guard peers.clocks.isAlone, now < peers.serveTick.adding(milliseconds: PeerClocks.waitMilliseconds),
-            lastStamp > .zero, let membership = consensus.memberships.last?.membership, membership.quorumCount > 1
-        else { return peers.clocks.time(own: own, now: now) }
-        // A leader since a moment ago: the others are there, and what they told was lost. Until they tell it again, time
-        // stands still at the worst.
-        return min(own, lastStamp)
+        // A new leader has not received the other clocks yet. Until it does, time stands still at worst.
+        let isWaiting =
+            clocks.isAlone && now < leadingSince.adding(milliseconds: PeerClocks.waitMilliseconds) && lastStamp > .zero
+            && newestMembership.quorumCount > 1
+        return isWaiting ? min(own, lastStamp) : clocks.time(own: own, now: now)
     }
 
-    /// Tells all peers what the clock shows, once a second.
+    /// Sends the wall clock to all members, once a second.
     func reportClock() {
-        guard let peers, now >= peers.clocks.nextTick else { return }
-        peers.clocks.nextTick = now.adding(milliseconds: PeerClocks.periodMilliseconds)
-        peers.clocks.compare(own: wallClock(), now: now)
-        for member in consensus.memberships.last?.membership.members ?? []
-        where member.identity.replica != options.replica {
+        guard now >= clocks.nextTick else { return }
+        clocks.nextTick = now.adding(milliseconds: PeerClocks.periodMilliseconds)
+        clocks.compare(own: wallClock(), now: now)
+        for member in members where member.identity.replica != options.replica {
             reportClock(to: member.identity.replica)
         }
     }
 
-    /// The clock travels in the place of a session that was heard of: its milliseconds are less than any session's number.
-    /// Released replicas know of no such session, and pass over it.
+    /// The clock is sent in place of a session ID in a `touches` message. Version 0.1 finds no such session, and ignores it.
     func reportClock(to replica: ReplicaID) {
-        guard let peers, let outbox = peers.outbox else { return }
-        let (message, payload) = (peers.scratch, scratch)
+        let payload = scratch
         payload.removeAll()
         payload.append(littleEndian: UInt64(max(wallClock().rawValue, 0)))
-        message.removeAll()
-        PeerWire.append(.touches(count: 1), payload: payload.bytes, to: message)
-        outbox.send(message.bytes, to: replica)
+        links.send(.touches(count: 1), payload: payload.bytes, to: replica)
     }
 
-    /// Numbers of sessions are not below this one: the replica that opened them stands in the highest byte.
+    /// The lowest session ID. The highest byte is the ID of the replica that opened the session.
     static let sessionNumberMin: UInt64 = 1 << 56
 }

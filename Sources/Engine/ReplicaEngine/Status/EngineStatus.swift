@@ -43,7 +43,7 @@ package struct EngineStatus: Sendable {
 extension ReplicaEngine {
     /// What it is doing now.
     package var status: EngineStatus {
-        let checkpoints = checkpoints
+        let checkpoints = checkpointer.schedule
         return shared.withLock { tree in
             EngineStatus(
                 identity: identity, dataDirectory: directory.path.string, log: log.status, counters: counters,
@@ -52,7 +52,7 @@ extension ReplicaEngine {
                 znodeCount: Int(tree.nodeCount), ephemeralCount: tree.ephemeralCount, sessionCount: tree.sessionCount,
                 approximateByteCount: Int(clamping: tree.approximateByteCount), deltaByteCount: tree.deltaByteCount,
                 watchCount: watches.count, storeByteCount: store.byteCount, storeFigures: store.figures,
-                taking: takingStatus, giving: peers?.giving.status(now: now) ?? TransferStatus(),
+                taking: receiver.status, giving: snapshotSender.status(now: now),
                 pendingByteCount: proposals.byteCount, isCongested: proposals.isCongested,
                 unconfirmedMilliseconds: unconfirmedMilliseconds ?? 0, isDiskBehind: records.isDiskBehind,
                 isVoting: isVoting, holdsLease: consensus.leasedSlot(at: now) != nil,

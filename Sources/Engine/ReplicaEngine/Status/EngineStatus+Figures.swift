@@ -28,6 +28,11 @@ extension EngineStatus {
                 ? "its writes may have been acknowledged and cannot be proven" : "nothing in it was acknowledged"
             notices.append("the last group of the log was torn and cut: \(cut.path) at byte \(cut.offset); \(fate)")
         }
+        if replay.log.cut == nil, let torn = replay.log.damages.last, !torn.wasDurable {
+            notices.append(
+                "the last group of the transaction log is torn: \(torn.path) at byte \(torn.offset); its writes are recovered "
+                    + "from other servers, or discarded if no server has them")
+        }
         if replay.log.wasUnsafeNoSync {
             notices.append("the log was written without syncs in an earlier life: its last writes may be missing")
         }

@@ -2,6 +2,7 @@ package import Consensus
 package import CoreTypes
 internal import DurableLog
 package import PosixIO
+internal import SnapshotFile
 package import SystemPackage
 
 /// The directory of one replica: what lies where in it, and the locks that keep other processes out.
@@ -26,6 +27,7 @@ package final class DataDirectory: Sendable {
 
     package var storePath: FilePath { path.appending("store") }
     package var snapshotPath: FilePath { path.appending("snapshots") }
+    var snapshots: SnapshotDirectory { SnapshotDirectory(snapshotPath, fileSystem: fileSystem) }
     private var lifePath: FilePath { path.appending("life") }
     private var identityPath: FilePath { path.appending("identity") }
     package var identityCopyPath: FilePath { path.appending(Self.identityCopyName) }
@@ -98,8 +100,7 @@ package final class DataDirectory: Sendable {
 
     /// What the identity says, or its copy if it is damaged; nil if the directory has none yet.
     ///
-    /// - Parameter findsLastVoter: whether the log of any member is looked through for who votes. A start finds that out as it
-    ///   reads the log; a tool must know it before.
+    /// - Parameter findsLastVoter: whether to search the log of any member for the voters, as the offline tools must.
     package func readState(findsLastVoter: Bool = false) throws(EngineError) -> DirectoryState? {
         let state = try readIdentityFile()
         guard case .founded(var identity)? = state else { return state }
@@ -310,8 +311,7 @@ package final class DataDirectory: Sendable {
 
     /// Whether the replica that was founded as the only voter still is, or one of several is the last.
     ///
-    /// The log has the newest membership before the first value of a slot that it governs, and behind all that this replica
-    /// voted on alone: so the newest one there is that of every value in it that may not be whole.
+    /// See `MembershipRecord.append` for when the log says so.
     private func isStillOnlyVoter(_ identity: DirectoryIdentity, findsLastVoter: Bool) -> Bool {
         guard let founders = identity.foundingMembers,
             identity.isOnlyVoter(of: founders) || findsLastVoter && identity.mayHaveServers

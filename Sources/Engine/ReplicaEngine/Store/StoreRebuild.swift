@@ -1,5 +1,5 @@
 internal import CoreTypes
-package import DurableLog
+internal import DurableLog
 internal import PosixIO
 internal import SnapshotFile
 internal import SystemPackage
@@ -23,19 +23,19 @@ package struct StoreRebuild {
 
     private let directory: DataDirectory
     private let identity: DirectoryIdentity
-    private let policy: RecoveryPolicy
+    /// Other voters can supply what this directory lacks.
+    private var hasOtherVoters: Bool { !identity.hasVotedAlone }
     private let snapshots: SnapshotDirectory
     /// Only says whether it can be done.
     private let isTrial: Bool
 
     /// - Parameter isTrial: changes nothing, and throws if there is no way.
     package init(
-        _ directory: DataDirectory, _ identity: DirectoryIdentity, policy: RecoveryPolicy, isTrial: Bool = false
+        _ directory: DataDirectory, _ identity: DirectoryIdentity, isTrial: Bool = false
     ) {
         self.isTrial = isTrial
         self.directory = directory
         self.identity = identity
-        self.policy = policy
         snapshots = SnapshotDirectory(directory.snapshotPath, fileSystem: directory.fileSystem)
     }
 
@@ -53,7 +53,7 @@ package struct StoreRebuild {
                 "\(path): the directory was made of a snapshot and never started, so there is nothing to make its store "
                     + "of but that snapshot: aviaryctl restore")
         }
-        let notice = try StoreRebuild(directory, identity, policy: DirectoryState.founded(identity).policy)
+        let notice = try StoreRebuild(directory, identity)
             .run(EngineError(.damagedStore, "a rebuild was asked for"))
         do throws(FileError) {
             // A replica that was outvoted still takes a peer's snapshot: its own may hold the same wrong tree.
@@ -79,7 +79,7 @@ package struct StoreRebuild {
             return "\(cause); "
                 + notice("the log, which has every slot and is replayed from the first one", log, aside)
         }
-        if policy == .cluster { return try beginEmpty(cause) }
+        if hasOtherVoters { return try beginEmpty(cause) }
         throw EngineError(
             .damagedStore,
             "\(cause); the store cannot be rebuilt from this directory: \(obstacles.joined(separator: "; ")); "
@@ -152,10 +152,10 @@ package struct StoreRebuild {
     }
 
     private func notice(_ source: String, _ log: RecoveredLog, _ aside: FilePath?) -> String {
-        if policy == .cluster {
+        if hasOtherVoters {
             return "the store was rebuilt from \(source)\(aside.map { "; the old file is kept as \($0)" } ?? "")"
         }
-        let isDoubtful = log.report.cut?.mayHaveBeenAcknowledged == true || log.report.wasUnsafeNoSync
+        let isDoubtful = log.mayHaveLostLastGroup || log.report.wasUnsafeNoSync
         let verdict = isDoubtful ? "the log's last writes cannot be proven" : "nothing is missing"
         let kept = aside.map { "; the old file is kept as \($0)" } ?? ""
         return "the store was rebuilt from \(source), and \(verdict)\(kept)"
@@ -168,7 +168,7 @@ package struct StoreRebuild {
         let found: RecoveredLog
         do throws(LogError) {
             found = try DurableLog.inspect(
-                fileSystem: directory.fileSystem, directory: directory.logPath, policy: policy,
+                fileSystem: directory.fileSystem, directory: directory.logPath, policy: identity.policy,
                 firstSlotNeeded: slot.next)
         } catch {
             obstacles.append(error.description)
@@ -179,14 +179,14 @@ package struct StoreRebuild {
             return nil
         }
         // The other replicas have values that are missing after the snapshot; what this one promised nobody else has.
-        if policy == .cluster, slot > .none, found.reachedSlot >= highest { return found }
+        if hasOtherVoters, slot > .none, found.reachedSlot >= highest { return found }
         guard found.baseSlot <= slot else {
             obstacles.append("the log begins behind slot \(found.baseSlot.rawValue), which came from a snapshot")
             return nil
         }
         var next = slot.next
         for entry in found.accepted where entry.slot >= next {
-            guard entry.slot == next, entry.state == .whole else { break }
+            guard entry.slot == next, entry.state == .whole || entry.isTorn else { break }
             next = next.next
         }
         guard found.highestSlot < next else {

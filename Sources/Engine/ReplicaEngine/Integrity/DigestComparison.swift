@@ -28,6 +28,11 @@ struct DigestComparison {
     private var rows: [Row] = []
     /// Every slot through this one was judged.
     private var judged = Slot.none
+    /// A voter has another digest than this replica, and no quorum has agreed on one since.
+    private(set) var isDisputed = false
+
+    /// Whether a peer has sent its digest at a slot, and this replica's is still missing.
+    func lacksOwn(at slot: Slot) -> Bool { rows.contains { $0.slot == slot && $0.own == nil } }
 
     /// Slots that are compared at a time: what a replica lags behind beyond that is not compared.
     private static let rowCountMax = 16
@@ -74,8 +79,10 @@ struct DigestComparison {
         for entry in told where membership.isQuorum(voters(entry.digest)) {
             judged = max(judged, row.slot)
             rows.removeAll { $0.slot <= row.slot }
+            isDisputed = false
             return entry.digest == own ? .agreed : .differs
         }
+        if voters(nil) & ~voters(own) & membership.voterMask != 0 { isDisputed = true }
         return voters(nil) & membership.voterMask == membership.voterMask ? .nobodyKnows : .undecided
     }
 }

@@ -33,7 +33,7 @@ package struct DirectoryCheck {
     /// - Throws: `.directoryInUse` while a process serves it; `.directoryNotUsable` if it is none.
     package init(_ path: String, logDirectory: String?) throws(EngineError) {
         directory = try DataDirectory.existing(path, logDirectory: logDirectory)
-        policy = (try? directory.readState(findsLastVoter: true))??.policy ?? .alone
+        policy = (try? directory.readState())??.policy ?? .alone
     }
 
     /// Does it, from the smallest part to the largest.

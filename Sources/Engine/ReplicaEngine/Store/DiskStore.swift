@@ -59,7 +59,7 @@ package final class DiskStore: EngineStore {
             deaths.checkpointWasWritten()
         } catch {
             var failure = MaintenanceFailure(error)
-            failure.isPermanent = error.provesDamage || error.kind == .fenced
+            failure.isPermanent = error.provesDamage || error.kind == .fenced || error.kind == .ioError
             if failure.isPermanent { deaths.damageWasFound() }
             throw failure
         }
@@ -193,7 +193,8 @@ extension EngineError {
             case .outOfSpace: .diskFull
             case .newerVersion: .newerVersion
             case .inUse: .directoryInUse
-            case .mapFull, .failed, .fenced, .cancelled, .unsupportedLibrary, .needsConversion: .directoryNotUsable
+            case .mapFull, .failed, .ioError, .fenced, .cancelled, .unsupportedLibrary, .needsConversion:
+                .directoryNotUsable
             default: .damagedStore
             }
         self.init(kind, error.description)

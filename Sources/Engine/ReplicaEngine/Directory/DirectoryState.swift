@@ -41,11 +41,12 @@ package enum DirectoryState: Equatable, Sendable {
         if case .restored(_, let base) = self { base } else { nil }
     }
 
-    /// How its log is read: one of several replicas may fetch from the others what it lacks.
-    package var policy: RecoveryPolicy {
-        if case .founded(let identity) = self, identity.hasVotedAlone { return .alone }
-        return .cluster
-    }
+    /// How its log is recovered.
+    package var policy: RecoveryPolicy { if case .founded(let identity) = self { identity.policy } else { .cluster } }
+
+    /// Whether this replica is standalone or the sole voter. The offline tools then treat all values in its log as chosen, and
+    /// expect no other replica to have them.
+    package var isSoleVoter: Bool { if case .founded(let identity) = self { identity.hasVotedAlone } else { false } }
 
     /// The file's bytes.
     var text: String {
@@ -211,6 +212,10 @@ package struct DirectoryIdentity: Equatable, Sendable {
 
     /// Whether it was of no cluster when this was written.
     var beganAlone: Bool { foundingMembers == nil }
+
+    /// A member's log is never cut, even a sole voter's: its last group may hold a slot that earlier voters acknowledged.
+    /// Consensus decides what becomes of a torn record.
+    var policy: RecoveryPolicy { beganAlone ? .alone : .cluster }
 
     /// Whether nobody else votes on the end of its log: then all that it accepted is chosen.
     package var hasVotedAlone: Bool { foundingMembers == nil || isStillOnlyVoter }

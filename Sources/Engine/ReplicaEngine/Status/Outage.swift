@@ -9,6 +9,7 @@ package struct Outage: Equatable, Sendable, CustomStringConvertible {
         case noQuorum = "no_quorum"
         case installingSnapshot = "installing_snapshot"
         case undecidedSlot = "undecided_slot"
+        case treeDisputed = "tree_disputed"
         case electing
         case lagging
         case awaitingVote = "awaiting_vote"
@@ -29,15 +30,17 @@ extension ReplicaEngine {
     ///
     /// - Parameter ageMax: the age in milliseconds up to which the applied state counts as up to date.
     package func outage(ageMax: UInt64) -> Outage? {
-        guard let peers else { return nil }
+        guard isClustered else { return nil }
         if isLeftOut {
             return Outage(
                 .notMember, cause: "this server is no member of the cluster",
                 remedy: "add it with aviaryctl cluster add on a member, or stop it")
         }
-        let isCurrent = peers.freshness.tick != nil && unconfirmedMilliseconds ?? 0 <= ageMax
-        guard isCurrent, mode != .electing else { return undecidedSlot ?? missingQuorum ?? missingProgress }
-        guard !isVoting, isMeantToVote else { return nil }
+        let isCurrent = freshness.tick != nil && unconfirmedMilliseconds ?? 0 <= ageMax
+        guard isCurrent, mode != .electing else {
+            return undecidedSlot ?? disputedTree ?? missingQuorum ?? missingProgress
+        }
+        guard !isVoting, admission.isMeantToVote(self) else { return nil }
         return Outage(
             .awaitingVote, cause: "this server does not vote yet",
             remedy:
@@ -58,6 +61,13 @@ extension ReplicaEngine {
                 "no quorum: \(quorumCount) of \(voters.count) voters are needed, and these are unreachable or have lost "
                 + "their data: \(missing.listed)",
             remedy: "start them or restore the network; if their data is lost, see aviaryctl recover-quorum")
+    }
+
+    private var disputedTree: Outage? {
+        guard digests.isDisputed, !isInstalling else { return nil }
+        return Outage(
+            .treeDisputed, cause: "this server's tree differs from another voter's, and no quorum agrees on either",
+            remedy: "start the missing servers, so that a quorum can decide which tree is right")
     }
 
     private var undecidedSlot: Outage? {

@@ -50,22 +50,16 @@ struct EngineOpening {
             incarnation: options.cluster?.founding.incarnation, fileSystem: fileSystem)
         do throws(EngineError) {
             let damage = try directory.mendIdentity()
-            var known = try identity(of: directory)
+            let known = try identity(of: directory)
             if let known {
                 try refuse(commandVersion: known.commandVersion)
                 try directory.refuseForeignLog(known)
                 try refuseOtherVoters(directory, known)
                 try DigestMismatch.refuseDisputed(directory)
+                try SyncedPositions.refuseMarked(directory)
             }
             let notices = damage.map { ["\($0); it was written anew from its copy"] } ?? []
-            do throws(EngineError) {
-                return try openOrRebuild(directory, known, notices: notices)
-            } catch {
-                // Observers may have what is damaged here.
-                guard error.kind == .damaged, known?.isStillOnlyVoter == true else { throw error }
-                known?.isStillOnlyVoter = false
-                return try openOrRebuild(directory, known, notices: notices)
-            }
+            return try openOrRebuild(directory, known, notices: notices)
         } catch {
             directory.release()
             throw error
@@ -158,6 +152,11 @@ struct EngineOpening {
                 throw EngineError(
                     .damagedStore, "the store is older than the snapshot of slot \(slot) that was to replace it")
             }
+            if endsInstallation, log.firstRetainedSlot > tree.appliedSlot.next,
+                newestSnapshot(directory, through: recovered.reachedSlot) > tree.appliedSlot
+            {
+                throw EngineError(.damagedStore, "the store is older than the first slot of the transaction log")
+            }
             try refuse(commandVersion: tree.commandVersion)
             var identity = try settleIdentity(directory, known, recovered, log, base)
             // One that was made of a snapshot is told by the store alone.
@@ -197,9 +196,7 @@ struct EngineOpening {
             known?.logIdentity
             ?? founding.map { LogIdentity(clusterID: $0.cluster, incarnation: $0.incarnation) }
         if options.cluster != nil {
-            // Nobody else could fill a torn end: it is cut.
-            logOptions.policy = known?.hasVotedAlone == true ? .alone : .cluster
-            logOptions.isOnlyVoter = known?.isOnlyVoter
+            logOptions.policy = known?.policy ?? .cluster
             logOptions.retainedTailByteCount = options.logByteCountForPeers
         }
         let (progress, wake) = (progress, wake)
@@ -381,14 +378,13 @@ struct EngineOpening {
             options: options, directory: directory, identity: identity, shared: SharedTree(tree), store: store,
             log: log, maintenance: maintenance, consensus: consensus, progress: progress, wallClock: wallClock,
             now: now, lifeNumber: lifeNumber, appliedSlot: appliedSlot, chosenSlot: state.chosenThrough,
-            peers: options.cluster.map { PeerTraffic($0) },
             appliedZxid: appliedZxid, lastStamp: options.cluster == nil ? time : treeTime,
             snapshotSlot: newestSnapshot(directory, through: appliedSlot),
             nextSessionNumber: nextSessionNumber, replay: report)
         parts.replay.openNanoseconds = MonotonicClock.nanoseconds - startNanoseconds
         let engine = ReplicaEngine(parts)
-        engine.shared.withLock { engine.adoptMembership(of: $0, recovered: recovered) }
-        engine.replaceMissingSnapshot(behind: recovered.baseSlot)
+        engine.shared.withLock { engine.membership.adopt($0, recovered: recovered, engine) }
+        engine.checkpointer.replaceMissingSnapshot(logBase: recovered.baseSlot)
         directory.archiveIdentity(with: log)
         if options.cluster == nil { try engine.lead() } else { engine.follow() }
         if options.runsMaintenanceThreads { maintenance.start() }
@@ -417,7 +413,7 @@ struct EngineOpening {
     /// The newest snapshot by name; whether it is whole is found out when it is used. One of a slot that was never
     /// reached here belongs to something else.
     private func newestSnapshot(_ directory: DataDirectory, through slot: Slot) -> Slot {
-        let snapshots = SnapshotDirectory(directory.snapshotPath, fileSystem: fileSystem)
+        let snapshots = directory.snapshots
         try? snapshots.removeTemporaries()
         return (try? snapshots.slots().first { $0 <= slot }) ?? .none
     }
@@ -426,10 +422,8 @@ struct EngineOpening {
 extension ReplicaEngine {
     /// Begins as one of several: it waits for a leader, or for its time-out.
     fileprivate func follow() {
-        followServers()
-        effects.removeAll()
-        consensus.start(at: now, into: &effects)
-        interpretEffects()
+        membership.readList(self)
+        step { $0.start(at: now, into: &$1) }
         if DigestMismatch.outvoted.isRecorded(in: directory) {
             storeFailed("before this start, the tree was found to differ from that of the other replicas")
         }
@@ -437,17 +431,13 @@ extension ReplicaEngine {
 
     /// Takes the lead before anything is served: the promise must be durable first.
     fileprivate func lead() throws(EngineError) {
-        effects.removeAll()
-        consensus.start(at: now, into: &effects)
-        interpretEffects()
+        step { $0.start(at: now, into: &$1) }
         log.submit()
         while !isProposing {
             if let failure = log.failure { throw EngineError(.directoryNotUsable, "\(failure)") }
             if options.log.runsOwnThreads { progress.wait() } else { log.stepWriter() }
             takeDurable()
-            effects.removeAll()
-            consensus.applied(through: appliedSlot, into: &effects)
-            interpretEffects()
+            step { $0.applied(through: appliedSlot, into: &$1) }
             log.submit()
         }
     }

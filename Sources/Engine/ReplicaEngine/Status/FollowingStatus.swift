@@ -1,4 +1,4 @@
-package import Consensus
+internal import Consensus
 package import CoreTypes
 
 /// What a leader knows of the others.
@@ -17,13 +17,11 @@ extension ReplicaEngine {
 
     /// Nil unless this replica leads others.
     package var following: FollowingStatus? {
-        guard let peers, case .leader(_, isServing: true) = consensus.roleState,
-            let members = consensus.memberships.last?.membership.members
-        else { return nil }
-        var status = FollowingStatus(leadingMilliseconds: now.rawValue - min(peers.serveTick.rawValue, now.rawValue))
+        guard isClustered, isProposing else { return nil }
+        var status = FollowingStatus(leadingMilliseconds: now.rawValue - min(leadingSince.rawValue, now.rawValue))
         for member in members {
             if member.isVoter { status.voterCount += 1 }
-            guard let heard = peers.heardTicks[member.identity.replica],
+            guard let heard = admission.lastContacts[member.identity.replica],
                 now < heard.adding(milliseconds: Self.silenceMilliseconds)
             else { continue }
             if member.isVoter { status.followerCount += 1 } else { status.observerCount += 1 }
@@ -33,10 +31,7 @@ extension ReplicaEngine {
 
     /// How long ago the others were heard of, in milliseconds; known to a leader alone.
     package var silences: [ReplicaID: UInt64] {
-        guard let peers, isLeading else { return [:] }
-        return peers.heardTicks.mapValues { now.rawValue - min($0.rawValue, now.rawValue) }
+        guard isLeading else { return [:] }
+        return admission.lastContacts.mapValues { now.rawValue - min($0.rawValue, now.rawValue) }
     }
-
-    /// All members of the newest membership.
-    package var members: [Member] { consensus.memberships.last?.membership.members ?? [] }
 }

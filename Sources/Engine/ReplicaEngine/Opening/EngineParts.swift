@@ -19,7 +19,6 @@ struct EngineParts {
     var lifeNumber: UInt64
     var appliedSlot: Slot
     var chosenSlot: Slot
-    var peers: PeerTraffic?
     var appliedZxid: Zxid
     var lastStamp: WallClockTime
     var snapshotSlot: Slot

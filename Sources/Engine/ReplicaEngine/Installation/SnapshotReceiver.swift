@@ -1,0 +1,229 @@
+internal import Consensus
+internal import CoreTypes
+internal import DurableLog
+internal import PeerWire
+internal import PosixIO
+internal import SnapshotFile
+internal import ZnodeTree
+internal import ZooKeeperWire
+
+/// Replaces the store with a peer's snapshot, when this replica is too far behind for the log or its store has failed.
+///
+/// The article *Installation* gives the order of the steps, and shows that a crash between any two of them loses nothing.
+final class SnapshotReceiver {
+    private let incoming: IncomingSnapshot
+    @safe @exclusivity(unchecked) private var installation: Installation?
+    /// The applied slot when peers last said that their logs lack the next one, and how often they said it.
+    private var need = (slot: Slot.none, count: 0)
+
+    /// One peer's response is not enough, because another peer's log may reach further back.
+    private static let needCountMin = 2
+
+    init(_ directory: DataDirectory, _ identity: DirectoryIdentity, commandVersionMax: UInt16) {
+        incoming = IncomingSnapshot(
+            directory.snapshots, directory.fileSystem, identity, commandVersionMax: commandVersionMax)
+    }
+
+    var isInstalling: Bool { installation != nil }
+    var isRepairing: Bool { installation?.isRepair == true }
+    /// Nothing is applied to a store that has failed or is about to be replaced.
+    var blocksApply: Bool { installation.map { $0.isRepair || $0.phase != .receiving } ?? false }
+
+    var status: TransferStatus {
+        guard let installation else { return TransferStatus() }
+        var status = TransferStatus(step: .asking, peer: installation.donor)
+        if installation.phase != .receiving {
+            status.step = .storing
+            (status.doneByteCount, status.byteCount) = (incoming.storedByteCount, installation.name.byteCount)
+        } else if let work = installation.donorWork {
+            status.step = .waiting
+            (status.doneByteCount, status.byteCount) = work
+        } else if installation.name != .none {
+            status.step = .receiving
+            (status.doneByteCount, status.byteCount) = (installation.offset, installation.name.byteCount)
+        }
+        return status
+    }
+
+    func cancel() { incoming.cancel() }
+
+    // MARK: Beginning and ending
+
+    /// A peer's log no longer holds the values that this replica needs next.
+    func note(_ reported: SnapshotNeed, _ engine: ReplicaEngine) {
+        guard installation == nil else { return }
+        engine.counters.snapshotNeeds += 1
+        need = (engine.appliedSlot, need.slot == engine.appliedSlot ? need.count + 1 : 1)
+        guard need.count >= Self.needCountMin else { return }
+        // Prefer a follower, because the leader is busier.
+        let follower = reported.peer == engine.forwarder.leader ? nextPeer(after: reported.peer, engine) : nil
+        begin(from: follower ?? reported.peer, isRepair: false, engine)
+    }
+
+    /// Whether there is a peer that could replace a failed store.
+    func canRepair(_ engine: ReplicaEngine) -> Bool { nextPeer(after: .none, engine) != nil }
+
+    /// See `ReplicaEngine.storeFailed`.
+    func repair(_ reason: String, _ engine: ReplicaEngine) {
+        let leader = engine.forwarder.leader
+        guard let other = nextPeer(after: leader, engine) else { return engine.stop(reason) }
+        guard !isRepairing else { return }
+        engine.counters.maintenanceTrouble = "\(reason); it is replaced by a snapshot of another replica"
+        engine.counters.storeRepairs += 1
+        begin(from: leader == .none || engine.isLeading ? other : leader, isRepair: true, engine)
+    }
+
+    private func begin(from donor: ReplicaID, isRepair: Bool, _ engine: ReplicaEngine) {
+        invariant(donor != engine.options.replica, "a replica requests its own snapshot")
+        let installation = Installation(from: donor, isRepair: isRepair, now: engine.now)
+        self.installation = installation
+        engine.checkpointer.cancelScrub()
+        for gateway in engine.gateways.all { gateway.servingChanged(false) }
+        request(installation, engine)
+    }
+
+    private func end(_ engine: ReplicaEngine) {
+        installation = nil
+        for gateway in engine.gateways.all { gateway.servingChanged(true) }
+    }
+
+    private func nextPeer(after replica: ReplicaID, _ engine: ReplicaEngine) -> ReplicaID? {
+        // A replica that is far behind may know none of the current members.
+        let others = Set(engine.members.map(\.identity.replica) + engine.links.connected)
+            .subtracting([engine.options.replica]).sorted()
+        return others.first { $0 > replica } ?? others.first
+    }
+
+    // MARK: Receiving
+
+    /// Repeats a request that was not answered, or turns to another peer.
+    func tick(_ engine: ReplicaEngine) {
+        guard let installation else { return }
+        if installation.notice.isDue(now: engine.now) {
+            engine.notices.append("this replica takes a snapshot of another one: \(status)")
+        }
+        guard installation.phase == .receiving else { return }
+        // The values have come from a peer's log after all.
+        if !installation.isRepair, engine.appliedSlot != need.slot { return end(engine) }
+        guard engine.now >= installation.deadline, !installation.isWriting else { return }
+        installation.repetitionCount += 1
+        if installation.repetitionCount > Installation.repetitionCountMax { restart(installation, after: 0, engine) }
+        request(installation, engine)
+    }
+
+    private func request(_ installation: Installation, _ engine: ReplicaEngine) {
+        let after = lastUselessSlot(installation, engine)
+        engine.links.send(
+            .fetchSnapshot(after: after, installation.name, offset: installation.offset), to: installation.donor)
+        installation.deadline = engine.now.adding(milliseconds: Installation.pieceMilliseconds)
+    }
+
+    /// The snapshot must be of a later slot than this one.
+    private func lastUselessSlot(_ installation: Installation, _ engine: ReplicaEngine) -> Slot {
+        installation.isRepair && engine.appliedSlot > .none ? engine.appliedSlot.previous : engine.appliedSlot
+    }
+
+    func receive(
+        _ bytes: RawSpan, of name: SnapshotName, at offset: UInt64, from donor: ReplicaID, _ engine: ReplicaEngine
+    ) {
+        guard let installation, installation.phase == .receiving, installation.donor == donor else { return }
+        guard name != .none else {
+            return installation.deadline = engine.now.adding(milliseconds: Installation.refusalMilliseconds)
+        }
+        guard bytes.byteCount > 0 else {
+            // The donor is preparing the snapshot, so no other peer is asked.
+            installation.repetitionCount = 0
+            installation.deadline = engine.now.adding(milliseconds: Installation.pieceMilliseconds)
+            return installation.donorWork = (offset, name.byteCount)
+        }
+        if installation.name == .none, name.slot > lastUselessSlot(installation, engine), offset == 0 {
+            installation.name = name
+        }
+        guard name == installation.name, offset == installation.offset,
+            UInt64(bytes.byteCount) <= name.byteCount - offset
+        else { return }
+        installation.offset += UInt64(bytes.byteCount)
+        installation.repetitionCount = 0
+        installation.donorWork = nil
+        installation.unwrittenPieceCount += 1
+        engine.counters.installedByteCount += UInt64(bytes.byteCount)
+        let isLast = installation.offset == name.byteCount
+        installation.phase = isLast ? .preparing : .receiving
+        let (incoming, store, copy) = (incoming, engine.store, [UInt8](copying: bytes))
+        let job: @Sendable () -> MaintenanceOutcome = {
+            do throws(MaintenanceFailure) {
+                try incoming.write(copy, of: name, at: offset)
+                guard isLast else { return .pieceWritten(nil) }
+                return .prepared(try store.prepare(from: try incoming.finish(name), afterStep: incoming.stored))
+            } catch {
+                return .pieceWritten(error)
+            }
+        }
+        engine.maintenance.transfers.perform(job) {
+            .pieceWritten(MaintenanceFailure("the store was closed before it"))
+        }
+        // Only one more piece is requested while this one is written, so a slow disk cannot fill the memory.
+        if !isLast, !installation.isWriting { request(installation, engine) }
+    }
+
+    /// The transfer thread has written a piece, or has failed to.
+    func pieceWritten(_ failure: MaintenanceFailure?, _ engine: ReplicaEngine) {
+        guard let installation else { return }
+        let wasWriting = installation.isWriting
+        installation.unwrittenPieceCount = max(0, installation.unwrittenPieceCount - 1)
+        if wasWriting, !installation.isWriting, installation.phase == .receiving { request(installation, engine) }
+        if let failure { fail(installation, failure.message, engine) }
+    }
+
+    private func fail(_ installation: Installation, _ reason: String, _ engine: ReplicaEngine) {
+        engine.counters.failedInstallations += 1
+        engine.counters.maintenanceTrouble = reason
+        restart(installation, after: Installation.retryMilliseconds, engine)
+    }
+
+    private func restart(_ installation: Installation, after milliseconds: UInt64, _ engine: ReplicaEngine) {
+        let next = nextPeer(after: installation.donor, engine) ?? installation.donor
+        installation.restart(from: next, at: engine.now.adding(milliseconds: milliseconds))
+    }
+
+    // MARK: Switching stores
+
+    /// The new store is durable next to the old one. Records that in the log.
+    func storeIsPrepared(_ prepared: PreparedStore, _ engine: ReplicaEngine) {
+        pieceWritten(nil, engine)
+        guard let installation, installation.phase == .preparing else { return }
+        guard prepared.slot > lastUselessSlot(installation, engine) else { return end(engine) }
+        do throws(LogRefusal) {
+            let sequence = try engine.log.append(base: LogBase(slot: prepared.slot, description: []))
+            engine.log.submit()
+            installation.phase = .recording(prepared, sequence)
+        } catch {
+            fail(installation, "the snapshot's record cannot be written", engine)
+        }
+    }
+
+    /// Switches to the new store once its record is durable and no thread uses the old store.
+    func switchIfRecorded(_ engine: ReplicaEngine) {
+        guard let installation, case .recording(let prepared, let sequence) = installation.phase,
+            engine.log.durableSequence >= sequence, engine.checkpointer.isIdle
+        else { return }
+        do {
+            try engine.shared.replace { old in
+                old.close()
+                try engine.store.switchToPrepared()
+                return try ZnodeTree.open(engine.store)
+            }
+            try DigestMismatch.forget(in: engine.directory)
+        } catch {
+            return engine.stop("the store could not be exchanged for the snapshot of a peer: \(error); start it again")
+        }
+        engine.continueFromSnapshot(at: prepared.slot)
+        let milliseconds = engine.now.rawValue - installation.beginTick.rawValue
+        engine.counters.installations += 1
+        engine.counters.lastInstallationMilliseconds = milliseconds
+        engine.notices.append(
+            "the snapshot of replica \(installation.donor.rawValue) is installed after \(milliseconds) ms: this replica "
+                + "goes on from slot \(prepared.slot.rawValue)")
+        end(engine)
+    }
+}

@@ -1,0 +1,115 @@
+internal import Consensus
+internal import CoreTypes
+internal import PeerWire
+internal import SnapshotFile
+
+/// Sends this replica's snapshots to peers that are too far behind to catch up from the log.
+final class SnapshotSender {
+    private let offers: SnapshotOffers
+    private var requests: SnapshotGiving
+
+    init(_ directory: DataDirectory, _ options: ReplicationOptions?) {
+        offers = SnapshotOffers(
+            directory.snapshots, directory.fileSystem,
+            pieceByteCount: options?.snapshotPieceByteCount ?? Limits.snapshotPieceByteCountMax)
+        requests = SnapshotGiving(
+            bytesPerSecond: options?.snapshotBytesPerSecond ?? ReplicationOptions.defaultSnapshotBytesPerSecond)
+    }
+
+    func status(now: Tick) -> TransferStatus { requests.status(now: now) }
+
+    /// A peer requests a piece of a snapshot.
+    func receive(_ request: SnapshotOffers.Question, _ engine: ReplicaEngine) {
+        // A request without a name must start at the beginning.
+        guard request.name != .none || request.offset == 0 else { return }
+        let now = engine.now
+        requests.heard(now: now)
+        if requests.awaitsSnapshot {
+            if engine.checkpointer.isSnapshotComing(now: now) {
+                return sendProgress(TransferStatus(step: .writing, peer: request.receiver), engine)
+            }
+            requests.awaitsSnapshot = false
+        }
+        let isRepeated = requests.take(request)
+        if requests.hangs(now: now) {
+            refuse(request.receiver, engine)
+        } else if isRepeated {
+            var status = requests.status(now: now)
+            status.peer = request.receiver
+            sendProgress(status, engine)
+        }
+        readNext(engine)
+    }
+
+    func tick(_ engine: ReplicaEngine) {
+        readNext(engine)
+        guard requests.isOver(now: engine.now) else { return }
+        let job: @Sendable () -> MaintenanceOutcome = { [offers] in
+            offers.forget()
+            return .done
+        }
+        engine.maintenance.transfers.perform(job) { .done }
+    }
+
+    /// The transfer thread has worked on a request.
+    func finished(_ answer: SnapshotOffers.Answer, _ request: SnapshotOffers.Question, _ engine: ReplicaEngine) {
+        let now = engine.now
+        var status = TransferStatus(step: .writing, peer: request.receiver)
+        switch answer {
+        case .piece(let name, let bytes):
+            requests.worked(on: request, byteCount: bytes.count, isAnswered: true, now: now)
+            unsafe engine.links.send(
+                .snapshotPiece(name, offset: request.offset), payload: bytes.span.bytes, to: request.receiver)
+            engine.counters.sentSnapshotByteCount += UInt64(bytes.count)
+            status.step = .sending
+            (status.doneByteCount, status.byteCount) = (request.offset + UInt64(bytes.count), name.byteCount)
+            note(status, engine)
+        case .verifying(let portionByteCount, let readByteCount, let byteCount):
+            requests.worked(on: request, byteCount: portionByteCount, isAnswered: false, now: now)
+            engine.counters.verifiedSnapshotByteCount += UInt64(portionByteCount)
+            (status.step, status.doneByteCount, status.byteCount) = (.verifying, readByteCount, byteCount)
+            note(status, engine)
+        case .none:
+            requests.worked(on: request, byteCount: 0, isAnswered: true, now: now)
+            // A new snapshot cannot continue a transfer, and is useless to a peer that is ahead of this replica.
+            let wouldHelp = request.name == .none && engine.appliedSlot > request.after
+            requests.awaitsSnapshot = wouldHelp && engine.checkpointer.requestSnapshotForPeer(engine)
+            if requests.awaitsSnapshot { sendProgress(status, engine) } else { refuse(request.receiver, engine) }
+        }
+        readNext(engine)
+    }
+
+    private func readNext(_ engine: ReplicaEngine) {
+        guard let request = requests.next(now: engine.now) else { return }
+        let job: @Sendable () -> MaintenanceOutcome = { [offers] in .offered(offers.answer(request), request) }
+        engine.maintenance.transfers.perform(job) { .offered(.none, request) }
+    }
+
+    /// Says that this replica has no suitable snapshot, and is not writing one.
+    private func refuse(_ receiver: ReplicaID, _ engine: ReplicaEngine) {
+        engine.links.send(.snapshotPiece(.none, offset: 0), to: receiver)
+    }
+
+    /// Says that a piece will follow. It is sent only in response to a request, so the peer stops waiting if this replica fails.
+    private func sendProgress(_ status: TransferStatus, _ engine: ReplicaEngine) {
+        note(status, engine)
+        let slot = max(engine.appliedSlot, Slot.none.next)
+        engine.links.send(
+            .atWork(slot, doneByteCount: status.doneByteCount, byteCount: status.byteCount), to: status.peer)
+    }
+
+    private func note(_ status: TransferStatus, _ engine: ReplicaEngine) {
+        guard requests.note(status, now: engine.now) else { return }
+        engine.notices.append("replica \(status.peer.rawValue) takes a snapshot of this one: \(status)")
+    }
+}
+
+extension PeerMessage {
+    /// Says that a piece will follow, and how much of the preparation is done.
+    ///
+    /// It is an empty piece at an offset other than 0, which every release can decode, and which one that does not know its
+    /// meaning ignores.
+    static func atWork(_ slot: Slot, doneByteCount: UInt64, byteCount: UInt64) -> PeerMessage {
+        .snapshotPiece(SnapshotName(slot: slot, byteCount: byteCount, checksum: 0), offset: max(doneByteCount, 1))
+    }
+}

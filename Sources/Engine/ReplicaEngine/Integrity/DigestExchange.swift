@@ -1,0 +1,77 @@
+internal import Consensus
+internal import CoreTypes
+internal import PeerWire
+internal import PosixIO
+internal import ZnodeTree
+
+/// Compares this replica's tree with those of the others, and acts on a mismatch.
+///
+/// The digest covers every row with its zxids and timestamps, and is kept in checkpoints and snapshots. So it also reveals
+/// replicas that applied different values long ago. Replicas compare it at fixed slots, and at least once a second.
+final class DigestExchange {
+    @safe @exclusivity(unchecked) private var comparison = DigestComparison()
+    private var reportTick = Tick(rawValue: 0)
+    private var slotAtLastTick: Slot?
+
+    private static let periodMilliseconds: UInt64 = 1_000
+
+    /// A voter has a different digest, and no quorum has decided yet which one is right.
+    var isDisputed: Bool { comparison.isDisputed }
+
+    /// Called after a snapshot has replaced the tree.
+    func reset() { comparison = DigestComparison() }
+
+    /// Reports the digest at the fixed slots, and at any slot for which a peer has sent its own.
+    func applied(_ slot: Slot, _ engine: ReplicaEngine) {
+        guard let period = engine.options.cluster?.digestPeriodSlotCount else { return }
+        if slot.rawValue % period == 0 || comparison.lacksOwn(at: slot) { report(engine) }
+    }
+
+    /// The leader starts a comparison, because no replica is ahead of it. An idle replica does too, since there may be no leader.
+    func tick(_ engine: ReplicaEngine) {
+        guard engine.now >= reportTick else { return }
+        reportTick = engine.now.adding(milliseconds: Self.periodMilliseconds)
+        let isIdle = exchange(&slotAtLastTick, with: engine.appliedSlot) == engine.appliedSlot
+        if engine.isLeading || isIdle { report(engine) }
+    }
+
+    func receive(_ digest: UInt64, at slot: Slot, from peer: ReplicaID, _ engine: ReplicaEngine) {
+        let own = engine.options.replica
+        act(on: comparison.note(digest, of: peer, at: slot, in: engine.newestMembership, own: own), slot, engine)
+        if slot == engine.appliedSlot, comparison.lacksOwn(at: slot) { report(engine) }
+    }
+
+    private func report(_ engine: ReplicaEngine) {
+        let (slot, own) = (engine.appliedSlot, engine.options.replica)
+        guard slot > .none, !engine.isInstalling, engine.stopReason == nil else { return }
+        let digest = engine.shared.withLock { $0.digest() }
+        let number = digest.znodes ^ (digest.sessions << 1 | digest.sessions >> 63)
+        engine.links.broadcast(.digest(slot: slot, digest: number), engine)
+        act(on: comparison.note(own: number, at: slot, in: engine.newestMembership, own: own), slot, engine)
+    }
+
+    private func act(on verdict: DigestComparison.Verdict, _ slot: Slot, _ engine: ReplicaEngine) {
+        switch verdict {
+        case .undecided: break
+        case .agreed: engine.counters.agreedDigests += 1
+        case .differs:
+            let reason = "the state at slot \(slot.rawValue) differs from that of the other replicas"
+            record(.outvoted, reason, engine)
+            engine.storeFailed(reason)
+        case .nobodyKnows:
+            let reason = "the states of all replicas differ at slot \(slot.rawValue), and no quorum agrees on one"
+            record(.disputed, reason, engine)
+            // The others need this replica's digest to reach the same verdict.
+            engine.links.flush()
+            engine.stop("\(reason); \(DigestMismatch.remedy(engine.directory))")
+        }
+    }
+
+    private func record(_ mismatch: DigestMismatch, _ reason: String, _ engine: ReplicaEngine) {
+        do throws(FileError) {
+            try mismatch.record(reason, in: engine.directory)
+        } catch {
+            engine.notices.append("cannot record the digest mismatch, so a restart would serve this tree: \(error)")
+        }
+    }
+}

@@ -1,0 +1,306 @@
+internal import Consensus
+internal import CoreTypes
+internal import DurableLog
+internal import PosixIO
+internal import SnapshotFile
+internal import SystemPackage
+internal import ZnodeTree
+
+/// Runs checkpoints, snapshots and scrubs on the maintenance threads when they are due, and releases the log that they make
+/// obsolete.
+final class Checkpointer {
+    typealias Completion = @Sendable (Result<SnapshotReport, MaintenanceFailure>) -> Void
+
+    private struct SnapshotRequest {
+        /// Nil for a snapshot in the data directory, which releases the log before it.
+        var path: FilePath?
+        /// The checkpoint must have reached this slot.
+        var slot: Slot
+        /// A caller waits for it, so it runs at a higher priority.
+        var isAwaited = false
+        var done: Completion = { _ in }
+
+        var isOwn: Bool { path == nil }
+    }
+
+    /// A delta that can be written once the log is durable through `sequence`.
+    private struct FrozenDelta {
+        var delta: Delta
+        var sequence: LogSequence
+        /// Whether the checkpoint may run in the idle scheduling class.
+        var givesWay: Bool
+    }
+
+    @safe @exclusivity(unchecked) var schedule = CheckpointSchedule()
+    @safe @exclusivity(unchecked) private var frozen: FrozenDelta?
+    @safe @exclusivity(unchecked) private var requests: [SnapshotRequest] = []
+    @safe @exclusivity(unchecked) private var scrubbing: ScrubSchedule
+    /// The log's written bytes at the last tick.
+    private var logByteCount: UInt64 = 0
+    private var idleCheckTick: Tick
+
+    private static let checkpointRetryMilliseconds: UInt64 = 2_000
+    private static let snapshotRetryMilliseconds: UInt64 = 60_000
+    /// Applies after a scrub that could not read the store.
+    private static let scrubRetryMilliseconds: UInt64 = 3_600_000
+    /// How often an idle store may release the pages that it has read.
+    private static let idleCheckMilliseconds: UInt64 = 1_000
+
+    init(_ parts: EngineParts) {
+        let replay = parts.replay
+        let wasClean = replay.notices.isEmpty && (replay.log.wasCleanStop || replay.log.isNew)
+        let scrubDelay = parts.options.scrub.map { wasClean ? $0.intervalMilliseconds : $0.delayMilliseconds }
+        scrubbing = ScrubSchedule(tick: parts.now.adding(milliseconds: scrubDelay ?? 0))
+        idleCheckTick = parts.now
+        (schedule.checkpointSlot, schedule.snapshotSlot) = (replay.checkpointSlot, parts.snapshotSlot)
+        (schedule.checkpointTick, schedule.snapshotTick) = (parts.now, parts.now)
+        schedule.noteStore(byteCount: parts.store.byteCount)
+        let (byteCount, isCut) = parts.shared.withLock { ($0.deltaByteCount, $0.frozenDelta != nil) }
+        schedule.noteReplayed(
+            commands: replay.activeCommandCount, nanoseconds: replay.replayNanoseconds, deltaByteCount: byteCount,
+            isCut: isCut)
+    }
+
+    /// No maintenance thread uses the store.
+    var isIdle: Bool { !schedule.isRunning && !schedule.isSnapshotRunning && scrubbing.running == nil }
+
+    func cancelScrub() { scrubbing.running?.cancel() }
+
+    // MARK: Requests
+
+    func requestSnapshot(to path: FilePath?, done: @escaping Completion, _ engine: ReplicaEngine) {
+        add(SnapshotRequest(path: path, slot: engine.appliedSlot, isAwaited: true, done: done), engine)
+    }
+
+    /// - Returns: whether a snapshot of the applied state is on its way.
+    func requestSnapshotForPeer(_ engine: ReplicaEngine) -> Bool {
+        guard !engine.isInstalling, engine.stopReason == nil, schedule.mayTakeSnapshot(now: engine.now) else {
+            return false
+        }
+        if !isSnapshotComing(now: engine.now) { add(SnapshotRequest(slot: engine.appliedSlot), engine) }
+        return true
+    }
+
+    /// A log that begins after a slot can rebuild the store only together with a snapshot, so a missing one is written at once.
+    func replaceMissingSnapshot(logBase slot: Slot) {
+        if slot > .none, schedule.snapshotSlot == .none { requests.append(SnapshotRequest(slot: slot)) }
+    }
+
+    func isSnapshotComing(now: Tick) -> Bool {
+        schedule.isSnapshotRunning || requests.contains(where: \.isOwn) && schedule.mayTakeSnapshot(now: now)
+    }
+
+    func failRequests(_ reason: String) {
+        for request in exchange(&requests, with: []) { request.done(.failure(MaintenanceFailure(reason))) }
+    }
+
+    private func add(_ request: SnapshotRequest, _ engine: ReplicaEngine) {
+        requests.append(request)
+        if schedule.checkpointSlot < request.slot || lacksCheckpoint(engine) { schedule.isRequested = true }
+        startDueWork(engine)
+    }
+
+    /// A store that was never written may have no checkpoint, not even of slot 0.
+    private func lacksCheckpoint(_ engine: ReplicaEngine) -> Bool {
+        schedule.checkpointSlot == .none && engine.counters.checkpoints == 0
+    }
+
+    // MARK: Starting work
+
+    func tick(_ engine: ReplicaEngine) {
+        let written = engine.log.writtenByteCount
+        schedule.noteWritten(byteCount: Int(written - exchange(&logByteCount, with: written)))
+        startDueWork(engine)
+        guard engine.now >= idleCheckTick.adding(milliseconds: Self.idleCheckMilliseconds) else { return }
+        idleCheckTick = engine.now
+        engine.store.forgetReadsIfIdle()
+    }
+
+    func startDueWork(_ engine: ReplicaEngine) {
+        guard engine.stopReason == nil else { return }
+        let now = engine.now
+        writeFrozen(engine)
+        if frozen == nil, schedule.mustHurry(now: now, isAwaited: engine.isInstalling, options: engine.options),
+            engine.maintenance.checkpoints.hurry()
+        {
+            engine.counters.hurriedCheckpoints += 1
+        }
+        guard !engine.isInstalling else { return }
+        if engine.isAppliedRecorded, schedule.isCheckpointDue(now: now, options: engine.options) { freeze(engine) }
+        if !requests.isEmpty, !schedule.isSnapshotRunning, !lacksCheckpoint(engine),
+            let index = requests.firstIndex(where: { $0.slot <= schedule.checkpointSlot })
+        {
+            beginSnapshot(requests.remove(at: index), engine)
+        }
+        beginScrub(engine)
+        let isSending = engine.snapshotSender.status(now: now).step != .none
+        if schedule.isSnapshotDue(
+            now: now, isGiving: isSending, storeByteCount: engine.store.byteCount, options: engine.options)
+        {
+            beginSnapshot(SnapshotRequest(slot: .none), engine)
+        }
+    }
+
+    private func beginScrub(_ engine: ReplicaEngine) {
+        guard engine.now >= scrubbing.tick, scrubbing.running == nil, let options = engine.options.scrub else { return }
+        scrubbing.tick = engine.now.adding(milliseconds: options.intervalMilliseconds)
+        let scrub = Scrub(bytesPerSecond: options.bytesPerSecond)
+        scrubbing.running = scrub
+        let (store, log, snapshots) = (engine.store, engine.log, engine.directory.snapshots)
+        let job: @Sendable () -> MaintenanceOutcome = { .scrub(scrub.run(store, log, snapshots)) }
+        engine.maintenance.scrubs.perform(job) { .scrub(nil) }
+    }
+
+    /// Freezes the active delta, unless the delta of a failed checkpoint is still frozen.
+    private func freeze(_ engine: ReplicaEngine) {
+        invariant(frozen == nil && !schedule.isRunning, "two checkpoints at a time")
+        let (delta, isNew): (Delta, Bool) = engine.shared.withLock { tree in
+            if let frozen = tree.frozenDelta { return (frozen, false) }
+            return (tree.freeze(), true)
+        }
+        let givesWay = schedule.checkpointBegan(now: engine.now, isNew: isNew)
+        invariant(delta.meta.appliedSlot <= engine.appliedSlot, "a checkpoint beyond the applied slot")
+        frozen = FrozenDelta(delta: delta, sequence: engine.appliedSequence, givesWay: givesWay)
+        writeFrozen(engine)
+    }
+
+    /// Starts writing the frozen delta once its slots are durable in this replica's log.
+    ///
+    /// Invariant (article *Design*, Checkpoints): the checkpoint is never ahead of the durable log. When the delta was frozen,
+    /// the log held each of its slots at or before `sequence`, and the log becomes durable in order. Later slots go into the
+    /// next delta, so this moment comes even on a disk that always lags.
+    private func writeFrozen(_ engine: ReplicaEngine) {
+        guard let frozen, frozen.sequence <= engine.log.durableSequence else { return }
+        self.frozen = nil
+        schedule.checkpointTick = engine.now
+        let (delta, store) = (frozen.delta, engine.store)
+        let job: @Sendable () -> MaintenanceOutcome = {
+            let start = MonotonicClock.nanoseconds
+            do throws(MaintenanceFailure) {
+                try store.writeCheckpoint(delta)
+            } catch {
+                return .checkpoint(.failure(error))
+            }
+            let milliseconds = (MonotonicClock.nanoseconds - start) / 1_000_000
+            return .checkpoint(.success(CheckpointReport(slot: delta.meta.appliedSlot, milliseconds: milliseconds)))
+        }
+        engine.maintenance.checkpoints.perform(givesWay: frozen.givesWay, job) {
+            .checkpoint(.failure(MaintenanceFailure("the store was closed before it")))
+        }
+    }
+
+    private func beginSnapshot(_ request: SnapshotRequest, _ engine: ReplicaEngine) {
+        invariant(!schedule.isSnapshotRunning, "two snapshots at a time")
+        let (path, isOwn, done) = (request.path, request.isOwn, request.done)
+        schedule.snapshotBegan(now: engine.now, isOwn: isOwn)
+        let (store, log, snapshots) = (engine.store, engine.log, engine.directory.snapshots)
+        let (identity, countKept, time) = (engine.identity, engine.options.snapshotCountKept, engine.wallClock())
+        if isOwn { engine.directory.archiveIdentity(with: log) }
+        let job: @Sendable () -> MaintenanceOutcome = {
+            do throws(MaintenanceFailure) {
+                let report = try store.writeSnapshot(to: path, in: snapshots, identity: identity, time: time)
+                // An old snapshot that cannot be removed now is removed after the next one.
+                if isOwn { _ = try? snapshots.keepNewest(countKept) }
+                if isOwn { log.withArchive { snapshots.archive(report.slot, time, in: $0, while: $1) } }
+                return .snapshot(.success(report), isOwn: isOwn, done)
+            } catch {
+                return .snapshot(.failure(error), isOwn: isOwn, done)
+            }
+        }
+        (request.isAwaited ? engine.maintenance.transfers : engine.maintenance.snapshots).perform(job) {
+            .snapshot(.failure(MaintenanceFailure("the store was closed before it")), isOwn: isOwn, done)
+        }
+    }
+
+    // MARK: Finished work
+
+    func checkpointEnded(_ result: Result<CheckpointReport, MaintenanceFailure>, _ engine: ReplicaEngine) {
+        switch result {
+        case .success(let report): checkpointSucceeded(report, engine)
+        case .failure(let failure):
+            engine.counters.failedCheckpoints += 1
+            engine.counters.maintenanceTrouble = failure.message
+            schedule.checkpointFailed(retry: engine.now.adding(milliseconds: Self.checkpointRetryMilliseconds))
+            if failure.isPermanent { engine.storeFailed("a checkpoint failed: \(failure.message)") }
+        }
+    }
+
+    private func checkpointSucceeded(_ report: CheckpointReport, _ engine: ReplicaEngine) {
+        invariant(report.slot >= schedule.checkpointSlot, "the checkpoint went back")
+        do throws(StorageFault) {
+            let deltaByteCount = try engine.shared.withLock { tree throws(StorageFault) in
+                try tree.dropFrozen()
+                return tree.deltaByteCount
+            }
+            schedule.checkpointEnded(slot: report.slot, deltaByteCount: deltaByteCount)
+            schedule.noteStore(byteCount: engine.store.byteCount)
+        } catch {
+            // The store's replacement waits until no checkpoint runs.
+            schedule.isRunning = false
+            return engine.storeFailed("the store could not be read after a checkpoint: \(error)")
+        }
+        engine.counters.checkpoints += 1
+        engine.counters.lastCheckpointMilliseconds = report.milliseconds
+        engine.counters.maintenanceTrouble = ""
+        if requests.contains(where: { $0.slot > report.slot }) { schedule.isRequested = true }
+        releaseLog(engine)
+    }
+
+    func snapshotEnded(
+        _ result: Result<SnapshotReport, MaintenanceFailure>, isOwn: Bool, _ done: Completion, _ engine: ReplicaEngine
+    ) {
+        switch result {
+        case .success(let report):
+            engine.counters.snapshots += 1
+            if isOwn { schedule.snapshotEnded(slot: report.slot) } else { schedule.snapshotEnded() }
+            releaseLog(engine)
+            done(result)
+            // It also satisfies the requests that arrived while it was written.
+            let satisfied = requests.filter { isOwn && $0.isOwn && $0.slot <= report.slot }
+            requests.removeAll { isOwn && $0.isOwn && $0.slot <= report.slot }
+            for request in satisfied { request.done(result) }
+        case .failure(let failure):
+            engine.counters.failedSnapshots += 1
+            engine.counters.maintenanceTrouble = failure.message
+            schedule.snapshotEnded(retry: isOwn ? engine.now.adding(milliseconds: Self.snapshotRetryMilliseconds) : nil)
+            done(result)
+        }
+    }
+
+    /// A corrupt store is replaced if a peer can supply one. Otherwise it keeps serving its intact rows.
+    ///
+    /// - Parameter findings: nil if the scrub was cancelled.
+    func scrubEnded(_ findings: ScrubFindings?, _ engine: ReplicaEngine) {
+        scrubbing.running = nil
+        guard let findings else { return }
+        engine.counters.scrubs += 1
+        engine.counters.scrubFindings = findings.all
+        if let obstacle = findings.obstacle {
+            engine.counters.maintenanceTrouble = obstacle
+            scrubbing.tick = min(scrubbing.tick, engine.now.adding(milliseconds: Self.scrubRetryMilliseconds))
+        }
+        if let finding = findings.ofStore.first, engine.receiver.canRepair(engine) { engine.storeFailed(finding) }
+    }
+
+    /// Releases obsolete segments, and tells consensus the first slot that peers can still fetch.
+    func releaseLog(_ engine: ReplicaEngine) {
+        engine.log.retain(checkpoint: schedule.checkpointSlot, snapshot: schedule.snapshotSlot)
+        engine.consensus.retained(from: engine.log.firstRetainedSlot)
+    }
+}
+
+extension SnapshotDirectory {
+    /// Copies one snapshot a day to the archive, as a starting point for recovery. After a failure, the next one is copied.
+    fileprivate func archive(
+        _ slot: Slot, _ time: WallClockTime, in archive: LogArchive, while isOpen: () -> Bool
+    ) {
+        let kept = SnapshotDirectory(archive.folder, fileSystem: fileSystem)
+        if let last = (try? kept.slots())?.first,
+            let header = try? SnapshotReader(kept.path(of: last), fileSystem: fileSystem).header,
+            (0..<86_400_000).contains(time.rawValue - header.time.rawValue)
+        {
+            return
+        }
+        _ = try? archive.keep(path(of: slot), while: isOpen)
+    }
+}

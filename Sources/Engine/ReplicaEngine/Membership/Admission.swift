@@ -1,0 +1,214 @@
+internal import Consensus
+internal import CoreTypes
+internal import PeerWire
+internal import ZnodeTree
+
+/// Gives replicas their votes: a new directory that replaces a lost one, and a learner that is to become a voter. The leader
+/// also moves the membership towards the list of servers here. The article *Replication* has the safety argument.
+final class Admission {
+    /// Whether this replica voted at the last tick; nil before the first one.
+    private(set) var isVoting: Bool?
+    /// Leader only: the next step is to remove this replica's own vote, which another leader must do.
+    private(set) var needsSuccessor = false
+    /// Leader only: the last contact with each member, in the incarnation that the membership names.
+    private(set) var lastContacts: [ReplicaID: Tick] = [:]
+    /// Leader only: the learners that have reported that they have caught up.
+    private var caughtUp: [ReplicaID: (incarnation: Incarnation, at: Tick)] = [:]
+    private var requestTick = Tick(rawValue: 0)
+    private var stepTick = Tick(rawValue: 0)
+    /// The candidate that was refused last, and how many times in a row.
+    private var refused: (candidate: ReplicaIdentity, count: Int)?
+
+    private static let requestPeriodMilliseconds: UInt64 = 1_000
+    /// A change that has not been applied is proposed again after this time.
+    private static let stepPeriodMilliseconds: UInt64 = 200
+    /// A learner that lags by no more than this can get a vote.
+    private static let lagSlotCountMax: UInt64 = 256
+
+    /// The leader, the membership or the list of servers has changed, so the next tick need not wait.
+    func reconsider(now: Tick) { (requestTick, stepTick) = (now, now) }
+
+    func peerDisconnected(_ replica: ReplicaID) { caughtUp[replica] = nil }
+
+    func tick(_ engine: ReplicaEngine) {
+        noteVote(engine)
+        needsSuccessor = false
+        if engine.isProposing { proposeNextStep(engine) }
+        let leader = engine.forwarder.leader
+        guard engine.now >= requestTick, !engine.isLeading, leader != .none, needsVote(engine) else { return }
+        requestTick = engine.now.adding(milliseconds: Self.requestPeriodMilliseconds)
+        engine.links.send(.admission, to: leader)
+    }
+
+    /// Whether this replica has a vote, or is about to get one.
+    func isMeantToVote(_ engine: ReplicaEngine) -> Bool {
+        wantedMembers(engine).voters.contains(engine.options.replica)
+    }
+
+    // MARK: Requesting a vote
+
+    private func noteVote(_ engine: ReplicaEngine) {
+        let wasVoting = isVoting
+        isVoting = engine.consensus.mayVote && (wasVoting == true || engine.isAppliedDurable)
+        guard wasVoting != nil, wasVoting != isVoting else { return }
+        engine.notices.append(
+            isVoting == true ? "this replica votes from now on" : "this replica does not vote any more")
+    }
+
+    /// True for a directory that replaces a voter's lost one, unless it was replaced itself. Also true for a learner that has
+    /// caught up: any earlier, and the voters would wait for it.
+    private func needsVote(_ engine: ReplicaEngine) -> Bool {
+        let own = engine.consensus.configuration.identity
+        if engine.voters.contains(own.replica) { return replacesVoter(own, engine) && !wasMember(own, engine) }
+        return isMeantToVote(engine)
+            && engine.appliedSlot.rawValue + Self.lagSlotCountMax >= engine.consensus.announcedThrough.rawValue
+    }
+
+    /// Whether the newest membership has a voter with the candidate's ID and another incarnation.
+    private func replacesVoter(_ candidate: ReplicaIdentity, _ engine: ReplicaEngine) -> Bool {
+        engine.members.contains { $0.isVoter && $0.identity.replica == candidate.replica && $0.identity != candidate }
+    }
+
+    /// Whether an incarnation is known to have been a member before the newest membership.
+    private func wasMember(_ candidate: ReplicaIdentity, _ engine: ReplicaEngine) -> Bool {
+        if engine.identity.firstMembership.members.contains(where: { $0.identity == candidate }) { return true }
+        guard let row = engine.shared.withLock({ $0.membership }) else { return false }
+        return MembershipCodec.decode(row.previous)?.voterIndex(of: candidate) != nil
+    }
+
+    // MARK: Granting a vote
+
+    func noteContact(with sender: ReplicaIdentity, _ engine: ReplicaEngine) {
+        if engine.isLeading, !replacesVoter(sender, engine) { lastContacts[sender.replica] = engine.now }
+    }
+
+    /// Handles a peer's request for a vote. It is ignored, and the peer repeats it, unless this replica leads and no change is
+    /// in flight.
+    func receiveRequest(from sender: ReplicaIdentity, _ engine: ReplicaEngine) {
+        guard sender.replica != engine.options.replica else { return }
+        guard replacesVoter(sender, engine) else {
+            caughtUp[sender.replica] = (sender.incarnation, engine.now)
+            return proposeNextStep(engine)
+        }
+        guard mayChange(engine), let changed = engine.newestMembership.readmitting(sender) else { return }
+        guard let obstacle = obstacle(to: sender, engine) else { return propose(changed, engine) }
+        engine.counters.refusedAdmissions += 1
+        let count = refused.map { $0.candidate == sender ? $0.count + 1 : 1 } ?? 1
+        refused = (sender, count)
+        // The first refusal is normal: a process that has just died still counts as alive.
+        if count == 2 { engine.notices.append("replica \(sender.replica.rawValue) is not readmitted: \(obstacle)") }
+    }
+
+    /// Why a directory cannot take over a vote now; nil if it can.
+    private func obstacle(to candidate: ReplicaIdentity, _ engine: ReplicaEngine) -> String? {
+        if wasMember(candidate, engine) {
+            return "incarnation \(candidate.incarnation.value) was a member before, and another took its place; "
+                + "give it an empty directory"
+        }
+        let contact = max(lastContacts[candidate.replica] ?? engine.leadingSince, engine.leadingSince)
+        let isAlive = engine.now < contact.adding(milliseconds: engine.consensus.electionTimeoutMilliseconds)
+        return isAlive ? "the directory that it would replace was heard of" : nil
+    }
+
+    // MARK: Changing the membership
+
+    private func mayChange(_ engine: ReplicaEngine) -> Bool {
+        engine.isProposing && engine.appliedSlot.next >= engine.membership.firstSlot && engine.decisions.isEmpty
+    }
+
+    /// The command takes effect at most once, and only while the list of servers is the one that it was made for.
+    private func propose(_ changed: Membership, _ engine: ReplicaEngine) {
+        invariant(mayChange(engine), "a membership change while another one is in flight")
+        let body = ChangeMembershipBody(
+            expectedFirstSlot: engine.membership.firstSlot,
+            delaySlotCount: UInt32(engine.consensus.configuration.membershipDelaySlotCount),
+            present: MembershipCodec.encode(engine.newestMembership), changed: MembershipCodec.encode(changed))
+        _ = engine.submitInternal(.changeMembership, session: .none, attachment: .none, sequence: engine.listedVersion)
+        {
+            body.append(to: $0)
+        }
+    }
+
+    /// Proposes the next step towards the wanted membership. A leader keeps its own vote until it has transferred leadership.
+    private func proposeNextStep(_ engine: ReplicaEngine) {
+        guard engine.now >= stepTick, mayChange(engine) else { return }
+        let nextStepTick = engine.now.adding(milliseconds: Self.stepPeriodMilliseconds)
+        // Activate a new command version even without writes: until then, a member that is lost cannot be removed.
+        if engine.options.cluster?.servers != nil, engine.commandVersionToPropose > engine.commandVersion {
+            stepTick = nextStepTick
+            _ = engine.submitInternal(.noOp, session: .none, attachment: .none) { _ in }
+            return
+        }
+        let (present, wanted) = (engine.newestMembership, wantedMembers(engine))
+        let keepsVote = wanted.voters.contains(engine.options.replica)
+        let lease = engine.commandVersion >= CommandVersion.third ? engine.policy.leaseMilliseconds : 0
+        guard !keepsVote || wanted != ConfiguredMembers(present) || lease != present.leaseMilliseconds,
+            var next = engine.consensus.mayVote ? step(from: present, to: wanted, engine) : present
+        else { return }
+        next.leaseMilliseconds = lease
+        guard next != present else { return needsSuccessor = !keepsVote || !engine.consensus.mayVote }
+        stepTick = nextStepTick
+        propose(next, engine)
+    }
+
+    /// The next membership. Its voters are this leader, and the wanted voters that already vote or have caught up.
+    ///
+    /// All votes change in one step, once every connected learner has caught up and a majority of the wanted voters is healthy.
+    /// Changing them one at a time would pass through a membership of two, which either server's failure stops.
+    ///
+    /// - Returns: nil if the step must wait.
+    private func step(from present: Membership, to wanted: ConfiguredMembers, _ engine: ReplicaEngine) -> Membership? {
+        let own = engine.options.replica
+        var members: [Member] = []
+        for replica in wanted.voters + wanted.observers + (wanted.contains(own) ? [] : [own]) {
+            let unknown = ReplicaIdentity(replica: replica, incarnation: Formation.unknownIncarnation)
+            var member =
+                present.index(of: replica).map { present.members[$0] } ?? Member(identity: unknown, isVoter: false)
+            if !wanted.voters.contains(replica) {
+                member.isVoter = replica == own
+            } else if !member.isVoter, engine.health(of: replica) != .away {
+                guard let ready = caughtUp[replica],
+                    engine.now <= ready.at.adding(milliseconds: 3 * Self.requestPeriodMilliseconds)
+                else { return nil }
+                member = Member(
+                    identity: ReplicaIdentity(replica: replica, incarnation: ready.incarnation), isVoter: true)
+            }
+            members.append(member)
+        }
+        // A directory that replaces a lost one cannot cast the lost one's vote.
+        let healthy = members.filter(\.isVoter).map(\.identity).filter { voter in
+            engine.health(of: voter.replica) == .current
+                && engine.reports[voter.replica]?.incarnation ?? voter.incarnation == voter.incarnation
+        }
+        guard healthy.count(where: { wanted.voters.contains($0.replica) }) > wanted.voters.count / 2 else { return nil }
+        // A full list plus this leader is one member too many. The next leader adds the one that is left out.
+        if members.count > Membership.memberCountMax,
+            let leftOut = members.lastIndex(where: { !$0.isVoter })
+                ?? members.lastIndex(where: { present.index(of: $0.identity.replica) == nil })
+        {
+            members.remove(at: leftOut)
+        }
+        return Membership(members)
+    }
+
+    /// Without a list of servers, the configuration can give votes to members, but cannot take any away.
+    private func wantedMembers(_ engine: ReplicaEngine) -> ConfiguredMembers {
+        if let listed = engine.listedServers?.members { return listed }
+        let configured = engine.options.cluster?.voters ?? []
+        let members = engine.members.map { member in
+            Member(identity: member.identity, isVoter: member.isVoter || configured.contains(member.identity.replica))
+        }
+        return ConfiguredMembers(Membership(members) ?? engine.newestMembership)
+    }
+}
+
+extension ConfiguredMembers {
+    fileprivate init(_ membership: Membership) {
+        let voters = membership.voters
+        let observers = membership.members.map(\.identity.replica).filter { !voters.contains($0) }
+        guard let members = ConfiguredMembers(voters: voters, observers: observers) else {
+            invariantBroken("a membership without voters", #fileID, #line)
+        }
+        self = members
+    }
+}

@@ -1,0 +1,148 @@
+internal import Consensus
+internal import CoreTypes
+internal import DurableLog
+internal import PeerWire
+internal import ZnodeTree
+
+/// Follows the membership and the list of servers in the tree, and copies the membership to the log for the offline tools.
+/// The article *Replication* has the safety argument.
+final class MembershipRecord {
+    /// The first slot of the newest membership; `none` for the initial one.
+    @safe @exclusivity(unchecked) private(set) var firstSlot = Slot.none
+    /// The highest chosen slot that was recorded in the log.
+    private(set) var recordedChosenSlot: Slot
+    /// The cluster's list of servers; nil until it is first changed.
+    private(set) var listed: ServerList?
+    /// Whether the list, or without one the membership, leaves this replica out.
+    private(set) var isLeftOut = false
+    @safe @exclusivity(unchecked) var removed = RemovedServers()
+    /// The newest membership, until it is in the log.
+    @safe @exclusivity(unchecked) var unrecorded: (bytes: [UInt8], isSoleVoter: Bool)?
+    /// How often the tree had changed its list when the list was last read.
+    @safe @exclusivity(unchecked) private var listChangeCount = 0
+
+    init(chosenSlot: Slot) { recordedChosenSlot = chosenSlot }
+
+    /// No checkpoint begins while this is false.
+    var isRecorded: Bool { unrecorded == nil }
+
+    // MARK: Following the tree
+
+    /// Adopts the membership of a tree at start-up or after a snapshot installation. The caller informs consensus.
+    ///
+    /// - Parameter recovered: the log, at start-up.
+    func adopt(_ tree: borrowing ZnodeTree, recovered: RecoveredLog? = nil, _ engine: ReplicaEngine) {
+        (firstSlot, listChangeCount) = (tree.membershipFirstSlot, tree.serverChangeCount)
+        recordedChosenSlot = max(recordedChosenSlot, tree.appliedSlot)
+        guard let row = tree.membership, let previous = MembershipCodec.decode(row.previous),
+            let newest = MembershipCodec.decode(row.newest)
+        else { return }
+        // The tree keeps no older memberships.
+        for former in [engine.identity.firstMembership, previous] {
+            followRemovals(newest, after: former, firstWithheldSlot: row.firstSlot, engine)
+        }
+        if let recovered {
+            let isCurrent = row.newest == recovered.membership && !recovered.isMembershipUncertain
+            // A tree that lags behind the log may have an older membership than the log.
+            if isCurrent || tree.appliedSlot < recovered.chosenThrough { return }
+        }
+        unrecorded = (row.newest, engine.identity.isOnlyVoter(of: newest))
+        record(engine)
+    }
+
+    /// Called after each applied slot, with the tree's values.
+    func applied(_ slot: Slot, firstSlot: Slot, listChangeCount: Int, _ engine: ReplicaEngine) {
+        if firstSlot != self.firstSlot { membershipChanged(in: slot, firstSlot: firstSlot, engine) }
+        guard listChangeCount != self.listChangeCount else { return }
+        self.listChangeCount = listChangeCount
+        readList(engine)
+    }
+
+    private func membershipChanged(in slot: Slot, firstSlot: Slot, _ engine: ReplicaEngine) {
+        invariant(firstSlot > self.firstSlot, "a membership takes effect before its predecessor")
+        self.firstSlot = firstSlot
+        guard let row = engine.shared.withLock({ $0.membership }), let newest = MembershipCodec.decode(row.newest),
+            let previous = MembershipCodec.decode(row.previous)
+        else { return engine.stop(MembershipSchedule.unreadable(in: "\(engine.directory.path)")) }
+        guard row.firstSlot.rawValue == slot.rawValue + UInt64(engine.consensus.configuration.membershipDelaySlotCount)
+        else {
+            return engine.stop("slot \(slot.rawValue) changes the membership after another delay than this version has")
+        }
+        engine.step { $0.membershipChanged(newest, chosenIn: slot, into: &$1) }
+        followRemovals(newest, after: previous, firstWithheldSlot: nil, engine)
+        unrecorded = (row.newest, engine.identity.isOnlyVoter(of: newest))
+        record(engine)
+        report(newest, after: previous, engine)
+        engine.admission.reconsider(now: engine.now)
+    }
+
+    func readList(_ engine: ReplicaEngine) {
+        do {
+            let found = try engine.shared.withLock { tree throws(StorageFault) in try tree.servers() }
+            listed = try found.map { try ServerList($0.text, version: $0.version) }
+        } catch let flaw as ServerEntryFlaw {
+            return engine.stop("this version cannot read the cluster's list of servers: \(flaw.text)")
+        } catch {
+            return engine.storeFailed("the list of servers could not be read: \(error)")
+        }
+        let own = engine.options.replica
+        isLeftOut = listed.map { $0[own] == nil } ?? !engine.isMember(own)
+        engine.admission.reconsider(now: engine.now)
+    }
+
+    private func followRemovals(
+        _ newest: Membership, after previous: Membership, firstWithheldSlot: Slot?, _ engine: ReplicaEngine
+    ) {
+        removed.follow(newest, after: previous, firstWithheldSlot: firstWithheldSlot, now: engine.now)
+        removed.heard(from: engine.consensus.configuration.identity)
+    }
+
+    private func report(_ newest: Membership, after previous: Membership, _ engine: ReplicaEngine) {
+        func name(_ replica: ReplicaID) -> String {
+            replica == engine.options.replica ? "this replica" : "replica \(replica.rawValue)"
+        }
+        let start = "from slot \(firstSlot.rawValue) on"
+        for member in newest.members where member.isVoter && !previous.members.contains(member) {
+            let replica = member.identity.replica
+            guard previous.voters.contains(replica) else {
+                engine.notices.append("\(name(replica)) has a vote \(start)")
+                continue
+            }
+            engine.counters.readmissions += 1
+            engine.notices.append(
+                "\(name(replica)) is readmitted as incarnation \(member.identity.incarnation.value): it votes \(start)")
+        }
+        for replica in previous.voters where !newest.voters.contains(replica) {
+            engine.notices.append("\(name(replica)) has no vote \(start)")
+        }
+    }
+
+    // MARK: Recording in the log
+
+    /// Appends the newest membership to the log. If the log is full, a later call does.
+    func record(_ engine: ReplicaEngine) { try? append(engine) }
+
+    /// The same, at the latest before the first value of a slot that the membership governs.
+    ///
+    /// The offline tools treat all values in a sole voter's log as chosen. So a membership that makes this replica the sole
+    /// voter is recorded only once the log holds the chosen values of all earlier slots.
+    func append(_ engine: ReplicaEngine) throws(LogRefusal) {
+        guard let (bytes, isSoleVoter) = unrecorded else { return }
+        if isSoleVoter, engine.chosenSlot.next < firstSlot || engine.records.lacksValue(through: firstSlot.previous) {
+            return
+        }
+        let sequence = try unsafe engine.log.append(membership: bytes.span.bytes)
+        engine.appliedSequence = max(engine.appliedSequence, sequence)
+        unrecorded = nil
+    }
+
+    /// Records the chosen prefix. The first record that reaches the newest membership is synced at once, because a new voter
+    /// may vote only after it. Any other goes with the next group.
+    func append(chosenThrough slot: Slot, _ engine: ReplicaEngine) throws(LogRefusal) -> LogSequence {
+        let isFirst = slot.next >= firstSlot && recordedChosenSlot.next < firstSlot
+        let sequence = try engine.log.append(chosenThrough: slot, isUrgent: isFirst)
+        recordedChosenSlot = max(recordedChosenSlot, slot)
+        if isFirst { engine.appliedSequence = max(engine.appliedSequence, sequence) }
+        return sequence
+    }
+}

@@ -1,0 +1,83 @@
+internal import Consensus
+internal import CoreTypes
+internal import DurableLog
+internal import PeerWire
+internal import ZnodeTree
+
+/// The reports in which replicas tell each other how far they have synced and whether they are up to date. With them, any
+/// replica can validate a reconfiguration and see when it is complete.
+final class ProgressReports {
+    struct Report {
+        var incarnation: Incarnation
+        var durableThrough: Slot
+        /// Nil while the replica lags.
+        var currentSince: Tick?
+        var received: Tick
+    }
+
+    /// The last report of each connected peer.
+    private var others: [ReplicaID: Report] = [:]
+    /// The last slot that is applied and durable here.
+    private var durableThrough = Slot.none
+    /// The next value of `durableThrough`, once the log is durable through `sequence`.
+    private var mark: (slot: Slot, sequence: LogSequence)?
+    private var sent = (durableThrough: Slot.none, isCurrent: false)
+    private var dueTick = Tick(rawValue: 0)
+
+    private static let periodMilliseconds: UInt64 = 1_000
+
+    subscript(replica: ReplicaID) -> Report? { others[replica] }
+
+    func connectionChanged(_ replica: ReplicaID, now: Tick) { (others[replica], dueTick) = (nil, now) }
+
+    func health(of replica: ReplicaID, _ engine: ReplicaEngine) -> ReplicaHealth {
+        if replica == engine.options.replica {
+            let isFresh = engine.freshness.tick.map { engine.now < $0.adding(milliseconds: Self.periodMilliseconds) }
+            return isFresh == true && !engine.isInstalling ? .current : .behind
+        }
+        // Version 0.1 sends no reports.
+        if let versions = engine.links.versions[replica], versions.commands < CommandVersion.third { return .current }
+        guard let report = others[replica],
+            engine.now < report.received.adding(milliseconds: 2 * Self.periodMilliseconds)
+        else { return .away }
+        return report.currentSince == nil ? .behind : .current
+    }
+
+    /// Whether a quorum of the newest membership has synced all slots before that membership.
+    func hasQuorumSyncedEarlierSlots(_ engine: ReplicaEngine) -> Bool {
+        let count = engine.members.filter(\.isVoter).map(\.identity).count { voter in
+            let report = others[voter.replica].flatMap { $0.incarnation == voter.incarnation ? $0 : nil }
+            let durable = voter == engine.consensus.configuration.identity ? durableThrough : report?.durableThrough
+            return durable.map { $0.next >= engine.membership.firstSlot } ?? false
+        }
+        return count >= engine.newestMembership.quorumCount
+    }
+
+    /// Sends a report once a second, and at once after a change that a reconfiguration may be waiting for.
+    func tick(_ engine: ReplicaEngine) {
+        if let mark, mark.sequence <= engine.log.durableSequence {
+            durableThrough = max(durableThrough, mark.slot)
+            self.mark = nil
+        }
+        if mark == nil, !engine.records.lacksValue(through: engine.appliedSlot) {
+            mark = (min(engine.appliedSlot, engine.membership.recordedChosenSlot), engine.appliedSequence)
+        }
+        let isCurrent = health(of: engine.options.replica, engine) == .current
+        let firstSlot = engine.membership.firstSlot
+        let reachesMembership = sent.durableThrough.next < firstSlot && firstSlot <= durableThrough.next
+        guard engine.now >= dueTick || isCurrent != sent.isCurrent || reachesMembership else { return }
+        sent = (durableThrough, isCurrent)
+        dueTick = engine.now.adding(milliseconds: Self.periodMilliseconds)
+        for replica in engine.links.connected where engine.links.commandVersion(of: replica) >= CommandVersion.third {
+            engine.links.send(.standing(durableThrough: durableThrough, isCurrent: isCurrent), to: replica)
+        }
+    }
+
+    func receive(durableThrough slot: Slot, isCurrent: Bool, from sender: ReplicaIdentity, _ engine: ReplicaEngine) {
+        let since = others[sender.replica]?.currentSince ?? engine.now
+        others[sender.replica] = Report(
+            incarnation: sender.incarnation, durableThrough: slot, currentSince: isCurrent ? since : nil,
+            received: engine.now)
+        engine.step { $0.heardOfChosen(through: slot, from: sender.replica, into: &$1) }
+    }
+}

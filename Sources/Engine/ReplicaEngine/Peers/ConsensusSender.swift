@@ -1,0 +1,146 @@
+internal import Consensus
+internal import CoreTypes
+internal import DequeModule
+internal import PeerWire
+
+/// Sends the messages of consensus: attaches values, holds messages until their records are durable, and decides which
+/// peers can wait.
+final class ConsensusSender {
+    /// Messages that wait for records to become durable, in token order.
+    @safe @exclusivity(unchecked) private var deferred: Deque<DeferredEnvelope> = []
+    /// Leader only.
+    @safe @exclusivity(unchecked) var quickest = QuickestPeers()
+    /// By replica: roughly the slot of the last batch that it forwarded, until it is told that the slot is chosen.
+    @safe @exclusivity(unchecked) private var awaited = [Slot](repeating: .none, count: 256)
+
+    /// Bytes of values in one response to a fetch. The first value is always sent.
+    private static let serveByteCountMax = 1_048_576
+    /// CPU time for one such response. Clients wait meanwhile, and several replicas may fetch in one iteration.
+    private static let serveNanosecondsMax: UInt64 = 5_000_000
+
+    var hasDeferred: Bool { !deferred.isEmpty }
+
+    /// Sends or defers the messages in the engine's effects.
+    func sendEffects(_ engine: ReplicaEngine) {
+        for envelope in engine.effects.send { send(envelope, engine) }
+        for envelope in engine.effects.sendAfterPersist {
+            invariant(deferred.last.map { $0.after <= envelope.after } ?? true, "deferred messages out of order")
+            deferred.append(envelope)
+        }
+        releaseDeferred(engine)
+        for request in engine.effects.serve { serve(request, engine) }
+    }
+
+    /// Sends the messages whose records are durable now. No message may mention a record that is not on disk.
+    func releaseDeferred(_ engine: ReplicaEngine) {
+        while let first = deferred.first, first.after <= engine.consensus.durable {
+            deferred.removeFirst()
+            send(first.envelope, engine)
+        }
+    }
+
+    /// Sends the heartbeats that are due, during work that cannot be split, such as closing a session with a million ephemerals.
+    func keepInTouch(_ engine: ReplicaEngine) {
+        guard engine.isLeading else { return }
+        var effects = Effects()
+        engine.consensus.keepInTouch(at: engine.options.clock(), into: &effects)
+        guard !effects.send.isEmpty else { return }
+        for envelope in effects.send { engine.links.send(.consensus(envelope.message), to: envelope.receiver) }
+        engine.links.flush()
+    }
+
+    /// Records that a replica's clients wait for a slot.
+    func note(_ replica: ReplicaID, awaits slot: Slot) {
+        awaited[Int(replica.rawValue)] = max(awaited[Int(replica.rawValue)], slot)
+    }
+
+    /// Records that a peer has synced a slot. Observers are in no quorum, however fast they are.
+    func noteAcknowledgement(of last: Slot, by sender: ReplicaIdentity, in membership: Membership) {
+        guard membership.voterIndex(of: sender) != nil else { return }
+        quickest.acknowledged(last, by: sender.replica, neededCount: membership.quorumCount - 1)
+    }
+
+    private func send(_ envelope: Envelope, _ engine: ReplicaEngine) {
+        let (message, receiver) = (envelope.message, envelope.receiver)
+        // The values would be dropped on arrival. Consensus asks again.
+        if case .fetch = message, engine.records.isDiskBehind { return }
+        var bytes = engine.noBytes
+        if let (slot, _, value) = message.carriedValue, value.kind != .noOp {
+            if engine.withholds(slot, from: receiver) { return }
+            guard let batch = engine.bytes(of: value, in: slot) else { return stopIfAwaited(message, slot, engine) }
+            bytes = batch.bytes
+        }
+        let urgency = urgency(of: envelope, engine)
+        engine.links.send(.consensus(message), payload: bytes.bytes, to: receiver, urgency)
+    }
+
+    private func urgency(of envelope: Envelope, _ engine: ReplicaEngine) -> PeerLinks.Urgency {
+        let receiver = envelope.receiver
+        switch envelope.message {
+        case .accept: return isSpared(receiver, engine) ? .later : .now
+        case .chosen(ballot: _, let slot):
+            let awaitedSlot = awaited[Int(receiver.rawValue)]
+            if awaitedSlot <= slot { awaited[Int(receiver.rawValue)] = .none }
+            if awaitedSlot != .none { return .now }
+            if isSpared(receiver, engine) { return .later }
+            return engine.sessions.mayHaveClients(receiver, engine) ? .now : .unhurried
+        default: return .now
+        }
+    }
+
+    /// Whether a peer can be left out of the only command in flight: a quorum is faster, and the peer has no client that
+    /// could notice the delay (`Decisions/0008`).
+    private func isSpared(_ replica: ReplicaID, _ engine: ReplicaEngine) -> Bool {
+        engine.isProposing && engine.pending.slotCount <= 1 && engine.pending.commandCount <= 1
+            && awaited[Int(replica.rawValue)] == .none && quickest.areQuicker(than: replica)
+            && !engine.sessions.mayHaveClients(replica, engine)
+    }
+
+    /// Stops if a new leader depends on a value that this replica reported as intact and can no longer read. Only a restart
+    /// corrects that report, and the cluster would wait until then. Any other value is fetched from another replica.
+    private func stopIfAwaited(_ message: Message, _ slot: Slot, _ engine: ReplicaEngine) {
+        switch message {
+        case .held, .accept:
+            engine.stop(
+                "the value accepted in slot \(slot.rawValue) cannot be read any more; start the replica again: a peer has it"
+            )
+        default: break
+        }
+    }
+
+    /// Answers a fetch with chosen values, in order. A peer that gets a value from no replica installs a snapshot instead.
+    private func serve(_ request: ServeRequest, _ engine: ReplicaEngine) {
+        let receiver = request.receiver
+        var slot = request.slots.first
+        guard !engine.withholds(slot, from: receiver) else { return }
+        var byteCount = 0
+        let deadline = engine.options.applyClock() + Self.serveNanosecondsMax
+        var next = engine.chosenValue(in: slot)
+        if next == nil, slot <= engine.appliedSlot {
+            engine.links.send(.consensus(.unavailable(firstSlot: slot.next)), to: receiver)
+        }
+        while let (value, ballot, batch) = next {
+            byteCount += Int(value.byteCount) + 64
+            let isAtEnd =
+                slot == request.slots.last || byteCount >= Self.serveByteCountMax
+                || engine.options.applyClock() > deadline || engine.withholds(slot.next, from: receiver)
+            next = isAtEnd ? nil : engine.chosenValue(in: slot.next)
+            let learn = ChosenValue(slot: slot, ballot: ballot, value: value, isLast: next == nil)
+            let bytes = batch?.bytes ?? engine.noBytes
+            engine.links.send(.consensus(.learn(learn)), payload: bytes.bytes, to: receiver)
+            slot = slot.next
+        }
+    }
+}
+
+extension Message {
+    /// The slot, ballot and value whose bytes are the message's payload.
+    var carriedValue: (Slot, Ballot, ValueDescriptor)? {
+        switch self {
+        case .accept(let accept): (accept.slot, accept.ballot, accept.value)
+        case .learn(let learn): (learn.slot, learn.ballot, learn.value)
+        case .held(let slot, let ballot, let value): (slot, ballot, value)
+        default: nil
+        }
+    }
+}

@@ -1,0 +1,38 @@
+internal import CoreTypes
+
+/// Adapts the election timeout to the network.
+///
+/// On a lossy link, TCP retransmissions delay heartbeats for longer than a fixed timeout, and each delay would cost an election.
+/// The timeout is therefore twice the third-longest gap between heartbeats in the last 30 seconds, between one and four times
+/// the configured value. One or two stalls change nothing, so failover on a good network is as fast as configured.
+struct ElectionTimeout {
+    private let configured: UInt64
+    /// The last heartbeat, or heartbeat reply, on each connection.
+    private var lastHeartbeats: [ReplicaID: (ballot: Ballot, tick: Tick)] = [:]
+    /// Gaps that are long enough to raise the timeout, oldest first.
+    private var gaps: [(milliseconds: UInt64, end: Tick)] = []
+
+    private static let memoryMilliseconds: UInt64 = 30_000
+    private static let gapCountMax = 64
+    private static let factorMax: UInt64 = 4
+
+    init(milliseconds: UInt64) { configured = milliseconds }
+
+    /// A gap counts only within one ballot: between ballots, the peer had no reason to send heartbeats.
+    mutating func noteHeartbeat(from peer: ReplicaID, ballot: Ballot, now: Tick) {
+        guard let last = lastHeartbeats.updateValue((ballot, now), forKey: peer), last.ballot == ballot else { return }
+        let gap = now.rawValue - last.tick.rawValue
+        guard 2 * gap > configured else { return }
+        if gaps.count == Self.gapCountMax { gaps.removeFirst() }
+        gaps.append((gap, now))
+    }
+
+    /// The time without a connection says nothing about the link's quality.
+    mutating func disconnected(_ peer: ReplicaID) { lastHeartbeats[peer] = nil }
+
+    mutating func milliseconds(now: Tick) -> UInt64 {
+        gaps.removeAll { now >= $0.end.adding(milliseconds: Self.memoryMilliseconds) }
+        guard gaps.count >= 3 else { return configured }
+        return min(2 * gaps.map(\.milliseconds).sorted(by: >)[2], Self.factorMax * configured)
+    }
+}

@@ -1,0 +1,122 @@
+internal import Consensus
+internal import CoreTypes
+internal import DurableLog
+
+/// Decides whether this replica should lead. There is one rule: a leader that has had a reason to step down for long enough
+/// transfers leadership, and tries again for as long as the reason lasts.
+final class LeaderPolicy {
+    private enum Reason: Equatable {
+        case storeFailed
+        case slowDisk
+        /// A new leader lacks values, and its log has no room for them.
+        case cannotCatchUp
+        /// A new leader lacks values that other replicas know to be chosen.
+        case catchingUp
+        case logFull
+        case checkpointBehind
+        /// Other replicas may hold the value without knowing that it is chosen. One of them finds out by leading.
+        case corruptValue
+        case losesVote
+        case preferred(ReplicaID)
+
+        /// How long the reason must last, how long to wait between two attempts, and the text for the server log.
+        var terms: (patience: UInt64, retry: UInt64, text: String) {
+            switch self {
+            case .storeFailed: (0, 500, "the store has failed")
+            case .slowDisk: (0, 5_000, "the disk is slower than those of a quorum")
+            case .cannotCatchUp, .logFull: (500, 500, "the transaction log has no free space")
+            case .catchingUp: (500, 500, "this server lacks committed writes")
+            // A checkpoint that makes progress takes less.
+            case .checkpointBehind: (5_000, 5_000, "writes are waiting for a checkpoint")
+            case .corruptValue: (5_000, 5_000, "a committed write is corrupt in the transaction log")
+            case .losesVote: (0, 1_000, "this server is losing its vote")
+            // Writes pause during each attempt, and two configurations may each prefer the other server.
+            case .preferred(let replica): (0, 10_000, "server \(replica.rawValue) is preferred")
+            }
+        }
+    }
+
+    /// Since when this leader has had a reason to step down.
+    private var unfitSince: Tick?
+    private var lastAttempt: Tick?
+    private var loggedReason: Reason?
+    /// When a leader was last known, or too few voters were connected to elect one.
+    private var lastLed: Tick?
+
+    /// A preferred server must have been up to date for this long, so that one that flaps does not get the leadership.
+    private static let probationMilliseconds: UInt64 = 2_000
+    /// Several elections fit into this time.
+    private static let leaderlessMillisecondsMax: UInt64 = 5_000
+
+    /// Tells consensus which replicas should not start an election.
+    ///
+    /// A replica that is configured never to lead does so anyway if a quorum has had no leader for long: the others may lack
+    /// values that only it has, or know another policy. It transfers leadership as soon as one of them has caught up.
+    func restrictElections(_ engine: ReplicaEngine) {
+        let (policy, own, now) = (engine.policy, engine.options.replica, engine.now)
+        engine.consensus.hasRoom = engine.hasRoomForValues && !engine.receiver.isRepairing
+        engine.consensus.shunned = policy.shunned
+        guard policy.shunned.contains(own) else { return lastLed = nil }
+        let voters = engine.voters
+        let hasQuorum = voters.count { engine.health(of: $0) != .away } > voters.count / 2
+        let led = engine.health(of: own) == .current || !hasQuorum ? now : lastLed ?? now
+        lastLed = led
+        if now >= led.adding(milliseconds: Self.leaderlessMillisecondsMax) {
+            engine.consensus.shunned.removeAll { $0 == own }
+        }
+    }
+
+    func stepDownIfUnfit(_ engine: ReplicaEngine) {
+        guard engine.isLeading, engine.voters != [engine.options.replica], let reason = reason(engine) else {
+            (unfitSince, loggedReason) = (nil, nil)
+            return
+        }
+        let (now, terms) = (engine.now, reason.terms)
+        let since = unfitSince ?? now
+        unfitSince = since
+        guard now >= since.adding(milliseconds: terms.patience),
+            lastAttempt.map({ now >= $0.adding(milliseconds: terms.retry) }) ?? true
+        else { return }
+        lastAttempt = now
+        if loggedReason != reason { engine.notices.append("transferring leadership: \(terms.text)") }
+        loggedReason = reason
+        switch reason {
+        // A transfer needs a peer that this leader can bring up to date.
+        case .cannotCatchUp: engine.step { $0.resign(into: &$1) }
+        case .preferred(let replica): engine.transferLeadership(to: replica)
+        default: engine.transferLeadership()
+        }
+    }
+
+    private func reason(_ engine: ReplicaEngine) -> Reason? {
+        if engine.receiver.isRepairing { return .storeFailed }
+        if !engine.isProposing {
+            if !engine.hasRoomForValues { return .cannotCatchUp }
+            if engine.consensus.chosenThrough < engine.consensus.announcedThrough { return .catchingUp }
+        } else if engine.records.isDiskBehind {
+            return .slowDisk
+        } else if let batch = engine.proposals.waiting.first, !engine.hasRoom(for: batch) {
+            let byteCount = batch.bytes.count
+            return engine.log.hasRoom(forByteCount: byteCount, longest: byteCount) ? .checkpointBehind : .logFull
+        }
+        if engine.consensus.isDamaged(engine.appliedSlot.next) { return .corruptValue }
+        if engine.admission.needsSuccessor { return .losesVote }
+        return preferredLeader(engine).map(Reason.preferred)
+    }
+
+    private func preferredLeader(_ engine: ReplicaEngine) -> ReplicaID? {
+        let policy = engine.policy
+        guard !policy.leaders.isEmpty || !policy.neverLeading.isEmpty, engine.isProposing,
+            engine.consensus.memberships.count == 1
+        else { return nil }
+        let eligible = engine.voters.filter { replica in
+            guard engine.health(of: replica) == .current, let since = engine.reports[replica]?.currentSince else {
+                return false
+            }
+            return engine.now >= since.adding(milliseconds: Self.probationMilliseconds)
+                && engine.listedServers?.voters.contains(replica) != false
+        }
+        let best = eligible.min { policy.rank(of: $0) < policy.rank(of: $1) }
+        return best.flatMap { policy.rank(of: $0) < policy.rank(of: engine.options.replica) ? $0 : nil }
+    }
+}

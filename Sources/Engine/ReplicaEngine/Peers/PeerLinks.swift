@@ -1,0 +1,50 @@
+internal import Consensus
+internal import CoreTypes
+internal import PeerWire
+
+/// The connections to the other replicas: which are open, which versions each peer supports, and how to send to them.
+final class PeerLinks {
+    /// The highest versions that a peer supports.
+    struct Versions {
+        var commands: UInt16
+        var messages: UInt16
+    }
+
+    /// How soon a message must leave; see `PeerOutbox`.
+    enum Urgency { case now, unhurried, later }
+
+    /// Nil until the engine is connected. Messages are dropped meanwhile.
+    weak var outbox: (any PeerOutbox)?
+    /// One entry for each connected peer.
+    var versions: [ReplicaID: Versions] = [:]
+    private let encoded = ByteBuilder()
+
+    /// In ascending order.
+    var connected: [ReplicaID] { versions.keys.sorted() }
+
+    /// 0 if the peer is not connected.
+    func commandVersion(of replica: ReplicaID) -> UInt16 { versions[replica]?.commands ?? 0 }
+
+    func send(_ message: PeerMessage, to replica: ReplicaID) { send(message, payload: RawSpan(), to: replica) }
+
+    func send(_ message: PeerMessage, payload: RawSpan, to replica: ReplicaID, _ urgency: Urgency = .now) {
+        guard let outbox else { return }
+        let encoded = encoded
+        encoded.removeAll()
+        PeerWire.append(message, payload: payload, to: encoded)
+        switch urgency {
+        case .now: outbox.send(encoded.bytes, to: replica)
+        case .unhurried: outbox.sendUnhurried(encoded.bytes, to: replica)
+        case .later: outbox.sendLater(encoded.bytes, to: replica)
+        }
+    }
+
+    /// Sends a message without a payload to the other members of the newest membership.
+    func broadcast(_ message: PeerMessage, _ engine: ReplicaEngine) {
+        for member in engine.members where member.identity.replica != engine.options.replica {
+            send(message, to: member.identity.replica)
+        }
+    }
+
+    func flush() { outbox?.flush() }
+}

@@ -1,0 +1,122 @@
+internal import Consensus
+internal import CoreTypes
+internal import PeerWire
+internal import ZnodeTree
+
+/// Gets the commands of this replica's clients to the leader, and resends them until they are applied.
+///
+/// A standalone server bypasses it: its batches cannot be lost on the way to the leader.
+final class Forwarder {
+    @safe @exclusivity(unchecked) var outstanding = OutstandingBatches()
+    /// The leader that receives the batches; `none` while it is unknown.
+    private(set) var leader = ReplicaID.none
+    private var ballot = Ballot.none
+    private var resendTick = Tick(rawValue: 0)
+    private var resendMilliseconds = Forwarder.resendMillisecondsMin
+
+    /// Without progress, batches are resent after this time, then after twice as long, and so on.
+    private static let resendMillisecondsMin: UInt64 = 1_000
+    private static let resendMillisecondsMax: UInt64 = 8_000
+
+    /// - Returns: whether the leader or its ballot changed. All batches are then resent.
+    func follow(_ leader: ReplicaID, ballot: Ballot) -> Bool {
+        guard leader != self.leader || ballot != self.ballot else { return false }
+        (self.leader, self.ballot) = (leader, ballot)
+        outstanding.rewind()
+        return true
+    }
+
+    /// Messages in flight on the previous connection are lost.
+    func peerConnected(_ replica: ReplicaID) { if replica == leader { outstanding.rewind() } }
+
+    /// A batch that is still being transmitted is not resent.
+    func transferGotOn(to replica: ReplicaID, now: Tick) {
+        guard replica == leader, outstanding.mayBeInTransfer else { return }
+        resendTick = max(resendTick, now.adding(milliseconds: resendMilliseconds))
+    }
+
+    /// Sends the batches that the current leader has not been sent. A leader queues them for its own proposals.
+    func sendUnsent(_ engine: ReplicaEngine) {
+        guard !outstanding.isEmpty else { return }
+        if engine.isLeading {
+            while let batch = outstanding.nextUnsent() {
+                engine.proposals.waiting.append(batch.isTaken ? batch.copy() : batch)
+                batch.isTaken = true
+            }
+        } else if leader != .none, engine.links.outbox != nil {
+            // A fuller queue would close the connection.
+            while let batch = outstanding.nextUnsent(byteCountMax: Limits.windowByteCountMax) { send(batch, engine) }
+        }
+    }
+
+    func send(_ batch: ProposalBatch, _ engine: ReplicaEngine) {
+        invariant(leader != .none && leader != engine.options.replica, "a batch is forwarded to no other replica")
+        let bytes = batch.bytes
+        engine.links.send(
+            .forward(commandCount: UInt32(batch.commandCount)),
+            payload: bytes.bytes.extracting(ProposalHeader.encodedByteCount...), to: leader)
+    }
+
+    /// Queues a peer's commands at the leader. Any other replica drops them, and the peer resends them to the next leader.
+    func receive(_ commands: RawSpan, count: Int, from sender: ReplicaID, _ engine: ReplicaEngine) {
+        guard engine.isLeading, commands.byteCount <= Limits.proposalByteCountMax, count > 0,
+            engine.proposals.waiting.hasRoomForForwarded
+        else { return }
+        let batch = engine.proposals.makeBatch()
+        batch.append(commands: commands, count: count)
+        guard batch.isWellFormed else { return engine.recycle(batch) }
+        engine.counters.forwardedBatches += 1
+        engine.proposals.waiting.append(batch)
+        let slotCount = UInt64(engine.pending.slotCount + engine.proposals.waiting.count)
+        engine.sender.note(sender, awaits: Slot(rawValue: engine.appliedSlot.rawValue + slotCount))
+    }
+
+    /// Whether a result is the response to an outstanding command.
+    ///
+    /// A command can appear in several slots. Its first execution is the response. A repetition is not, and neither is a gap:
+    /// the missing command is resent, followed by this one.
+    func completes(_ result: CommandResult) -> Bool {
+        if result.outcome == .gap { outstanding.noteGap() }
+        if result.outcome == .gap || result.outcome == .repeated { return false }
+        return outstanding.complete(result.attachment, result.sequence)
+    }
+
+    /// Releases the batches whose commands have all been applied.
+    func releaseCompleted(_ engine: ReplicaEngine) {
+        while let batch = outstanding.popDone() {
+            engine.proposals.byteCount -= batch.commandByteCount
+            // A batch that was proposed here may still be held for its slot.
+            if !batch.isTaken { engine.proposals.reuse(batch) }
+        }
+        invariant(engine.proposals.byteCount >= 0, "more bytes were completed than submitted")
+        engine.noteCongestion()
+    }
+
+    /// Schedules a resend if the oldest batch has made no progress for long.
+    func tick(now: Tick, isLeading: Bool) {
+        if outstanding.takeProgress() || outstanding.isEmpty || leader == .none {
+            resendMilliseconds = Self.resendMillisecondsMin
+        } else {
+            guard now >= resendTick else { return }
+            resendMilliseconds = min(resendMilliseconds * 2, Self.resendMillisecondsMax)
+            if !isLeading { outstanding.rewind() }
+        }
+        // Allow for transmitting a large batch at 4 MB/s.
+        resendTick = now.adding(milliseconds: max(resendMilliseconds, UInt64(outstanding.firstByteCount / 4_000)))
+    }
+}
+
+extension ProposalBatch {
+    /// Whether its bytes are exactly the number of commands that it declares.
+    var isWellFormed: Bool {
+        stamp(.zero)
+        let bytes = bytes
+        guard var reader = try? CommandReader(bytes.bytes) else { return false }
+        do {
+            while try reader.next() != nil {}
+            return true
+        } catch {
+            return false
+        }
+    }
+}

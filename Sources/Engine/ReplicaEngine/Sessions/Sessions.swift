@@ -1,0 +1,208 @@
+internal import CoreTypes
+internal import PeerWire
+internal import ZnodeTree
+internal import ZooKeeperWire
+
+/// This replica's part in the life of sessions: opening and attaching them, reporting their activity, and, at the leader,
+/// expiring them. The sessions themselves are replicated state in the tree.
+final class Sessions {
+    /// A connection's request for a session, until it is applied.
+    private enum Request {
+        /// - seen: the attachment that held the session when the request was made.
+        case attach(SessionID, SessionPassword, timeoutMilliseconds: UInt32, seen: UInt64)
+        case open(SessionID, timeoutMilliseconds: UInt32, SessionPassword, isHidden: Bool)
+
+        /// False if the refusal belongs to an earlier attempt of the same attachment.
+        func isRefused(by event: SessionEvent) -> Bool {
+            switch self {
+            case .attach(_, _, timeoutMilliseconds: _, let seen): event.sequence == seen
+            case .open(let session, timeoutMilliseconds: _, _, isHidden: _): event.session == session
+            }
+        }
+    }
+
+    /// Leader only.
+    @safe @exclusivity(unchecked) private(set) var tracker: SessionTracker
+    private var nextNumber: UInt64
+    private var requests: [AttachmentID: Request] = [:]
+    /// Follower only: the sessions that were active since the last report to the leader.
+    private var touched: Set<SessionID> = []
+    private var reportTick = Tick(rawValue: 0)
+    /// Caches the replicas that hold sessions.
+    private var hosts: Set<ReplicaID>?
+
+    private static let reportPeriodMilliseconds: UInt64 = 200
+    /// With more sessions than this, every replica is assumed to have clients.
+    private static let hostSessionCountMax = 64
+    /// Checking a session that has been active takes less than a step.
+    private static let lookCountPerStep = 4
+
+    init(nextNumber: UInt64, periodMilliseconds: UInt64, now: Tick) {
+        self.nextNumber = nextNumber
+        tracker = SessionTracker(periodMilliseconds: periodMilliseconds, now: now)
+    }
+
+    /// Called after a snapshot has replaced the tree. All clients were disconnected before.
+    func reset(highest: SessionID) {
+        nextNumber = max(nextNumber, highest.rawValue + 1)
+        (requests, touched, hosts) = ([:], [], nil)
+    }
+
+    // MARK: Opening and attaching
+
+    func open(
+        _ attachment: AttachmentID, timeoutMilliseconds timeout: UInt32, password: SessionPassword, isHidden: Bool,
+        _ engine: ReplicaEngine
+    ) -> SubmitResult {
+        let session = SessionID(rawValue: nextNumber)
+        nextNumber += 1
+        let body = OpenSessionBody(
+            replica: engine.options.replica, timeoutMilliseconds: timeout, password: password, isHidden: isHidden)
+        let result = engine.submitInternal(.openSession, session: session, attachment: attachment) {
+            body.append(to: $0)
+        }
+        requests[attachment] =
+            result == .accepted ? .open(session, timeoutMilliseconds: timeout, password, isHidden: isHidden) : nil
+        return result
+    }
+
+    /// The command can be applied more than once, so it names the session's current attachment and is void if that has changed.
+    /// If the session is not known here yet, it names an attachment that cannot exist, and is retried after its refusal.
+    func attach(
+        _ attachment: AttachmentID, to session: SessionID, password: SessionPassword,
+        timeoutMilliseconds timeout: UInt32, _ engine: ReplicaEngine
+    ) -> SubmitResult {
+        let seen = engine.shared.withLock { $0.session(session) }?.attachment.rawValue ?? 1
+        let body = AttachSessionBody(replica: engine.options.replica, timeoutMilliseconds: timeout, password: password)
+        let result = engine.submitInternal(.attachSession, session: session, attachment: attachment, sequence: seen) {
+            body.append(to: $0)
+        }
+        requests[attachment] =
+            result == .accepted ? .attach(session, password, timeoutMilliseconds: timeout, seen: seen) : nil
+        return result
+    }
+
+    func detach(_ attachment: AttachmentID) { requests[attachment] = nil }
+
+    /// Updates the tracker after a session command was applied, and notifies the gateway.
+    func follow(_ event: SessionEvent, _ engine: ReplicaEngine) {
+        hosts = nil
+        switch event.kind {
+        case .opened, .attached:
+            guard !event.isHidden, engine.isProposing else { break }
+            tracker.add(event.session, timeoutMilliseconds: UInt64(event.timeoutMilliseconds), now: engine.now)
+        case .closed: tracker.remove(event.session)
+        case .expired:
+            tracker.remove(event.session)
+            engine.counters.expiredSessions += 1
+        case .refused, .moved: break
+        }
+        guard let gateway = engine.gateways[event.attachment] else { return }
+        var event = event
+        if event.kind == .opened || event.kind == .attached || event.kind == .refused {
+            // An earlier attempt that is applied again is not the response to the current one.
+            guard let request = requests[event.attachment], event.kind != .refused || request.isRefused(by: event)
+            else { return }
+            requests[event.attachment] = nil
+            _ = engine.forwarder.outstanding.complete(event.attachment, 0)
+            if event.kind == .refused, let result = retry(request, event.attachment, engine) {
+                if result == .accepted { return }
+                // "Refused" would tell the client that its session has expired.
+                event.kind = .moved
+            }
+        }
+        gateway.sessionEvent(event)
+    }
+
+    /// Repeats a request that was refused only because of a race: another connection took the session in the meantime, or a
+    /// leader change ordered a later session of this replica first.
+    ///
+    /// - Returns: nil if the refusal is final.
+    private func retry(_ request: Request, _ attachment: AttachmentID, _ engine: ReplicaEngine) -> SubmitResult? {
+        switch request {
+        case .attach(let session, let password, let timeout, seen: _):
+            guard engine.shared.withLock({ $0.session(session) })?.password == password else { return nil }
+            return attach(attachment, to: session, password: password, timeoutMilliseconds: timeout, engine)
+        case .open(let session, let timeout, let password, let isHidden):
+            let highest = engine.shared.withLock { $0.highestSessions[engine.options.replica.rawValue] }
+            guard session <= highest else { return nil }
+            nextNumber = max(nextNumber, highest.rawValue + 1)
+            return open(attachment, timeoutMilliseconds: timeout, password: password, isHidden: isHidden, engine)
+        }
+    }
+
+    // MARK: Activity
+
+    func touch(_ session: SessionID, at tick: Tick, isLeading: Bool) {
+        if isLeading { tracker.touch(session, now: tick) } else { touched.insert(session) }
+    }
+
+    /// Tells the leader which sessions were active.
+    func reportTouches(_ engine: ReplicaEngine) {
+        guard engine.now >= reportTick else { return }
+        reportTick = engine.now.adding(milliseconds: Self.reportPeriodMilliseconds)
+        defer { touched.removeAll(keepingCapacity: true) }
+        guard !touched.isEmpty, !engine.isLeading, engine.forwarder.leader != .none else { return }
+        let list = engine.scratch
+        list.removeAll()
+        for session in touched.sorted() { list.append(littleEndian: session.rawValue) }
+        engine.links.send(.touches(count: UInt32(touched.count)), payload: list.bytes, to: engine.forwarder.leader)
+    }
+
+    /// Whether a replica holds a session, according to the applied state.
+    func mayHaveClients(_ replica: ReplicaID, _ engine: ReplicaEngine) -> Bool {
+        knownHosts(engine)?.contains(replica) ?? true
+    }
+
+    func mayOthersHaveClients(_ engine: ReplicaEngine) -> Bool {
+        knownHosts(engine)?.contains { $0 != engine.options.replica } ?? true
+    }
+
+    /// Nil if there are too many sessions to look through.
+    private func knownHosts(_ engine: ReplicaEngine) -> Set<ReplicaID>? {
+        if let hosts { return hosts }
+        hosts = engine.shared.withLock { tree in
+            tree.sessionCount <= Self.hostSessionCountMax ? Set(tree.openSessions.map(\.attachment.replica)) : nil
+        }
+        return hosts
+    }
+
+    // MARK: Expiry
+
+    /// A new leader knows nothing of earlier activity, so every session gets its full timeout.
+    func beginLeading(_ engine: ReplicaEngine) {
+        tracker = SessionTracker(periodMilliseconds: engine.options.sessionPeriodMilliseconds, now: engine.now)
+    }
+
+    /// Proposes the expiry of sessions whose timeout has passed. An expiry takes effect only if the session still has the
+    /// attachment that is seen here.
+    ///
+    /// - Parameter stepCount: bounds the sessions that are checked, and the ephemerals that expire unless one session has more.
+    func expire(stepCount: Int, _ engine: ReplicaEngine) {
+        invariant(engine.isProposing, "a replica that does not lead expires sessions")
+        let (shared, now) = (engine.shared, engine.now)
+        if let place = tracker.unseenPlace {
+            // Sessions from before this leadership. Later ones are added by their events.
+            let (found, next) = shared.withLock { $0.openSessions(from: place, placeCount: stepCount) }
+            for session in found where !session.isHidden { track(session, now: now) }
+            tracker.unseenPlace = next
+        }
+        var leftCount = stepCount
+        let expired = tracker.takeExpired(now: now, lookCount: stepCount * Self.lookCountPerStep) { session in
+            leftCount -= 1 + shared.withLock { $0.ephemeralCount(of: session) }
+            return leftCount <= 0
+        }
+        guard !expired.isEmpty else { return }
+        for session in shared.withLock({ tree in expired.compactMap { tree.session($0) } }) {
+            let result = engine.submitInternal(.expireSession, session: session.id, attachment: session.attachment) {
+                _ in
+            }
+            // Try again after another timeout.
+            if result != .accepted { track(session, now: now) }
+        }
+    }
+
+    private func track(_ session: Session, now: Tick) {
+        tracker.add(session.id, timeoutMilliseconds: UInt64(session.timeoutMilliseconds), now: now)
+    }
+}

@@ -1,0 +1,34 @@
+internal import CoreTypes
+internal import ZnodeTree
+
+/// Lines for the server log, until the driver takes them.
+final class Notices {
+    @safe @exclusivity(unchecked) private var lines: [String] = []
+    /// Quotas that were reported, and when each may be reported again.
+    private var quotas: [(path: [UInt8], isRefused: Bool, quietUntil: Tick)] = []
+
+    /// The oldest lines beyond this count are dropped.
+    private static let lineCountMax = 64
+    private static let quotaCountMax = 16
+
+    func append(_ line: String) {
+        if lines.count == Self.lineCountMax { lines.removeFirst() }
+        lines.append(line)
+    }
+
+    /// Reports a subtree that exceeds its quota, at most once a minute.
+    func append(_ excess: QuotaExcess, now: Tick) {
+        quotas.removeAll { now >= $0.quietUntil }
+        guard quotas.count < Self.quotaCountMax,
+            !quotas.contains(where: { $0.path == excess.path && $0.isRefused == excess.isRefused })
+        else { return }
+        quotas.append((excess.path, excess.isRefused, now.adding(milliseconds: 60_000)))
+        let path = String(decoding: excess.path, as: UTF8.self)
+        // The limits are user input.
+        let limits = String(decoding: excess.limits, as: UTF8.self).filter { $0.isASCII && !$0.isWhitespace }
+        let problem = excess.isRefused ? "is refused more than its quota allows" : "has more than its quota asks for"
+        append("\(path) \(problem): \(excess.nodeCount) znodes, \(excess.byteCount) bytes; \(limits)")
+    }
+
+    func takeAll() -> [String] { lines.isEmpty ? [] : exchange(&lines, with: []) }
+}

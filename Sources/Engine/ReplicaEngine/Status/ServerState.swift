@@ -1,0 +1,87 @@
+internal import Consensus
+package import CoreTypes
+
+/// How a replica is, as far as another one knows.
+package enum ReplicaHealth: String, Sendable {
+    /// It keeps up with a leader.
+    case current
+    /// It catches up, or knows of no leader.
+    case behind
+    /// It is not connected, or silent.
+    case away
+}
+
+/// One server, as another one sees it.
+package struct ServerState: Sendable {
+    package enum Role: String, Sendable {
+        case voter, observer
+        /// It is to vote, once it has caught up.
+        case learner
+        /// It is not listed any more, and votes still.
+        case leaving
+        /// It is connected, and not listed.
+        case guest
+    }
+
+    package var replica: ReplicaID
+    package var entry: ServerEntry?
+    package var role: Role
+    package var health: ReplicaHealth
+}
+
+extension ReplicaEngine {
+    package func health(of replica: ReplicaID) -> ReplicaHealth {
+        isClustered ? reports.health(of: replica, self) : .current
+    }
+
+    /// The connected peers, members or not, in ascending order.
+    package var connectedReplicas: [ReplicaID] { links.connected }
+
+    /// Whether the servers that are to lose their votes can be stopped and erased.
+    ///
+    /// Having no vote is not enough: the values that they helped to choose must be durable at a quorum of the new voters.
+    package var hasReleasedLeavers: Bool {
+        guard let listed = listedServers else { return true }
+        return consensus.memberships.count == 1 && voters.allSatisfy(listed.voters.contains)
+            && reports.hasQuorumSyncedEarlierSlots(self)
+    }
+
+    /// Those who are to have a vote and have none yet.
+    package var learners: [ReplicaID] { servers?.voters.filter { !voters.contains($0) || isReplaced($0) } ?? [] }
+
+    /// Whether the vote of a number is that of another directory than the one that is there.
+    func isReplaced(_ replica: ReplicaID) -> Bool {
+        let there = replica == options.replica ? identity.incarnation : reports[replica]?.incarnation
+        return there != nil
+            && members.contains { $0.isVoter && $0.identity.replica == replica && $0.identity.incarnation != there }
+    }
+
+    /// What the last change of the servers waits for; nil if it is complete.
+    package var changeUnderWay: String? {
+        if let learner = learners.first {
+            return "server \(learner.rawValue) is to get a vote, and is \(health(of: learner).rawValue)"
+        }
+        guard hasReleasedLeavers else { return "the votes are being handed over" }
+        guard let listedServers, consensus.leaseMilliseconds != listedServers.policy.leaseMilliseconds else {
+            return nil
+        }
+        return "the leases are being changed"
+    }
+
+    /// Everybody who is listed, votes or is connected, by rising number.
+    package var serverStates: [ServerState] {
+        let list = servers
+        let voting = consensus.memberships.flatMap(\.membership.voters)
+        let listed = list?.servers.map(\.member.replica) ?? []
+        return Set(listed + voting + connectedReplicas + [options.replica]).sorted().map { replica in
+            let role: ServerState.Role =
+                switch (list?[replica]?.member.isObserver, voting.contains(replica) && !isReplaced(replica)) {
+                case (nil, true): .leaving
+                case (nil, false): .guest
+                case (_, true): .voter
+                case (let isObserver?, false): isObserver ? .observer : .learner
+                }
+            return ServerState(replica: replica, entry: list?[replica], role: role, health: health(of: replica))
+        }
+    }
+}
