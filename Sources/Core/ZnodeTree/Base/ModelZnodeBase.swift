@@ -47,6 +47,9 @@ package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
     /// Reads left before the next one throws a fault; nil for never. For tests of what a fault leaves.
     package var readsBeforeFault: Int?
 
+    /// Checkpoints into this base fail, until its rows are replaced.
+    package var isCorrupt = false
+
     package init() {}
 
     /// A base of rows that are sorted by key.
@@ -58,7 +61,7 @@ package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
     }
 
     /// Takes the rows of another base in place of its own; readers keep what they have until they are renewed.
-    package func replace(with other: ModelZnodeBase) { state = other.state }
+    package func replace(with other: ModelZnodeBase) { (state, isCorrupt) = (other.state, false) }
 
     /// A base with the same rows, which goes its own way from here on.
     package func copy() -> ModelZnodeBase {

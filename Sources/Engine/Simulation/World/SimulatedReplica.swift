@@ -31,6 +31,10 @@ final class SimulatedReplica {
     private(set) var disk = MemoryFileSystem()
     /// What its log cannot tell any more, as far as the world knows.
     var losses: [Loss] = []
+    /// Some of the losses may be corruption, and not torn writes.
+    var hasCorruptLog = false
+    /// The applied slot when its store failed or vanished; nil once it has a new one.
+    var lostStoreSlot: Slot?
     /// The store's disk: a checkpoint is durable when it is written.
     var base = ModelZnodeBase()
     var clock: SimulatedClock
@@ -134,6 +138,7 @@ extension SimulatedReplica: ClientGateway {
     }
 
     func sessionEvent(_ event: SessionEvent) {
+        world.trial?.note(event, at: self)
         guard let connection = connection(of: event.attachment) else { return }
         world.sessionEvent(event, on: connection)
     }

@@ -26,6 +26,11 @@ package final class SimulatedStore: EngineStore {
     package func makeReader() throws(StorageFault) -> any ZnodeBaseReader { base.makeReader() }
 
     package func writeCheckpoint(_ delta: Delta) throws(MaintenanceFailure) {
+        if base.isCorrupt {
+            var failure = MaintenanceFailure("the store is corrupt")
+            failure.isPermanent = true
+            throw failure
+        }
         base.writeCheckpoint(delta)
         if mutant == .tornCheckpoint, base.rows.count > 8 { base.removeRow(at: base.rows.count - 1) }
     }

@@ -40,7 +40,7 @@ extension World {
             guard let path = client.finalReads.first else { return }
             clients[index].finalReads.removeFirst()
             request([Action(.get, path)], index, isSynced: true)
-        case .over: break
+        case .quorum, .over: break
         }
     }
 

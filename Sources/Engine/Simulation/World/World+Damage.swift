@@ -14,7 +14,7 @@ extension World {
     ///
     /// Often the replica starts again soon, and finds out.
     func damageLog(of replica: SimulatedReplica, by nemesis: Nemesis) {
-        guard !replica.isWiped, let map = map(of: replica.disk.image) else { return }
+        guard !replica.isWiped, replica.lostStoreSlot == nil, let map = map(of: replica.disk.image) else { return }
         if nemesis == .rot, generator.oneIn(8) {
             damageSegmentHeader(map, at: replica)
         } else {
@@ -26,6 +26,7 @@ extension World {
                 return
             }
             replica.disk.change(change)
+            replica.hasCorruptLog = true
             if nemesis == .unreadable { replica.hasUnreadableBlocks = true }
             count(nemesis)
         }
@@ -201,6 +202,7 @@ extension World {
             if isWhole { counters.slotsRepaired += 1 }
             if !isWhole, files.contains(loss.segment) { replica.losses.append(loss) }
         }
+        if replica.losses.isEmpty { replica.hasCorruptLog = false }
         for loss in losses where !replica.losses.contains(where: { $0.slot == loss.slot }) {
             atlas.repaired(SlotRange(first: loss.slot, last: loss.slot), at: replica.id)
         }

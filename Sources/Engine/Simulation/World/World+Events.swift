@@ -69,7 +69,10 @@ extension World {
             receive(body, from: replicas[Int(sender.rawValue) - 1], at: replica, engine)
         case .connected(_, let peer):
             let version = commandVersionMax(of: replicas[Int(peer.rawValue) - 1])
-            if let refusal = engine.peerConnected(peer, commandVersion: version) { fail(.safety, refusal) }
+            // The check for old disk images would stop many mutants before they reach the checker that they test.
+            let messageVersion = options.mutant == nil ? PeerWire.version : PeerWire.versionMin
+            let refusal = engine.peerConnected(peer, commandVersion: version, messageVersion: messageVersion)
+            if let refusal { fail(.safety, refusal) }
         case .disconnected(_, let peer): engine.peerDisconnected(peer)
         }
         noteRole(of: replica)
@@ -143,6 +146,7 @@ extension World {
         replica.tickedAt = now
         cutOffUnconfirmed(replica, engine)
         noteReadmission(of: replica)
+        noteStoreRecovery(of: replica, engine)
         engine.endOfInput()
         expectHealthyWrites()
         noteRole(of: replica)

@@ -26,7 +26,7 @@ extension World {
         case .slowDisk: slowDown(replica)
         case .handOver: handOver(replica)
         case .clientDisconnect: disconnectClient()
-        case .wipe: wipe(replica)
+        case .wipe: if options.mutant == nil, generator.oneIn(2) { loseStore(of: replica) } else { wipe(replica) }
         case .rot, .misdirect, .unreadable: damageLog(of: replica, by: nemesis)
         case .snapshotRot: damageSnapshot(of: replica)
         case .tamper: tamperingEnd = now.adding(microseconds: 10 * drawDuration())
@@ -193,7 +193,7 @@ package enum Nemesis: String, CaseIterable, Sendable {
     case handOver
     /// A client's connection breaks.
     case clientDisconnect
-    /// A replica loses its directory, and with it what it promised.
+    /// A replica loses its directory, and with it its promises; or only its store fails or vanishes.
     case wipe
     /// Some bits of a log on a disk flip.
     case rot

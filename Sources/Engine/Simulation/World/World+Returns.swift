@@ -25,7 +25,7 @@ extension World {
     func returnDirectory(of replica: SimulatedReplica) {
         guard phase == .safety, replica.shelf != nil, !replica.isOutdated else { return }
         reviewLosses()
-        guard !replica.isWiped, replica.engine != nil, replica.losses.isEmpty,
+        guard !replica.isWiped, replica.engine != nil, replica.losses.isEmpty, replica.lostStoreSlot == nil,
             (try? atlas.grant(.wiped, to: replica.id)) != nil
         else { return schedule(.directoryReturns(replica.place), after: 100_000) }
         counters.directoriesReturned += 1

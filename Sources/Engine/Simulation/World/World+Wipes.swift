@@ -28,6 +28,7 @@ extension World {
         keepDirectory(of: replica)
         replica.isWiped = true
         replica.stale = nil
+        replica.lostStoreSlot = nil
         replica.losses.removeAll()
         replica.replaceDisk(DiskImage())
         try? replica.disk.createDirectory("/data")

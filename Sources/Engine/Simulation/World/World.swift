@@ -7,14 +7,16 @@ import ReplicaEngine
 /// everything that goes wrong, decided by one seed.
 ///
 /// 1. *Safety*: everything may fail. What is applied and answered is compared as it happens.
-/// 2. *Liveness*: all is healed, all replicas run. Every client must get another write answered, all that is
+/// 2. *Quorum*: a bare majority is healed and must serve; see `QuorumTrial`.
+/// 3. *Liveness*: all is healed, all replicas run. Every client must get another write answered, all that is
 ///    outstanding must be answered, and the replicas must come to the same slot, within a simulated time.
-/// 3. *The end*: every client reads everything; the history goes to the checkers.
+/// 4. *The end*: every client reads everything; the history goes to the checkers.
 ///
 /// Invariant: equal options give equal traces, whatever the machine.
 package final class World {
     enum Phase {
         case safety
+        case quorum
         case liveness
         case final
         case over
@@ -30,6 +32,7 @@ package final class World {
     private(set) var now = SimulatedTime.zero
     private(set) var stepCount: UInt64 = 0
     var phase = Phase.safety
+    private(set) var trial: QuorumTrial?
     /// When the phase must be over.
     private(set) var deadline = SimulatedTime.zero
     /// When the final phase may end: events are still under way before.
@@ -165,8 +168,11 @@ package final class World {
         switch phase {
         case .safety:
             if stepCount >= UInt64(options.stepCount * max(hardship.stepCountFactor, options.isChanging ? 3 : 1)) {
-                beginLiveness()
+                phase = .quorum
+                // A mutant must be caught by the checker that is meant for it.
+                if options.mutant == nil { trial = QuorumTrial(self) }
             }
+        case .quorum: if trial?.advance(self) ?? true { beginLiveness() }
         case .liveness:
             if isQuiet && haveConverged && areAllReadmitted { return beginEnd() }
             if now > deadline { fail(.liveness, "not within \(Self.livenessMicroseconds) us: \(situation)") }
@@ -182,7 +188,7 @@ package final class World {
     }
 
     private func beginLiveness() {
-        phase = .liveness
+        (phase, trial) = (.liveness, nil)
         deadline = now.adding(microseconds: Self.livenessMicroseconds)
         healAll()
         for index in clients.indices { clients[index].owesWrite = true }
@@ -220,7 +226,7 @@ package final class World {
         }
     }
 
-    private var mostAdvancedEngine: ReplicaEngine? {
+    var mostAdvancedEngine: ReplicaEngine? {
         replicas.compactMap(\.engine).max { $0.appliedSlot < $1.appliedSlot }
     }
 

@@ -20,6 +20,8 @@ package struct WorldCounters: Hashable, Sendable {
     package var clientDisconnects = 0
     package var wipes = 0
     package var wipesDenied = 0
+    package var storesFailed = 0
+    package var storesLost = 0
     package var flips = 0
     package var misdirectedWrites = 0
     package var unreadableBlocks = 0
@@ -68,6 +70,7 @@ package struct WorldCounters: Hashable, Sendable {
     /// Begun and not finished, because the process died or the values came after all.
     package var installationsCut = 0
     package var readmissions = 0
+    package var quorumTrials = 0
     package var slots = 0
 
     // MARK: Clients
@@ -106,6 +109,8 @@ package struct WorldCounters: Hashable, Sendable {
             (\.drifts, "clock drifts"), (\.jumps, "clock jumps"), (\.slowDisks, "slow disks"),
             (\.handOvers, "hand-overs"), (\.clientDisconnects, "client disconnects"),
             (\.wipes, "directories lost"), (\.wipesDenied, "not lost, for a copy must be left"),
+            (\.storesFailed, "stores failed"), (\.storesLost, "stores lost"),
+            (\.quorumTrials, "bare quorums that served"),
             (\.flips, "flipped bits in logs"), (\.misdirectedWrites, "misdirected writes"),
             (\.unreadableBlocks, "unreadable blocks"), (\.snapshotsDamaged, "damaged snapshots"),
             (\.piecesTampered, "tampered pieces"), (\.failedInstallations, "pieces or snapshots refused"),
