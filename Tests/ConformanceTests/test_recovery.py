@@ -40,6 +40,15 @@ def figures(replica) -> dict[str, str]:
     return dict(line.split("\t", 1) for line in lines if "\t" in line)
 
 
+def await_log_release(cluster):
+    """Until no running server has its first segment. Snapshots run at low priority, so on a busy machine that takes longer."""
+
+    def has_first_segment(replica):
+        return any(int(path.name.removeprefix("log-"), 16) == 1 for path in (replica.data / "log").glob("log-*[0-9]"))
+
+    wait_until(lambda: not any(map(has_first_segment, cluster.running)), 120, "the first segments are released")
+
+
 def await_figure(replica, name: str, value: str, seconds: float = 120):
     def is_so():
         assert replica.is_running, f"{replica.name} ended:\n{replica.output[-4000:]}"
@@ -176,6 +185,7 @@ def test_one_that_was_away_for_longer_than_the_logs_takes_a_snapshot(short_logs,
     victim.kill()
     write(cluster.leader(), writes)
     fill(cluster.leader(), LOG_MEGABYTES)
+    await_log_release(cluster)
     with Bystander(cluster.leader().port):
         begun = time.monotonic()
         victim.launch()
@@ -194,6 +204,7 @@ def test_a_large_snapshot_is_waited_for(short_logs, report):
     grow(cluster.leader(), TREE_MEGABYTES)
     # A large tree is written to a snapshot, and its log let go, when that has become as long.
     fill(cluster.leader(), TREE_MEGABYTES)
+    await_log_release(cluster)
     victim = cluster.followers()[0]
     victim.kill()
     shutil.rmtree(victim.data)
