@@ -41,7 +41,9 @@ final class SyncedPositions {
 
     /// Stops this replica, and marks its directory, if it has lost what a peer knows it to have synced.
     static func check(_ position: SyncedPosition, from peer: ReplicaID, _ engine: ReplicaEngine) {
-        let (promised, slot) = (engine.consensus.promised, engine.consensus.lastAcceptedSlot)
+        let promised = engine.consensus.promised
+        // Slots that came with a snapshot count too, even if the store that held them is lost.
+        let slot = max(engine.consensus.lastAcceptedSlot, engine.log.firstRetainedSlot.previous)
         guard position.incarnation == engine.identity.incarnation, position.promised > promised || position.slot > slot,
             // Without fsync, the operator has accepted the loss.
             !engine.replay.log.wasUnsafeNoSync
