@@ -183,9 +183,14 @@ package struct DirectoryRepair {
         let checkpoint = (try? ZnodeStore.checkpointSlot(in: directory.directory.storePath)) ?? .none
         do throws(LogError) {
             let log = try StoppedLog(
-                fileSystem: directory.directory.fileSystem, directory: directory.directory.logPath, policy: .alone,
-                firstSlotNeeded: checkpoint.next)
+                fileSystem: directory.directory.fileSystem, directory: directory.directory.logPath,
+                policy: soleVoterPolicy(directory, checkpoint), firstSlotNeeded: checkpoint.next)
             let found = log.recovered
+            if found.report.cut == nil, found.mayHaveLostLastGroup {
+                plan.notices.append(
+                    "the last group of the transaction log is torn: the next start recovers its writes from other "
+                        + "servers, or discards them if no server has them")
+            }
             if case .founded(let identity) = directory.state, found.identity != identity.logIdentity {
                 plan.obstacles.append(
                     "\(directory.directory.logPath) is the log of another directory: name the right one")
@@ -225,6 +230,14 @@ package struct DirectoryRepair {
             }
             try planLoss(directory, "\(error)", isStoreDamaged: isStoreDamaged, &plan)
         }
+    }
+
+    /// A member's torn groups stay in its log, and need no repair. Any other corruption is refused as in a standalone log.
+    private func soleVoterPolicy(_ directory: StoppedDirectory, _ checkpoint: Slot) -> RecoveryPolicy {
+        guard let log = try? directory.openLog(firstSlotNeeded: checkpoint.next).recovered, !log.mayMissRecords,
+            log.accepted.allSatisfy({ $0.state == .whole || $0.isTorn })
+        else { return .alone }
+        return directory.state.policy
     }
 
     /// The segments up to one that cannot be used at all, if the others have all that a start reads.

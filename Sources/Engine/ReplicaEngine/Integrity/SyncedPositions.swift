@@ -70,7 +70,8 @@ final class SyncedPositions {
     private static func markerPath(in directory: DataDirectory) -> FilePath { directory.path.appending("outdated") }
 
     private static func remedy(_ directory: DataDirectory) -> String {
-        "its vote could lose acknowledged writes; start this server with an empty data directory, which the others fill; "
-            + "to roll back the whole cluster, stop all servers, restore each, and delete \(markerPath(in: directory))"
+        "its vote could lose acknowledged writes; if a quorum of other voters runs, start this server with an empty data "
+            + "directory; if not, keep all directories and see aviaryctl recover-quorum; to roll back the whole cluster, "
+            + "stop all servers, restore each, and delete \(markerPath(in: directory))"
     }
 }

@@ -73,7 +73,8 @@ final class LeaderPolicy {
         }
         let (now, terms) = (engine.now, reason.terms)
         let since = unfitSince ?? now
-        unfitSince = since
+        // A reason that acts at once does not count towards the patience of a later one.
+        unfitSince = terms.patience == 0 ? nil : since
         guard now >= since.adding(milliseconds: terms.patience),
             lastAttempt.map({ now >= $0.adding(milliseconds: terms.retry) }) ?? true
         else { return }
