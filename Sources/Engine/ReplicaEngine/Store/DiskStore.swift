@@ -59,7 +59,8 @@ package final class DiskStore: EngineStore {
             deaths.checkpointWasWritten()
         } catch {
             var failure = MaintenanceFailure(error)
-            failure.isPermanent = error.provesDamage || error.kind == .fenced || error.kind == .ioError
+            // LMDB also reports a short write on a full disk as EIO, so that error must be retried.
+            failure.isPermanent = error.provesDamage || error.kind == .fenced
             if failure.isPermanent { deaths.damageWasFound() }
             throw failure
         }
@@ -193,7 +194,7 @@ extension EngineError {
             case .outOfSpace: .diskFull
             case .newerVersion: .newerVersion
             case .inUse: .directoryInUse
-            case .mapFull, .failed, .ioError, .fenced, .cancelled, .unsupportedLibrary, .needsConversion:
+            case .mapFull, .failed, .fenced, .cancelled, .unsupportedLibrary, .needsConversion:
                 .directoryNotUsable
             default: .damagedStore
             }
