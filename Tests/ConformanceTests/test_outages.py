@@ -74,6 +74,27 @@ def tear(server, value):
     raise AssertionError(f"the value is not in the log of {server.name}")
 
 
+def test_repair_leaves_a_sole_voters_torn_group_to_the_next_start(cluster):
+    voter, *others = cluster.start()
+    change(voter, "remove", *(other.number for other in others))
+    value = os.urandom(65536)
+    with kazoo(voter) as client:
+        client.create("/key", b"acknowledged")
+        client.set("/key", value)
+        voter.kill()
+    for other in others:
+        other.kill()
+    tear(voter, value)
+    segments = {path: path.read_bytes() for path in (voter.data / "log").glob("log-*")}
+    assert "is torn" in aviaryctl("repair", voter.data, status=(0, 74))
+    assert segments == {path: path.read_bytes() for path in (voter.data / "log").glob("log-*")}
+    cluster.start(voter)
+    with kazoo(voter) as client:
+        assert client.get("/key")[0] == b"acknowledged"
+    assert voter.stop() == 0
+    aviaryctl("verify", voter.data)
+
+
 def test_a_slot_torn_on_two_disks_is_discarded_once_every_voter_has_answered(cluster):
     leader = cluster.start().leader()
     follower, absent = cluster.followers()
