@@ -68,7 +68,7 @@ extension ReplicaEngine {
         return "the leases are being changed"
     }
 
-    /// Everybody who is listed, votes or is connected, by rising number.
+    /// All servers that are listed, vote or are connected, in ascending order of ID.
     package var serverStates: [ServerState] {
         let list = servers
         let voting = consensus.memberships.flatMap(\.membership.voters)
