@@ -3,6 +3,7 @@
 import os
 import shutil
 import struct
+import subprocess
 import urllib.error
 import urllib.request
 
@@ -11,7 +12,7 @@ import pytest
 from support.clients import kazoo
 from support.cluster import Cluster, Replica
 from support.control import aviaryctl
-from support.server import free_ports, wait_until
+from support.server import Aviary, free_ports, wait_until
 from test_reconfig import arrive, begin, change, entry, wait_for_health, write
 
 BLOCK = 4096
@@ -249,3 +250,36 @@ def test_loss_of_quorum_is_reported_everywhere(cluster):
     cluster.start(two)
     one.wait_for_output("server is ready", seconds=30)
     assert http(port, "/readyz")[0] == 200
+
+
+FAILING_SYNC = r"""
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+int fdatasync(int descriptor) {
+    char link[64], path[4096] = {0};
+    snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
+    if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, "znodes.mdb") && !access(getenv("FAULT"), F_OK)) {
+        errno = EIO;
+        return -1;
+    }
+    return syscall(SYS_fdatasync, descriptor);
+}
+"""
+
+
+def test_a_store_whose_writes_fail_with_eio_is_rebuilt(tmp_path):
+    library, fault = tmp_path / "failing-sync.so", tmp_path / "fault"
+    subprocess.run(["gcc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=FAILING_SYNC, text=True, check=True)
+    with Aviary(tmp_path / "server") as server:
+        server.start(environment={"LD_PRELOAD": str(library), "FAULT": str(fault)})
+        write(server, "/before")
+        fault.touch()
+        assert "Input/output error" in aviaryctl("snapshot", server.data, status=tuple(range(1, 128)))
+        assert server.process.wait(30) == 74
+        server.start().wait_for_output("failed with an I/O error; the store was rebuilt")
+        assert "before" in write(server, "/after")

@@ -63,3 +63,15 @@ struct StoreDeathsTests {
         #expect(!life.areTooMany)
     }
 }
+
+extension StoreDeathsTests {
+    @Test("record an I/O error for one start, after which all pages are checked")
+    func ioError() {
+        let life = next()
+        life.lifeBegins()
+        life.recordIOError()
+        life.damageWasFound()
+        #expect(next().takeIOError())
+        #expect(!next().takeIOError() && next().areTooMany)
+    }
+}

@@ -32,6 +32,8 @@ package final class StoreDeaths: Sendable {
     private static let weightBeforeCheckpoint = 4
     private static let weight = 1
     private static let weightMax = 8
+    /// Records an I/O error. Versions 0.1 and 0.2 read it as `weightMax`.
+    private static let weightOfIOError = 100
 
     /// Reads what is noted in a store's directory. A file that cannot be read notes nothing.
     package init(in directory: FilePath, fileSystem: any FileSystem) {
@@ -39,7 +41,9 @@ package final class StoreDeaths: Sendable {
         self.fileSystem = fileSystem
         let bytes = (try? fileSystem.readFile(path, byteCountMax: Self.byteCountMax)) ?? []
         let digits = String(decoding: bytes.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
-        state = Mutex(State(earlier: min(max(Int(digits) ?? 0, 0), Self.weightMax)))
+        let number = max(Int(digits) ?? 0, 0)
+        let hadIOError = (Self.weightOfIOError...Self.weightOfIOError + Self.weightBeforeCheckpoint).contains(number)
+        state = Mutex(State(earlier: hadIOError ? Self.weightOfIOError : min(number, Self.weightMax)))
     }
 
     /// All pages must be read before they are mapped.
@@ -57,7 +61,17 @@ package final class StoreDeaths: Sendable {
     package func pagesAreInOrder() { change { $0.earlier = 0 } }
 
     /// Something is damaged: the next start must look, however this life ends.
-    package func damageWasFound() { change { $0.earlier = Self.weightMax } }
+    package func damageWasFound() { change { $0.earlier = max($0.earlier, Self.weightMax) } }
+
+    /// The disk fails writes to this file, so the next start must rebuild it even if all its pages can be read.
+    package func recordIOError() { change { $0.earlier = Self.weightOfIOError } }
+
+    /// Whether an I/O error was recorded. The record is cleared, so that a start after a failed rebuild tries the old file again.
+    package func takeIOError() -> Bool {
+        guard state.withLock({ $0.earlier == Self.weightOfIOError }) else { return false }
+        change { $0.earlier = Self.weightMax }
+        return true
+    }
 
     /// The file is closed: no death.
     package func lifeEnds() { change { $0.own = 0 } }

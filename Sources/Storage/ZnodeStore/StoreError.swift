@@ -14,6 +14,8 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
         case mapFull
         /// The system failed to read or write. The state before is whole; the call may be made again.
         case failed
+        /// The disk reported an I/O error for the store's file. The state before is intact.
+        case ioError
         /// The last write of a commit failed: the state is the one before it or the one after it, whole in either case,
         /// and the store takes no more writes until it is opened again.
         case fenced
@@ -61,6 +63,7 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
         case .outOfSpace: "free space on the file system, or enlarge it; it is tried again"
         case .mapFull: "open the store with more address space"
         case .failed: "look at the kernel's log; it may be tried again"
+        case .ioError: "check the disk and the kernel log"
         case .fenced: "restart this process; the log replays what is missing"
         case .damaged: StoreError.rebuildRemedy
         case .damagedSnapshot: "use another snapshot"
@@ -87,6 +90,7 @@ extension StoreError {
         case .fatal: kind = .fenced
         case .notAnEnvironment: kind = .notAStore
         case .system(let code) where StoreError.spaceCodes.contains(code): kind = .outOfSpace
+        case .system(let code) where StoreError.unreadableCodes.contains(code): kind = .ioError
         default: kind = error.kind.meansDamage ? .damaged : .failed
         }
         self.init(kind, error.path, "\(error.operation): \(error.kind.text)")

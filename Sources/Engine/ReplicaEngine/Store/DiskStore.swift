@@ -14,6 +14,8 @@ package final class DiskStore: EngineStore {
     private let path: FilePath
     private let options: ZnodeStoreOptions
     private let deaths: StoreDeaths
+    /// Whether the last checkpoint failed with an I/O error.
+    private let hadIOError = Atomic(false)
 
     /// Opens the store of a data directory, or makes an empty one.
     ///
@@ -32,6 +34,7 @@ package final class DiskStore: EngineStore {
         path = directory.storePath
         self.options = options
         deaths = StoreDeaths(in: path, fileSystem: fileSystem)
+        if deaths.takeIOError() { throw EngineError(.damagedStore, "\(path): a checkpoint failed with an I/O error") }
         let isSuspect = deaths.areTooMany
         if isSuspect { options.pagesCheckedByteCountMax = .max }
         deaths.lifeBegins()
@@ -57,11 +60,14 @@ package final class DiskStore: EngineStore {
         do throws(StoreError) {
             try store.writeCheckpoint(delta)
             deaths.checkpointWasWritten()
+            hadIOError.store(false, ordering: .relaxed)
         } catch {
+            // A single I/O error may be a short write on a disk that had free space again when it was checked.
+            let isIOError = error.kind == .ioError
+            let isRepeated = hadIOError.exchange(isIOError, ordering: .relaxed) && isIOError
             var failure = MaintenanceFailure(error)
-            // LMDB also reports a short write on a full disk as EIO, so that error must be retried.
-            failure.isPermanent = error.provesDamage || error.kind == .fenced
-            if failure.isPermanent { deaths.damageWasFound() }
+            failure.isPermanent = error.provesDamage || error.kind == .fenced || isRepeated
+            if isRepeated { deaths.recordIOError() } else if failure.isPermanent { deaths.damageWasFound() }
             throw failure
         }
     }
@@ -139,6 +145,7 @@ package final class DiskStore: EngineStore {
             // The deaths were those of another file.
             deaths.pagesAreInOrder()
             deaths.lifeBegins()
+            hadIOError.store(false, ordering: .relaxed)
             let made = try ZnodeStore.open(path, options: options)
             opened.withLock { $0 = made }
         } catch {
@@ -183,7 +190,7 @@ package final class DiskStore: EngineStore {
 }
 
 extension MaintenanceFailure {
-    fileprivate init(_ error: StoreError) { self.init(error.description, isOutOfSpace: error.isOutOfSpace) }
+    init(_ error: StoreError) { self.init(error.description, isOutOfSpace: error.isOutOfSpace) }
 }
 
 extension EngineError {
@@ -194,7 +201,7 @@ extension EngineError {
             case .outOfSpace: .diskFull
             case .newerVersion: .newerVersion
             case .inUse: .directoryInUse
-            case .mapFull, .failed, .fenced, .cancelled, .unsupportedLibrary, .needsConversion:
+            case .mapFull, .failed, .ioError, .fenced, .cancelled, .unsupportedLibrary, .needsConversion:
                 .directoryNotUsable
             default: .damagedStore
             }

@@ -2,6 +2,7 @@ internal import CoreTypes
 internal import LMDB
 internal import PosixIO
 internal import Synchronization
+internal import SystemPackage
 package import ZnodeTree
 
 extension ZnodeStore {
@@ -83,14 +84,25 @@ extension ZnodeStore {
         return writer.counts
     }
 
-    /// LMDB reports a write that came out short as EIO: with a full disk that is lack of space.
+    /// LMDB reports a short write as EIO, so a full disk or an exhausted quota must be ruled out first.
     private func classified(_ error: StoreError) -> StoreError {
-        guard error.kind == .failed, let free = try? fileSystem.freeByteCount(directory),
-            free < ZnodeStore.freeByteCountMin
-        else { return error }
+        guard error.kind == .failed || error.kind == .ioError, isOutOfSpace else { return error }
         var classified = error
         classified.kind = .outOfSpace
         return classified
+    }
+
+    /// A quota does not show in the free space of the file system, but it fails the write of a small file.
+    private var isOutOfSpace: Bool {
+        if let free = try? fileSystem.freeByteCount(directory), free < ZnodeStore.freeByteCountMin { return true }
+        let (probe, bytes) = (directory.appending("space-probe"), [UInt8](repeating: 1, count: 65_536))
+        defer { try? fileSystem.remove(probe) }
+        do throws(FileError) {
+            try unsafe fileSystem.replaceFile(probe, with: bytes.span.bytes)
+            return false
+        } catch {
+            return error.isOutOfSpace
+        }
     }
 
     /// Rows, some 50 us of work, after which others may run: a thread on this one's processor, however urgent, may otherwise
