@@ -233,6 +233,20 @@ struct ClusterTests {
         #expect(reader.has("/seen"))
     }
 
+    @Test("a client that disconnects in the iteration in which it asked for a session blocks no later sync")
+    func syncAfterEarlyDisconnect() throws {
+        let cluster = try TestCluster.serving()
+        for replica in cluster.replicas {
+            let engine = try #require(replica.engine)
+            let probe = engine.makeAttachment(for: replica)
+            _ = engine.openSession(probe, timeoutMilliseconds: 10_000, password: EngineDriver.password)
+            engine.detach(probe)
+            replica.sync(1)
+            cluster.wait("the sync") { replica.replies == ["sync 1"] }
+            cluster.wait("the batch is released") { engine.status.pendingByteCount == 0 }
+        }
+    }
+
     @Test("a sync is told before a write that was submitted behind it, however late the leader's answer is")
     func syncBeforeWrite() throws {
         let cluster = try TestCluster.serving()

@@ -87,7 +87,9 @@ extension ReplicaEngine {
         watches.removeAll(of: attachment)
         barriers.remove(of: attachment)
         sessions.detach(attachment)
+        // No session event will complete its open or attach command, which may still be in this iteration's batch.
         forwarder.outstanding.forgetAttaching(attachment)
+        _ = proposals.current.complete(attachment, 0)
     }
 
     /// Calls `barrierReached` of the attachment's gateway once everything accepted here before this call is applied here
