@@ -93,13 +93,6 @@ let engine: [Target] = [
             "PosixIO", "ReplicaEngine", system,
         ],
         path: "Sources/Engine/DirectoryTools", swiftSettings: strict),
-    .target(
-        name: "Simulation",
-        dependencies: [
-            "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO",
-            "DurableLog", "SnapshotFile", "ReplicaEngine", system,
-        ],
-        path: "Sources/Engine/Simulation", swiftSettings: strict),
 ]
 
 let network: [Target] = [
@@ -119,6 +112,13 @@ let network: [Target] = [
         name: "Clustering",
         dependencies: ["CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", logging],
         path: "Sources/Network/Clustering", swiftSettings: house),
+    .target(
+        name: "Simulation",
+        dependencies: [
+            "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO",
+            "DurableLog", "SnapshotFile", "ReplicaEngine", "Clustering", logging, system,
+        ],
+        path: "Sources/Engine/Simulation", swiftSettings: strict),
     .target(
         name: "PeerTransport",
         dependencies: [

@@ -1,3 +1,4 @@
+import CoreTypes
 import Testing
 
 @testable import Simulation
@@ -89,6 +90,26 @@ struct WorldTests {
         options.clientCount = 2
         let report = World(options).run()
         #expect(report.failure == nil, "\(report)")
+    }
+
+    @Test("a single server, standalone or the only member, keeps every promise", arguments: 1...4)
+    func singleServer(seed: UInt64) {
+        var options = options(seed, steps: 2_000)
+        options.voterCount = 1
+        let report = World(options).run()
+        #expect(report.failure == nil && report.counters.writesAnswered > 0, "\(report)")
+    }
+
+    @Test("a standalone server that was restored at slot 2^40 grows into a cluster")
+    func growth() throws {
+        let worlds = (1...100).lazy.map { seed in
+            var options = self.options(seed, steps: 2_000)
+            options.isGrowing = true
+            return World(options)
+        }
+        let report = try #require(worlds.first { $0.origin.kind == .standalone && $0.origin.restoredSlot.rawValue > 0 })
+            .run()
+        #expect(report.failure == nil && report.counters.standalonesGrown == 1, "\(report)")
     }
 
     @Test("five replicas, and one that has no vote")

@@ -21,9 +21,9 @@ struct RunCommand: ParsableCommand {
 
     @Option(help: "How many seeds.") var seeds: UInt64 = 20
     @Option(help: "The first of them.") var firstSeed: UInt64 = 1
-    @Option(help: "Replicas that vote.") var replicas = 3
+    @Option(help: "Replicas that vote. A single one is standalone in most seeds.") var replicas = 3
     @Option(help: "Replicas that do not.") var observers = 0
-    @Flag(help: "The first replica votes alone at the beginning.") var growing = false
+    @Flag(help: "The first replica starts standalone or as the sole voter.") var growing = false
     @Flag(help: "Servers join, leave and change roles all the time; leases come and go.") var changing = false
     @Option(help: "Clients for each replica.") var clients = 2
     @Option(help: "Events of the phase in which things go wrong.") var steps = 20_000

@@ -66,6 +66,8 @@ start_simulation() {
         "$simulate --first-seed $((first + 250)) --seeds 250" \
         "$simulate --mutant all --first-seed 5021" \
         "$simulate --growing --first-seed $first --seeds 50" \
+        "$simulate --replicas 1 --first-seed $first --seeds 30" \
+        "$simulate --replicas 1 --observers 1 --first-seed $first --seeds 20" \
         ".build/release/decoder-inputs 2000000"
 }
 

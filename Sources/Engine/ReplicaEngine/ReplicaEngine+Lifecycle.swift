@@ -11,19 +11,20 @@ extension ReplicaEngine {
     /// - Parameters:
     ///   - path: the data directory; made if it is missing.
     ///   - openStore: gives the store of the directory.
-    ///   - rebuildStore: makes it anew when it is damaged.
+    ///   - closedStore: rebuilds it if it is corrupt or missing.
+    ///   - observer: also sees the slots that are replayed.
     ///   - wake: called by the engine's other threads when the driver should call `processCompletions`. It must not
     ///     block.
     /// - Throws: `EngineError`, and then nothing is open and nothing was deleted.
     package static func open(
         _ path: FilePath, options: EngineOptions, fileSystem: any FileSystem = RealFileSystem(),
         openStore: @escaping (DataDirectory) throws(EngineError) -> any EngineStore,
-        rebuildStore: StoreRebuild.Function? = nil,
+        closedStore: (any ClosedStore)? = nil, observer: (any ApplyObserver)? = nil,
         wallClock: @escaping @Sendable () -> WallClockTime = { WallClock.now }, wake: @escaping @Sendable () -> Void
     ) throws(EngineError) -> ReplicaEngine {
         try EngineOpening(
-            path: path, options: options, fileSystem: fileSystem, openStore: openStore, rebuildStore: rebuildStore,
-            wallClock: wallClock, wake: wake
+            path: path, options: options, fileSystem: fileSystem, openStore: openStore, closedStore: closedStore,
+            observer: observer, wallClock: wallClock, wake: wake
         ).open()
     }
 
@@ -38,9 +39,7 @@ extension ReplicaEngine {
             openStore: { directory throws(EngineError) in
                 try DiskStore(directory, byteCountMax: options.storeByteCountMax)
             },
-            rebuildStore: { directory, identity, cause throws(EngineError) in
-                try StoreRebuild(directory, identity).run(cause)
-            }, wake: onProgress)
+            closedStore: ClosedDiskStore(), wake: onProgress)
     }
 
     /// Takes a snapshot that holds all writes acknowledged so far.
@@ -61,8 +60,8 @@ extension ReplicaEngine {
         checkpointer.startDueWork(self)
     }
 
-    /// Replaces a store that is corrupt, or differs from those of the other replicas, with a peer's snapshot. A replica without
-    /// peers stops, and rebuilds the store at its next start.
+    /// Replaces a store that is corrupt, or differs from those of the other replicas, with a peer's snapshot. A standalone
+    /// server or a sole voter stops, and rebuilds the store at its next start.
     ///
     /// - Parameter reason: for the operator.
     package func storeFailed(_ reason: String) { if stopReason == nil { receiver.repair(reason, self) } }

@@ -51,14 +51,14 @@ extension ReplicaEngine {
             freshness.note(
                 applied: appliedSlot, announced: consensus.announcedThrough, confirmed: consensus.confirmedTick)
         }
-        // A removed server votes until the newest membership is active.
-        if consensus.memberships.count == 1 { membership.removed.tick(now: now, nextSlot: appliedSlot.next) }
+        membership.removed.tick(now: now, nextSlot: appliedSlot.next, memberships: consensus.memberships)
         sessions.reportTouches(self)
         reportClock()
         reports.tick(self)
         digests.tick(self)
         admission.tick(self)
         leaderPolicy.stepDownIfUnfit(self)
+        forwarder.releaseCompleted(self)
         forwarder.tick(now: now, isLeading: isLeading)
         receiver.tick(self)
         snapshotSender.tick(self)

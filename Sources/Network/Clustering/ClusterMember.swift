@@ -54,10 +54,11 @@ package final class ClusterMember {
     ///   - configured: this replica is among them.
     ///   - state: what the data directory says; see `DataDirectory.prepareMember`.
     ///   - isInitializing: an operator vouches that there was no cluster before.
+    ///   - clusterID: for a cluster that this replica bootstraps; nil for a random one.
     ///   - openEngine: called once, when it is known what cluster the replica belongs to.
     package init(
         configured: ConfiguredMembers, terms: Terms = Terms(), state: DirectoryState, isInitializing: Bool = false,
-        logger: Logger,
+        clusterID: ClusterID? = nil, logger: Logger,
         openEngine: @escaping (ReplicationOptions) throws -> ReplicaEngine
     ) throws(EngineError) {
         self.configured = configured
@@ -80,7 +81,7 @@ package final class ClusterMember {
         var random = SystemRandomNumberGenerator()
         formation = Formation(
             own: identity, configured: configured, base: state.base, founding: founding, alone: alone,
-            drawn: ClusterID(Identifier128(using: &random)), isInitializing: isInitializing)
+            drawn: clusterID ?? ClusterID(Identifier128(using: &random)), isInitializing: isInitializing)
         if let servers = terms.servers { noteAddresses(of: servers) }
     }
 
@@ -375,4 +376,13 @@ package protocol PeerNetwork: PeerOutbox {
 
     /// Other servers belong to the cluster now, or are elsewhere.
     func follow(_ addresses: [ReplicaID: PeerAddress])
+}
+
+extension ReplicaIdentity {
+    /// Whether a new connection from this directory replaces an established one with the same server ID.
+    ///
+    /// A newer connection from the same data directory replaces the older one, whose end may not have been noticed. One from
+    /// another directory must wait for that end, which the kernel detects within seconds. Otherwise two processes with the same
+    /// server ID would keep disconnecting each other, and the leader would give the healthy one's vote away.
+    package func replacesConnection(of established: ReplicaIdentity) -> Bool { self == established }
 }

@@ -271,17 +271,15 @@ package final class PeerTransport {
 
     /// A peer has proved who it is.
     ///
-    /// A newer connection from the same data directory replaces the older one, whose end may not have been noticed. One from
-    /// another directory must wait for that end, which the kernel detects within seconds. Otherwise two processes with the same
-    /// server ID would keep disconnecting each other, and the leader would give the healthy one's vote away.
-    ///
     /// - Returns: why it is not welcome; nil if it is.
     func welcome(_ connection: PeerConnection, _ facts: PeerFacts) -> String? {
         unproven.removeAll { $0 === connection }
         guard let delegate else { return "the replica stops" }
         let peer = peer(facts.identity.replica) ?? add(facts.identity.replica)
         if let older = peer.connection {
-            if older.phase == .established, older.facts?.identity != facts.identity {
+            if older.phase == .established, let holder = older.facts,
+                !facts.identity.replacesConnection(of: holder.identity)
+            {
                 return "duplicate server ID \(peer.replica.rawValue): it is in use by the server at \(older.endpoint); "
                     + "stop one of the two, or give it another myid"
             }

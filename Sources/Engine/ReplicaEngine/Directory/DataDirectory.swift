@@ -174,7 +174,7 @@ package final class DataDirectory: Sendable {
 
     /// The copy comes first. So it is never older than the identity, and who reads it takes up what the directory was about
     /// to be: everything that an identity vouches for is durable before either file is written.
-    func write(_ state: DirectoryState) throws(EngineError) {
+    package func write(_ state: DirectoryState) throws(EngineError) {
         try replace(identityCopyPath, with: state)
         try replace(identityPath, with: state)
     }
@@ -260,12 +260,20 @@ package final class DataDirectory: Sendable {
     package static func prepareMember(
         _ replica: ReplicaID, directory: String, logDirectory: String?
     ) throws(EngineError) -> DirectoryState {
-        let directory = try DataDirectory.toServe(
-            FilePath(directory), logDirectory: logDirectory.map { FilePath($0) }, incarnation: nil,
-            fileSystem: RealFileSystem())
-        defer { directory.release() }
         var random = SystemRandomNumberGenerator()
-        return try directory.prepareMember(replica, using: &random)
+        return try prepareMember(
+            replica, at: FilePath(directory), logDirectory: logDirectory.map { FilePath($0) },
+            fileSystem: RealFileSystem(), using: &random)
+    }
+
+    /// The same on any file system.
+    package static func prepareMember(
+        _ replica: ReplicaID, at path: FilePath, logDirectory: FilePath?, fileSystem: any FileSystem,
+        using generator: inout some RandomNumberGenerator
+    ) throws(EngineError) -> DirectoryState {
+        let directory = try toServe(path, logDirectory: logDirectory, incarnation: nil, fileSystem: fileSystem)
+        defer { directory.release() }
+        return try directory.prepareMember(replica, using: &generator)
     }
 
     /// The identity of a member of a cluster, once it has one.

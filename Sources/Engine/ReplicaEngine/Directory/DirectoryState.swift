@@ -203,7 +203,9 @@ package struct DirectoryIdentity: Equatable, Sendable {
     /// Whether no other member has a vote. Found out from the log, and not in the file.
     package var isStillOnlyVoter = false
 
-    init(cluster: ClusterID, incarnation: Incarnation, replica: ReplicaID, foundingMembers: Membership? = nil) {
+    package init(
+        cluster: ClusterID, incarnation: Incarnation, replica: ReplicaID, foundingMembers: Membership? = nil
+    ) {
         self.cluster = cluster
         self.incarnation = incarnation
         self.replica = replica

@@ -61,12 +61,13 @@ final class SnapshotReceiver {
     }
 
     /// Whether there is a peer that could replace a failed store.
-    func canRepair(_ engine: ReplicaEngine) -> Bool { nextPeer(after: .none, engine) != nil }
+    /// A sole voter must not depend on its observers, which may be down or may need a snapshot from it.
+    func canRepair(_ engine: ReplicaEngine) -> Bool { engine.voters != [engine.options.replica] }
 
     /// See `ReplicaEngine.storeFailed`.
     func repair(_ reason: String, _ engine: ReplicaEngine) {
         let leader = engine.forwarder.leader
-        guard let other = nextPeer(after: leader, engine) else { return engine.stop(reason) }
+        guard canRepair(engine), let other = nextPeer(after: leader, engine) else { return engine.stop(reason) }
         guard !isRepairing else { return }
         engine.counters.maintenanceTrouble = "\(reason); it is replaced by a snapshot of another replica"
         engine.counters.storeRepairs += 1

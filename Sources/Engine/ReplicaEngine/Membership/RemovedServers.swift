@@ -53,9 +53,10 @@ struct RemovedServers {
         }
     }
 
-    /// Ends the grace periods that are over.
-    mutating func tick(now: Tick, nextSlot: Slot) {
+    /// Ends the grace periods that are over. A removed server votes until the memberships that include it have ended.
+    mutating func tick(now: Tick, nextSlot: Slot, memberships: [ScheduledMembership]) {
         for (replica, entry) in entries where entry.firstWithheldSlot == nil && now >= entry.deadline {
+            guard memberships.allSatisfy({ $0.membership.index(of: replica) == nil }) else { continue }
             entries[replica]?.firstWithheldSlot = nextSlot
         }
     }

@@ -4,7 +4,6 @@ package import DurableLog
 internal import PosixIO
 internal import SnapshotFile
 internal import SystemPackage
-internal import ZnodeStore
 internal import ZnodeTree
 
 /// Opens a directory: lock, store, log, replay, lead.
@@ -22,8 +21,9 @@ struct EngineOpening {
     let options: EngineOptions
     let fileSystem: any FileSystem
     let openStore: (DataDirectory) throws(EngineError) -> any EngineStore
-    /// Makes the store anew, and says how; nil where the store cannot be.
-    let rebuildStore: StoreRebuild.Function?
+    /// Nil if the store cannot be rebuilt.
+    let closedStore: (any ClosedStore)?
+    let observer: (any ApplyObserver)?
     let wallClock: @Sendable () -> WallClockTime
     let wake: @Sendable () -> Void
     private let progress = WakeSignal()
@@ -32,14 +32,15 @@ struct EngineOpening {
     init(
         path: FilePath, options: EngineOptions, fileSystem: any FileSystem,
         openStore: @escaping (DataDirectory) throws(EngineError) -> any EngineStore,
-        rebuildStore: StoreRebuild.Function?, wallClock: @escaping @Sendable () -> WallClockTime,
-        wake: @escaping @Sendable () -> Void
+        closedStore: (any ClosedStore)?, observer: (any ApplyObserver)?,
+        wallClock: @escaping @Sendable () -> WallClockTime, wake: @escaping @Sendable () -> Void
     ) {
         self.path = path
         self.options = options
         self.fileSystem = fileSystem
         self.openStore = openStore
-        self.rebuildStore = rebuildStore
+        self.closedStore = closedStore
+        self.observer = observer
         self.wallClock = wallClock
         self.wake = wake
     }
@@ -105,13 +106,13 @@ struct EngineOpening {
         _ directory: DataDirectory, _ known: DirectoryIdentity?, notices: [String]
     ) throws(EngineError) -> ReplicaEngine {
         do throws(EngineError) {
-            if known != nil, rebuildStore != nil, !ZnodeStore.isThere(in: directory.storePath, fileSystem) {
+            if known != nil, closedStore?.exists(in: directory) == false {
                 throw EngineError(.damagedStore, "the store's file was missing from \(directory.storePath)")
             }
-            return try open(directory, known, notices: notices, endsInstallation: rebuildStore != nil)
+            return try open(directory, known, notices: notices, endsInstallation: closedStore != nil)
         } catch {
-            guard error.kind == .damagedStore, let known, let rebuildStore else { throw error }
-            let notice = try rebuildStore(directory, known, error)
+            guard error.kind == .damagedStore, let known, let closedStore else { throw error }
+            let notice = try StoreRebuild(directory, known, store: closedStore).run(error)
             return try open(directory, known, notices: notices + [notice], endsInstallation: false)
         }
     }
@@ -274,7 +275,7 @@ struct EngineOpening {
         log.submit()
         while log.durableSequence < sequence {
             if log.failure != nil { throw .failed }
-            if options.log.runsOwnThreads { progress.wait() } else { log.stepWriter() }
+            if log.isStuckOnFullDisk(progress, options.log), log.durableSequence < sequence { throw .noSpace }
         }
     }
 
@@ -350,6 +351,7 @@ struct EngineOpening {
         } catch {
             throw EngineError(.damagedStore, "the store could not be read while the log was replayed: \(error)")
         }
+        observer?.applied(slot, proposal: bytes.bytes, lastZxid: tree.lastZxid, output: output)
     }
 
     // MARK: Engine
@@ -383,6 +385,7 @@ struct EngineOpening {
             nextSessionNumber: nextSessionNumber, replay: report)
         parts.replay.openNanoseconds = MonotonicClock.nanoseconds - startNanoseconds
         let engine = ReplicaEngine(parts)
+        engine.observer = observer
         engine.shared.withLock { engine.membership.adopt($0, recovered: recovered, engine) }
         engine.checkpointer.replaceMissingSnapshot(logBase: recovered.baseSlot)
         directory.archiveIdentity(with: log)
@@ -435,11 +438,26 @@ extension ReplicaEngine {
         log.submit()
         while !isProposing {
             if let failure = log.failure { throw EngineError(.directoryNotUsable, "\(failure)") }
-            if options.log.runsOwnThreads { progress.wait() } else { log.stepWriter() }
+            let isStuck = log.isStuckOnFullDisk(progress, options.log)
             takeDurable()
             step { $0.applied(through: appliedSlot, into: &$1) }
             log.submit()
+            guard isStuck, !isProposing else { continue }
+            throw EngineError(
+                .diskFull,
+                "\(directory.logPath): cannot write the transaction log: the disk is full; free some space and start again"
+            )
         }
+    }
+}
+
+extension DurableLog {
+    /// Waits for the next write.
+    ///
+    /// - Returns: true if none came, and the disk is full.
+    fileprivate func isStuckOnFullDisk(_ progress: WakeSignal, _ options: LogOptions) -> Bool {
+        let hasWritten = options.runsOwnThreads ? progress.wait(nanoseconds: 5_000_000_000) : stepWriter()
+        return !hasWritten && status.isShortOfSpace
     }
 }
 

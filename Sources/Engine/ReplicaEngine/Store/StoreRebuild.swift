@@ -3,7 +3,6 @@ internal import DurableLog
 internal import PosixIO
 internal import SnapshotFile
 internal import SystemPackage
-internal import ZnodeStore
 
 /// Makes the store of a data directory anew, from the newest snapshot that is whole and the log after it.
 ///
@@ -17,22 +16,23 @@ internal import ZnodeStore
 /// Crash safety: the new file is made beside the old one, which is renamed only once the new one is whole and durable,
 /// and never over another one. A crash between the two renames leaves no store; the next start does the same once more.
 package struct StoreRebuild {
-    package typealias Function = (
-        DataDirectory, DirectoryIdentity, EngineError
-    ) throws(EngineError) -> String
-
     private let directory: DataDirectory
     private let identity: DirectoryIdentity
     /// Other voters can supply what this directory lacks.
     private var hasOtherVoters: Bool { !identity.hasVotedAlone }
     private let snapshots: SnapshotDirectory
+    private let store: any ClosedStore
     /// Only says whether it can be done.
     private let isTrial: Bool
 
-    /// - Parameter isTrial: changes nothing, and throws if there is no way.
+    /// - Parameters:
+    ///   - store: nil for the directory's LMDB file.
+    ///   - isTrial: changes nothing, and throws if there is no way.
     package init(
-        _ directory: DataDirectory, _ identity: DirectoryIdentity, isTrial: Bool = false
+        _ directory: DataDirectory, _ identity: DirectoryIdentity, store: (any ClosedStore)? = nil,
+        isTrial: Bool = false
     ) {
+        self.store = store ?? ClosedDiskStore()
         self.isTrial = isTrial
         self.directory = directory
         self.identity = identity
@@ -96,12 +96,10 @@ package struct StoreRebuild {
     /// An empty store takes the place of the old one, so that nobody takes the directory for damaged.
     private func beginStore(_ cause: EngineError) throws(EngineError) -> FilePath? {
         if isTrial { return nil }
-        do throws(StoreError) {
-            let aside = try ZnodeStore.setAside(in: directory.storePath)
-            _ = try ZnodeStore.open(directory.storePath)
-            return aside
+        do throws(MaintenanceFailure) {
+            return try store.replace(in: directory, with: nil)
         } catch {
-            throw EngineError(.directoryNotUsable, "\(cause); the store could not be set aside: \(error)")
+            throw EngineError(.directoryNotUsable, "\(cause); the store could not be set aside: \(error.message)")
         }
     }
 
@@ -139,14 +137,13 @@ package struct StoreRebuild {
         }
         guard let log = wholeLog(after: slot, reaching: highest, &obstacles) else { return nil }
         if isTrial { return "" }
-        do throws(StoreError) {
-            let restored = try ZnodeStore.restore(in: directory.storePath, from: reader, keepsOld: true)
-            return notice("\(path) and the log after it", log, restored.aside)
+        do throws(MaintenanceFailure) {
+            return notice("\(path) and the log after it", log, try store.replace(in: directory, with: reader))
         } catch {
-            guard error.kind == .damagedSnapshot else {
-                throw EngineError(.directoryNotUsable, "the store could not be rebuilt from \(path): \(error)")
+            guard error.isPermanent else {
+                throw EngineError(.directoryNotUsable, "the store could not be rebuilt from \(path): \(error.message)")
             }
-            obstacles.append(error.description)
+            obstacles.append(error.message)
             return nil
         }
     }
@@ -204,10 +201,10 @@ package struct StoreRebuild {
     /// How far slots are known to exist without the log. Reads the pages of the old store.
     private func highestKnownSlot(_ cause: EngineError) throws(EngineError) -> Slot {
         let named = (try? snapshots.slots().first) ?? .none
-        do throws(StoreError) {
-            return max(named, try ZnodeStore.checkpointSlot(in: directory.storePath) ?? .none)
+        do throws(MaintenanceFailure) {
+            return max(named, try store.checkpointSlot(in: directory) ?? .none)
         } catch {
-            throw EngineError(.directoryNotUsable, "\(cause); the old store could not be looked at: \(error)")
+            throw EngineError(.directoryNotUsable, "\(cause); the old store could not be looked at: \(error.message)")
         }
     }
 }

@@ -25,17 +25,19 @@ package struct SlotAgreement: Sendable {
         var applied: Slot
     }
 
-    /// By slot; the first is slot 0, which has none.
+    /// The slot that the cluster was restored from, or `none`.
+    private let base: Slot
+    /// By slot, from `base`, which has no value.
     private var values: [Value] = [Value()]
     private var states = HashTable<Slot, State>()
     /// One for each replica that runs, by rising replica.
     private var lives: [Life] = []
     private var acknowledged: Zxid = .zero
 
-    package init() {}
+    package init(after base: Slot = .none) { self.base = base }
 
-    /// Slots that somebody applied, from 1 on; there may be holes among them.
-    package var highestSlot: Slot { Slot(rawValue: UInt64(values.count - 1)) }
+    /// Slots that somebody applied, from the base on; there may be holes among them.
+    package var highestSlot: Slot { Slot(rawValue: base.rawValue + UInt64(values.count - 1)) }
 
     // MARK: What replicas do
 
@@ -65,7 +67,11 @@ package struct SlotAgreement: Sendable {
                 "replica \(replica.rawValue) \(known ?? "does not run") and applies slot \(slot.rawValue)")
         }
         lives[life].applied = slot
-        let index = Int(slot.rawValue)
+        guard slot > base else {
+            throw Violation(
+                .slotOrder, "replica \(replica.rawValue) applies slot \(slot.rawValue), before the restored one")
+        }
+        let index = Int(slot.rawValue - base.rawValue)
         while values.count <= index { values.append(Value()) }
         let known = values[index]
         guard let knownChecksum = known.checksum else {
@@ -121,12 +127,12 @@ package struct SlotAgreement: Sendable {
                 "replica \(first.replica.rawValue) ends at slot \(first.applied.rawValue), replica "
                     + "\(life.replica.rawValue) at slot \(life.applied.rawValue)")
         }
-        let index = Int(first.applied.rawValue)
+        let index = Int(max(first.applied, base).rawValue - base.rawValue)
         let last = index < values.count ? values[index].lastZxid : .zero
         if last < acknowledged {
             throw Violation(
                 .acknowledgedStays,
-                "zxid \(acknowledged.rawValue) was acknowledged, and all end at slot \(index) with zxid "
+                "zxid \(acknowledged.rawValue) was acknowledged, and all end at slot \(first.applied.rawValue) with zxid "
                     + "\(last.rawValue)")
         }
         try checkRising(through: index)
@@ -139,7 +145,7 @@ package struct SlotAgreement: Sendable {
             if values[index].lastZxid < highest {
                 throw Violation(
                     .acknowledgedStays,
-                    "after slot \(index) the last zxid is \(values[index].lastZxid.rawValue), and was "
+                    "after slot \(base.rawValue + UInt64(index)) the last zxid is \(values[index].lastZxid.rawValue), and was "
                         + "\(highest.rawValue) before")
             }
             highest = values[index].lastZxid

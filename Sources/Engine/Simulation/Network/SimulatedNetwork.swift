@@ -27,6 +27,7 @@ package struct SimulatedNetwork: Sendable {
         var frame: [UInt8]
         var link: Int
         var connection: UInt64
+        var isReliable = false
     }
 
     private enum Pending: Sendable {
@@ -34,6 +35,8 @@ package struct SimulatedNetwork: Sendable {
         case told(NetworkEvent)
         case clogEnd(link: Int, number: UInt64)
     }
+
+    private static let retransmissionMicroseconds: UInt64 = 200_000
 
     private let replicaCount: Int
     private var options: NetworkOptions
@@ -64,14 +67,23 @@ package struct SimulatedNetwork: Sendable {
 
     /// Sends a frame; what becomes of it is drawn now.
     ///
-    /// - Parameter isUrgent: on a slow link it passes those that wait.
+    /// - Parameters:
+    ///   - isUrgent: on a slow link it passes those that wait.
+    ///   - isReliable: it arrives once unless the connection ends; a partition only delays it.
     package mutating func send(
-        _ frame: [UInt8], from sender: ReplicaID, to receiver: ReplicaID, isUrgent: Bool = false, at now: SimulatedTime
+        _ frame: [UInt8], from sender: ReplicaID, to receiver: ReplicaID, isUrgent: Bool = false,
+        isReliable: Bool = false, at now: SimulatedTime
     ) {
         let link = link(sender, receiver)
         counters.sent += 1
         if connections[link] == 0 {
             counters.unconnected += 1
+        } else if isReliable {
+            links[link].frameCount += 1
+            links[link].lastArrival = max(
+                links[link].lastArrival, now.adding(microseconds: options.delayMicrosecondsMin))
+            let flight = Flight(frame: frame, link: link, connection: connections[link], isReliable: true)
+            queue.push(.flight(flight), at: links[link].lastArrival)
         } else if links[link].isBlocked {
             counters.blocked += 1
         } else if isDrawn(options.lossChance) {
@@ -138,7 +150,7 @@ package struct SimulatedNetwork: Sendable {
                 note(event, at: due)
                 return (due, event)
             case .flight(let flight):
-                guard let event = arrive(flight) else { continue }
+                guard let event = arrive(flight, at: due) else { continue }
                 note(event, at: due)
                 return (due, event)
             }
@@ -146,7 +158,7 @@ package struct SimulatedNetwork: Sendable {
         return nil
     }
 
-    private mutating func arrive(_ flight: Flight) -> NetworkEvent? {
+    private mutating func arrive(_ flight: Flight, at now: SimulatedTime) -> NetworkEvent? {
         let link = flight.link
         if flight.connection != connections[link] {
             links[link].frameCount -= 1
@@ -156,6 +168,10 @@ package struct SimulatedNetwork: Sendable {
         if links[link].isClogged {
             counters.held += 1
             links[link].held.append(flight)
+            return nil
+        }
+        if links[link].isBlocked, flight.isReliable {
+            queue.push(.flight(flight), at: now.adding(microseconds: Self.retransmissionMicroseconds))
             return nil
         }
         links[link].frameCount -= 1

@@ -8,17 +8,19 @@ struct ProposalWatch {
         var checksum: UInt64 = 0
     }
 
-    /// By slot.
+    private let base: Slot
+    /// By slot, from `base`.
     private var proposals: [Proposal] = []
     private var lastInherited = Ballot.none
 
-    init() {}
+    init(after base: Slot) { self.base = base }
 
     /// A leader proposes a value.
     ///
     /// - Returns: true for the first value of another ballot that its ballot proposes again.
     mutating func proposed(_ accept: Accept) -> Bool {
-        let index = Int(accept.slot.rawValue)
+        guard accept.slot > base else { return false }
+        let index = Int(accept.slot.rawValue - base.rawValue)
         while proposals.count <= index { proposals.append(Proposal()) }
         let known = proposals[index]
         guard accept.ballot > known.ballot else { return false }

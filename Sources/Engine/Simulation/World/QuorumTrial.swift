@@ -54,7 +54,7 @@ final class QuorumTrial {
             healthySince = now
             return now > end
         }
-        if let age = server?.engine?.unconfirmedMilliseconds, age <= Self.ageMillisecondsMax,
+        if let engine = server?.engine, engine.unconfirmedMilliseconds ?? 0 <= Self.ageMillisecondsMax,
             now >= healthySince.adding(microseconds: Self.durationMicrosecondsMin)
         {
             world.counters.quorumTrials += 1
@@ -85,7 +85,8 @@ final class QuorumTrial {
                     engine.outage(ageMax: Self.ageMillisecondsMax)?.kind != .undecidedSlot
                 else { return false }
                 return engine.activeMemberships.allSatisfy { membership in
-                    core.count { membership.voterIndex(of: $0.identity) != nil } >= membership.quorumCount
+                    core.count { $0.isStandalone || membership.voterIndex(of: $0.identity) != nil }
+                        >= membership.quorumCount
                 }
             }
     }

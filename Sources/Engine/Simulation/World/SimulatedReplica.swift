@@ -8,7 +8,7 @@ import ZooKeeperWire
 
 /// One replica of a world: its disk, clocks and connections, and the engine while its process lives.
 ///
-/// It is what the engine talks to: link, gateway and observer.
+/// It is the engine's gateway and observer.
 final class SimulatedReplica {
     let place: Int
     /// As of its present directory.
@@ -26,6 +26,18 @@ final class SimulatedReplica {
     /// A change of the servers has left it the only voter, at some time.
     var hasVotedAlone = false
     var id: ReplicaID { identity.replica }
+    /// Its address in the network. It equals the server ID, except for the spare machine.
+    var node: ReplicaID { ReplicaID(rawValue: UInt8(place + 1)) }
+    /// The machine on which `DuplicateServer` runs its process.
+    var isSpare: Bool { place == world.replicas.count }
+    /// Its configuration names no other servers.
+    var isStandalone = false
+    /// The cluster's list when it was given an empty directory; nil for the initial configuration.
+    var configuredServers: ServerList?
+    /// The highest command version that its binary supports.
+    var commandVersionMax = ReplicaEngine.commandVersionMax
+    /// It has opened an engine at least once.
+    var hasOpened = false
     unowned let world: World
     /// Kept from process to process, but for what is to happen to the next calls.
     private(set) var disk = MemoryFileSystem()
@@ -35,12 +47,18 @@ final class SimulatedReplica {
     var hasCorruptLog = false
     /// The applied slot when its store failed or vanished; nil once it has a new one.
     var lostStoreSlot: Slot?
+    var isStoreMissing = false
+    var hasCorruptSnapshot = false
     /// The store's disk: a checkpoint is durable when it is written.
     var base = ModelZnodeBase()
     var clock: SimulatedClock
     let face = ClockFace()
-    /// Nil while the process is dead.
+    /// Nil while the process is dead, or waits for its cluster.
     var engine: ReplicaEngine?
+    /// Nil while the process is dead or standalone.
+    var transport: SimulatedTransport?
+    var isRunning: Bool { engine != nil || transport != nil }
+    var removals = RemovalWatch()
     /// Counts the starts; events of an earlier life mean nothing.
     var life = 0
     var isPaused = false
@@ -80,8 +98,8 @@ final class SimulatedReplica {
     var knownRole = ""
     /// Its first answer to a question for the read index, for a bug that gives no other.
     var readIndex: Slot?
-    /// An earlier state of its disk, for a bug that brings it back.
-    var stale: (image: DiskImage, base: ModelZnodeBase)?
+    /// Its disk at an earlier start.
+    var oldImage: World.Directory?
 
     init(place: Int, identity: ReplicaIdentity, clock: SimulatedClock, world: World) {
         self.place = place
@@ -97,6 +115,19 @@ final class SimulatedReplica {
         disk = MemoryFileSystem(image: image)
         isDiskFailing = false
         if isDiskFull { limitDisk() }
+    }
+
+    func eraseDirectory() {
+        (oldImage, lostStoreSlot, isStoreMissing, hasCorruptSnapshot) = (nil, nil, false, false)
+        losses.removeAll()
+        replaceDisk(DiskImage())
+        try? disk.createDirectory("/data")
+        base = ModelZnodeBase()
+    }
+
+    /// Its line in a list of servers.
+    func entry(isObserver: Bool) -> ServerEntry {
+        ServerEntry(ConfiguredServer(replica: id, host: "h", peerPort: Int(id.rawValue), isObserver: isObserver))
     }
 
     /// Lets hardly anything more be written.
@@ -116,12 +147,8 @@ final class SimulatedReplica {
     }
 }
 
-extension SimulatedReplica: PeerOutbox {
-    func send(_ body: RawSpan, to replica: ReplicaID) {
-        world.send([UInt8](copying: body), from: self, to: replica)
-    }
-
-    func flush() {}
+extension SimulatedReplica: CustomStringConvertible {
+    var description: String { "\(isSpare ? "the duplicate of " : "")replica \(id.rawValue)" }
 }
 
 extension SimulatedReplica: ApplyObserver {
@@ -139,6 +166,7 @@ extension SimulatedReplica: ClientGateway {
 
     func sessionEvent(_ event: SessionEvent) {
         world.trial?.note(event, at: self)
+        world.tenant?.note(event)
         guard let connection = connection(of: event.attachment) else { return }
         world.sessionEvent(event, on: connection)
     }
@@ -162,7 +190,7 @@ extension SimulatedReplica: ClientGateway {
     func congestionChanged(_ isCongested: Bool) {}
     func servingChanged(_ isServing: Bool) {
         if isServing { return world.installed(self) }
-        for connection in connections { world.close(connection) }
+        world.closeConnections(of: self)
     }
 
     func batchEnded() {}

@@ -73,3 +73,25 @@ package final class SimulatedStore: EngineStore {
     package var figures: [(key: String, value: String)] { [] }
     package func close() {}
 }
+
+/// The model of a replica's store while it is closed, for the real `StoreRebuild`.
+struct ClosedModelStore: ClosedStore {
+    unowned let replica: SimulatedReplica
+
+    func exists(in directory: DataDirectory) -> Bool { !replica.isStoreMissing }
+
+    func checkpointSlot(in directory: DataDirectory) -> Slot? {
+        (try? MetaRow.read(from: replica.base.makeReader()))?.appliedSlot
+    }
+
+    func replace(in directory: DataDirectory, with snapshot: SnapshotReader?) throws(MaintenanceFailure) -> FilePath? {
+        do {
+            replica.base = try snapshot.map(ModelSnapshot.read) ?? ModelZnodeBase()
+        } catch {
+            throw MaintenanceFailure("\(error)")
+        }
+        replica.isStoreMissing = false
+        if snapshot != nil { replica.world.counters.storesRebuilt += 1 }
+        return nil
+    }
+}

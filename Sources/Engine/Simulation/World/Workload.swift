@@ -4,12 +4,14 @@ import CoreTypes
 struct Workload {
     private var generator: SplitMix64
     private let plan: WorldPlan
+    private let hasTenant: Bool
     /// Every number is written once.
     private var contentCount: UInt64 = 0
 
     private static let tops = ["/a", "/b", "/q"]
 
-    init(seed: UInt64, plan: WorldPlan) {
+    init(seed: UInt64, plan: WorldPlan, hasTenant: Bool) {
+        self.hasTenant = hasTenant
         generator = SplitMix64(seed: seed)
         self.plan = plan
     }
@@ -69,6 +71,9 @@ struct Workload {
     ///
     /// - Parameter made: znodes whose names the client learned.
     mutating func write(isMulti: Bool, _ paths: inout PathTable, _ made: [PathID]) -> [Action] {
+        if hasTenant, !isMulti, generator.oneIn(12) {
+            return [Action(.create, paths.number(of: Tenant.root), content: content())]
+        }
         guard isMulti else { return [single(&paths, made, mayCheck: false)] }
         return (0..<(1 + generator.index(3))).map { _ in single(&paths, made, mayCheck: true) }
     }

@@ -8,16 +8,6 @@ internal import ReplicaEngine
 /// All replicas run and have clients all the time, members or not: whoever answers must answer rightly. In every second world any
 /// number may vote, and no disk is damaged or lost; in the others at least three are to vote, and one copy of anything may be.
 extension World {
-    /// What every configuration says.
-    var configuredServers: ServerList {
-        ServerList(replicas.map { entry($0, isObserver: $0.place >= options.voterCount) })
-    }
-
-    private func entry(_ replica: SimulatedReplica, isObserver: Bool) -> ServerEntry {
-        ServerEntry(
-            ConfiguredServer(replica: replica.id, host: "h", peerPort: replica.place + 1, isObserver: isObserver))
-    }
-
     func changeServers() {
         guard phase == .safety else { return }
         schedule(.change, after: generator.around([50_000, 500_000, 2_000_000][generator.index(3)]))
@@ -38,7 +28,7 @@ extension World {
         change.replacesAll = true
         change.risksOutage = generator.oneIn(4)
         for (index, replica) in drawn.enumerated() where index < voterCount || generator.oneIn(2) {
-            change.joining.append(entry(replica, isObserver: index >= voterCount).text)
+            change.joining.append(replica.entry(isObserver: index >= voterCount).text)
         }
         for key in [ClusterPolicy.leadersKey, ClusterPolicy.neverLeadKey] {
             change.joining.append("\(key)=" + (generator.oneIn(3) ? "\(1 + generator.index(replicas.count))" : ""))
@@ -59,6 +49,7 @@ extension World {
 
     /// Counts what was changed, when its slot is applied for the first time.
     func noteVoters(of engine: ReplicaEngine) {
+        knownServers = engine.listedServers
         guard engine.voters != knownVoters else { return }
         if !knownVoters.isEmpty { counters.votersChanged += 1 }
         knownVoters = engine.voters

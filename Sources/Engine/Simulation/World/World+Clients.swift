@@ -26,7 +26,10 @@ extension World {
 
     private func act(_ index: Int) {
         let client = clients[index]
-        if let first = client.outstanding.first, now > first.sentAt.adding(microseconds: timeoutMicroseconds * 2 / 3) {
+        // In the end, no client may hide a stuck request by moving to another replica.
+        let patience = phase == .final ? Hardship.waitMicrosecondsMax : timeoutMicroseconds * 2 / 3
+        if let first = client.outstanding.first, now > first.sentAt.adding(microseconds: patience) {
+            if phase == .final { fail(.liveness, "a request is never answered: \(situation)") }
             return leave(index)
         }
         if now > client.lastSentAt.adding(microseconds: timeoutMicroseconds / 4) { say(.ping, index) }

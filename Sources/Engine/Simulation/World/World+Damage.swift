@@ -18,7 +18,9 @@ extension World {
         if nemesis == .rot, generator.oneIn(8) {
             damageSegmentHeader(map, at: replica)
         } else {
-            guard let site = drawSite(map, nemesis, lastDurable: lastDurableGroup(of: replica.disk.image, map)),
+            // A standalone server refuses to start with a corrupt group, even one that holds no value.
+            guard !replica.isStandalone,
+                let site = drawSite(map, nemesis, lastDurable: lastDurableGroup(of: replica.disk.image, map)),
                 let change = drawChange(site, map, nemesis)
             else { return }
             guard grant(site, change, to: replica) else {
@@ -54,15 +56,20 @@ extension World {
     /// Some bits of a snapshot flip. Another one can be taken, so that all may be damaged.
     func damageSnapshot(of replica: SimulatedReplica) {
         let image = replica.disk.image
-        let paths = image.paths.filter { $0.string.hasPrefix(Self.snapshotPrefix) }
-        guard !paths.isEmpty else { return }
+        let paths = snapshotPaths(of: replica)
+        guard !paths.isEmpty, replica.lostStoreSlot == nil else { return }
         let path = paths[generator.index(paths.count)]
         guard let byteCount = image.byteCount(of: path), byteCount > 0 else { return }
         let flips = drawFlips(0..<byteCount)
         replica.disk.change { image in
             for flip in flips { image.damage(path, at: flip.offset, flipping: flip.mask) }
         }
+        replica.hasCorruptSnapshot = true
         counters.snapshotsDamaged += 1
+    }
+
+    func snapshotPaths(of replica: SimulatedReplica) -> [FilePath] {
+        replica.disk.image.paths.filter { $0.string.hasPrefix(Self.snapshotPrefix) }
     }
 
     // MARK: What is hit
@@ -153,7 +160,7 @@ extension World {
         return grant(losses, to: replica)
     }
 
-    private func inspect(_ image: DiskImage) -> RecoveredLog? {
+    func inspect(_ image: DiskImage) -> RecoveredLog? {
         try? DurableLog.inspect(
             fileSystem: MemoryFileSystem(image: image), directory: Self.logPath, policy: .cluster,
             firstSlotNeeded: Slot(rawValue: 1))
@@ -222,7 +229,8 @@ extension World {
     /// Whether a replica may restart from a disk on which a write is torn, or lost after a failed sync. This is refused only if
     /// the cluster would have to wait for a voter whose directory is lost.
     func mayTear(_ image: DiskImage, at replica: SimulatedReplica) -> Bool {
-        guard replica.place < options.voterCount || options.isChanging, !replica.isOutdated, let map = map(of: image),
+        guard replica.place < options.voterCount || options.isChanging, !replica.isOutdated, !replica.isStandalone,
+            let map = map(of: image),
             let last = map.segments.last, let found = inspect(image)
         else { return true }
         var losses = map.losses.filter { !replica.losses.contains($0) && !found.hasMadeGood($0) }

@@ -1,7 +1,9 @@
 import CoreTypes
 import DurableLog
 import PosixIO
+import ReplicaEngine
 import SystemPackage
+import ZnodeTree
 
 /// Disks that are full or fail, and processes that end because of it.
 extension World {
@@ -53,19 +55,21 @@ extension World {
         let mayStop =
             replica.isDiskFailing && reason.contains("the log failed")
             || !replica.losses.isEmpty && reason.contains("cannot be read")
+            || replica.base.isCorrupt && replica.engine?.voters == [replica.id]
+            || oldImageTrial?.expects(reason, at: replica) == true
         guard mayStop else {
             return fail(.safety, "replica \(replica.id.rawValue) stopped: \(reason)")
         }
         counters.stops += 1
-        for connection in replica.connections { close(connection) }
+        closeConnections(of: replica)
         schedule(.exit(replica.place, life: replica.life), after: 1 + generator.next() % 500_000)
     }
 
     /// The process of an engine that stopped ends, with its machine or alone: then the system still has what it wrote.
     func exit(_ replica: SimulatedReplica) {
-        guard let engine = replica.engine else { return }
+        guard replica.engine != nil else { return }
         if generator.oneIn(2) { return crashAndRestart(replica) }
-        leave(replica, engine)
+        leave(replica)
         schedule(.restart(replica.place), after: 1_000 + generator.next() % 500_000)
     }
 }

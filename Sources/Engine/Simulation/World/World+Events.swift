@@ -1,3 +1,4 @@
+import Clustering
 import Consensus
 import CoreTypes
 import PeerWire
@@ -7,7 +8,7 @@ import ReplicaEngine
 extension World {
     func perform(_ event: WorldEvent) {
         if let place = event.replica {
-            let replica = replicas[place]
+            let replica = processes[place]
             if replica.isPaused {
                 replica.held.append(event)
                 return
@@ -21,7 +22,12 @@ extension World {
         case .nemesis: strike()
         case .change: changeServers()
         case .resume(let place, let pause): if replicas[place].pause == pause { resume(replicas[place]) }
-        case .restart(let place): if replicas[place].engine == nil { start(replicas[place]) }
+        case .restart(let place):
+            let process = processes[place]
+            if !process.isRunning, !process.isSpare || duplicate != nil { start(process) }
+        case .grow: grow()
+        case .duplicateStops: duplicate?.end()
+        case .tenantActs: tenant?.act()
         case .reconnect(let place, let other): reconnect(place, other)
         case .partitionEnds: network.endPartitions()
         case .diskRecovers(let place): replicas[place].isDiskSlow = false
@@ -48,12 +54,13 @@ extension World {
     // MARK: The network
 
     func deliver(_ event: NetworkEvent) {
-        let place: Int
+        let replica: SimulatedReplica
         switch event {
-        case .frame(_, _, let receiver): place = Int(receiver.rawValue) - 1
-        case .connected(let replica, _), .disconnected(let replica, _): place = Int(replica.rawValue) - 1
+        case .frame(_, _, let node), .connected(let node, _): replica = process(at: node)
+        case .disconnected(let node, let peer):
+            replica = process(at: node)
+            if node < peer { dueReconnect(replica.place, process(at: peer).place) }
         }
-        let replica = replicas[place]
         if replica.isPaused {
             replica.heldFrames.append(event)
         } else {
@@ -61,34 +68,33 @@ extension World {
         }
     }
 
+    private func process(at node: ReplicaID) -> SimulatedReplica { processes[Int(node.rawValue) - 1] }
+
     func take(_ event: NetworkEvent, at replica: SimulatedReplica) {
-        guard let engine = replica.engine else { return }
+        guard let transport = replica.transport else { return }
         replica.setClocks(now)
         switch event {
-        case .frame(let body, let sender, _):
-            receive(body, from: replicas[Int(sender.rawValue) - 1], at: replica, engine)
-        case .connected(_, let peer):
-            let version = commandVersionMax(of: replicas[Int(peer.rawValue) - 1])
-            // The check for old disk images would stop many mutants before they reach the checker that they test.
-            let messageVersion = options.mutant == nil ? PeerWire.version : PeerWire.versionMin
-            let refusal = engine.peerConnected(peer, commandVersion: version, messageVersion: messageVersion)
-            if let refusal { fail(.safety, refusal) }
-        case .disconnected(_, let peer): engine.peerDisconnected(peer)
+        case .frame(let body, let node, _):
+            let sender = process(at: node)
+            if transport.isConnected(with: sender) { receive(body, from: sender, at: replica, transport.member) }
+        case .connected(_, let node): transport.connected(process(at: node))
+        case .disconnected(_, let node): transport.disconnected(process(at: node))
         }
+        guard replica.engine != nil else { return }
         noteRole(of: replica)
         dueTurnEnd(replica)
     }
 
     private func receive(
-        _ frame: [UInt8], from sender: SimulatedReplica, at replica: SimulatedReplica, _ engine: ReplicaEngine
+        _ frame: [UInt8], from sender: SimulatedReplica, at replica: SimulatedReplica, _ member: ClusterMember
     ) {
         let (identity, body) = received(frame, from: sender.id)
-        tellStory(body, "replica \(replica.id.rawValue) from \(sender.id.rawValue)")
+        tellStory(body, "\(replica) from \(sender.node.rawValue)")
         if options.mutant == .votesBeforeReadmission { voteEarly(body, at: replica, from: sender) }
         if options.mutant == .acceptedEarly { acceptEarly(body, at: replica, from: sender) }
         if options.mutant == .promiseForgotten { acceptForgetful(body, at: replica, from: sender) }
         do {
-            try unsafe engine.receive(body.span.bytes, from: identity)
+            try unsafe member.peerReceived(body.span.bytes, from: identity)
         } catch {
             fail(.safety, "replica \(sender.id.rawValue) sent what cannot be read: \(error)")
         }
@@ -97,15 +103,33 @@ extension World {
     /// What an engine sends.
     func send(_ body: [UInt8], from replica: SimulatedReplica, to receiver: ReplicaID) {
         switch decode(body)?.message {
-        case .consensus(.accept(let accept))?: if proposals.proposed(accept) { counters.inheritedSuffixes += 1 }
+        case .consensus(.accept(let accept))?:
+            if proposals.proposed(accept) { counters.inheritedSuffixes += 1 }
+            expectMember(receiver, toGet: accept.slot, accept.value, from: replica)
+        case .consensus(.learn(let learn))?: expectMember(receiver, toGet: learn.slot, learn.value, from: replica)
+        case .formation?:
+            tellStory(body, "\(replica) to \(receiver.rawValue)")
+            // Bootstrap relies on TCP: it sends nothing twice on one connection.
+            return transmit(body, from: replica, to: receiver, isReliable: true)
         case .consensus(.promise(let promise))?: if promise.isFaulty { counters.faultyAnswers += 1 }
         default: break
         }
-        tellStory(body, "replica \(replica.id.rawValue) to \(receiver.rawValue)")
+        tellStory(body, "\(replica) to \(receiver.rawValue)")
         guard tamperWithChanges(body, from: replica, to: receiver) else { return }
         for frame in tampered(damaged(body), from: replica) {
             transmit(frame, from: replica, to: receiver)
         }
+    }
+
+    private func expectMember(
+        _ receiver: ReplicaID, toGet slot: Slot, _ value: ValueDescriptor, from sender: SimulatedReplica
+    ) {
+        guard options.isChanging, value.kind != .noOp, let link = sender.transport?[receiver],
+            sender.removals.forbids(slot, to: link.identity)
+        else { return }
+        fail(
+            .safety,
+            "\(sender) sends slot \(slot.rawValue) to replica \(receiver.rawValue), which it knows to be removed")
     }
 
     /// A piece of a snapshot may change on its way.
@@ -144,6 +168,7 @@ extension World {
         noteTransfers(replica, engine)
         engine.tick(now: replica.face.tick)
         replica.tickedAt = now
+        replica.removals.tick(engine, now: replica.face.tick)
         cutOffUnconfirmed(replica, engine)
         noteReadmission(of: replica)
         noteStoreRecovery(of: replica, engine)

@@ -146,7 +146,8 @@ extension World {
             let isSynced = request.isSynced && mutant != .staleSync
             let isLeased = isSynced && connection.number % 2 == 0 && engine.isFreshByLease()
             if isLeased { counters.leasedReads += 1 }
-            connection.machine.readsAreLinearizable = isSynced && connection.number % 2 == 0 && !isLeased
+            connection.machine.readsAreLinearizable =
+                isSynced && connection.number % 2 == 0 && !isLeased && engine.isClustered
             take(xid, isSynced && connection.number % 2 != 0 ? .sync : .getData, on: connection, engine)
         }
     }

@@ -33,10 +33,10 @@ extension World {
     func noteTransfers(_ replica: SimulatedReplica, _ engine: ReplicaEngine) {
         guard phase == .safety, hardship.ailment == .slowLink || hardship.strain == .slowNetwork else { return }
         for other in replicas where other !== replica {
-            if network.isSending(from: replica.id, to: other.id, at: now) {
+            if network.isSending(from: replica.node, to: other.node, at: now) {
                 engine.transferGotOn(.outgoing, with: other.id)
             }
-            if network.isSending(from: other.id, to: replica.id, at: now) {
+            if network.isSending(from: other.node, to: replica.node, at: now) {
                 engine.transferGotOn(.incoming, with: other.id)
             }
         }

@@ -26,7 +26,9 @@ extension World {
         case .slowDisk: slowDown(replica)
         case .handOver: handOver(replica)
         case .clientDisconnect: disconnectClient()
-        case .wipe: if options.mutant == nil, generator.oneIn(2) { loseStore(of: replica) } else { wipe(replica) }
+        case .wipe: wipe(replica)
+        case .storeLoss: if generator.oneIn(2) { loseStore(of: replica) }
+        case .duplicateID: if generator.oneIn(3) { startDuplicate(of: replica) }
         case .rot, .misdirect, .unreadable: damageLog(of: replica, by: nemesis)
         case .snapshotRot: damageSnapshot(of: replica)
         case .tamper: tamperingEnd = now.adding(microseconds: 10 * drawDuration())
@@ -72,9 +74,7 @@ extension World {
     }
 
     private func disconnect(_ replica: SimulatedReplica) {
-        let other = other(than: replica)
-        network.disconnect(replica.id, other.id, at: now)
-        dueReconnect(replica.place, other.place)
+        network.disconnect(replica.id, other(than: replica).id, at: now)
     }
 
     // MARK: Processes
@@ -97,8 +97,14 @@ extension World {
         for event in held { perform(event) }
     }
 
+    private func startDuplicate(of replica: SimulatedReplica) {
+        guard let started = DuplicateServer(of: replica) else { return }
+        duplicate = started
+        started.begin()
+    }
+
     func crashAndRestart(_ replica: SimulatedReplica) {
-        guard replica.engine != nil else { return }
+        guard replica.isRunning else { return }
         crash(replica)
         schedule(.restart(replica.place), after: drawDuration())
     }
@@ -109,7 +115,8 @@ extension World {
     }
 
     private func handOver(_ replica: SimulatedReplica) {
-        guard let engine = replica.engine, !replica.isPaused, replica.place < options.voterCount || options.isChanging
+        guard let engine = replica.engine, !replica.isPaused, !replica.isStandalone,
+            replica.place < options.voterCount || options.isChanging
         else { return }
         counters.handOvers += 1
         if hardship.ailing != nil, let leader, leader !== replica, !leader.isPaused {
@@ -153,6 +160,7 @@ extension World {
     // MARK: The end of all that
 
     func healAll() {
+        duplicate?.end()
         for replica in replicas {
             removeReturned(from: replica)
             replica.isDiskSlow = false
@@ -161,7 +169,7 @@ extension World {
             replica.disk.inject()
             replica.clock.setDrift(partsPerMillion: 0, at: now)
             resume(replica)
-            if replica.engine == nil { start(replica) }
+            if !replica.isRunning { start(replica) }
         }
         network.heal(at: now)
     }
@@ -193,8 +201,12 @@ package enum Nemesis: String, CaseIterable, Sendable {
     case handOver
     /// A client's connection breaks.
     case clientDisconnect
-    /// A replica loses its directory, and with it its promises; or only its store fails or vanishes.
+    /// A replica loses its directory, and with it its promises.
     case wipe
+    /// A store fails its checkpoints, or vanishes in a crash.
+    case storeLoss
+    /// A second process runs with a voter's ID.
+    case duplicateID
     /// Some bits of a log on a disk flip.
     case rot
     /// A block of a log has the bytes of another one.

@@ -7,21 +7,36 @@ extension World {
     func observe(
         _ slot: Slot, proposal: RawSpan, lastZxid: Zxid, output: ApplyOutput, at replica: SimulatedReplica
     ) {
-        trace.add(slot.rawValue)
-        trace.add(lastZxid.rawValue)
-        if options.isChanging, slot > agreement.highestSlot, let engine = replica.engine { noteVoters(of: engine) }
-        let checksum = hash64(proposal)
-        tellStory(
-            "replica \(replica.id.rawValue) applies slot \(slot.rawValue) up to zxid \(lastZxid.rawValue), \(checksum)")
-        expect { () throws(Violation) in
-            try agreement.applied(slot, checksum: checksum, lastZxid: lastZxid, by: replica.id)
+        guard let engine = replica.engine else { return }
+        let applied = AppliedSlot(slot, proposal: proposal, lastZxid: lastZxid, output: output)
+        if options.isChanging {
+            if slot > agreement.highestSlot { noteVoters(of: engine) }
+            replica.removals.applied(by: engine, now: replica.face.tick)
         }
-        if let engine = replica.engine { noteDigest(of: engine, at: replica, slot) }
-        for result in output.results where result.outcome == .executed { noteExecution(result, at: replica) }
-        for event in output.sessionEvents where event.kind == .opened { noteOpening(of: event.session) }
-        for event in output.sessionEvents where event.kind == .closed || event.kind == .expired { noteEnd(event) }
+        note(applied, at: replica)
+        noteDigest(of: engine, at: replica, slot)
         expectTime(of: proposal, slot)
         applyLong(slot, output, at: replica)
+    }
+
+    /// A standalone server may apply a slot for the first time when it replays its log.
+    func observeReplay(_ applied: AppliedSlot, at replica: SimulatedReplica) {
+        agreement.started(replica.node, from: applied.slot.previous)
+        note(applied, at: replica)
+    }
+
+    private func note(_ applied: AppliedSlot, at replica: SimulatedReplica) {
+        let (slot, lastZxid) = (applied.slot, applied.lastZxid)
+        trace.add(slot.rawValue)
+        trace.add(lastZxid.rawValue)
+        tellStory("\(replica) applies slot \(slot.rawValue) up to zxid \(lastZxid.rawValue), \(applied.checksum)")
+        if slot > agreement.highestSlot { tenant?.check(applied) }
+        expect { () throws(Violation) in
+            try agreement.applied(slot, checksum: applied.checksum, lastZxid: lastZxid, by: replica.node)
+        }
+        for result in applied.results where result.outcome == .executed { noteExecution(result, at: replica) }
+        for event in applied.sessionEvents where event.kind == .opened { noteOpening(of: event.session) }
+        for event in applied.sessionEvents where event.kind == .closed || event.kind == .expired { noteEnd(event) }
     }
 
     func noteDigest(of engine: ReplicaEngine, at replica: SimulatedReplica, _ slot: Slot? = nil) {
@@ -29,7 +44,7 @@ extension World {
         let number = mixedBits(digest.znodes) ^ digest.sessions
         trace.add(number)
         expect { () throws(Violation) in
-            try agreement.digested(slot ?? engine.appliedSlot, number, by: replica.id)
+            try agreement.digested(slot ?? engine.appliedSlot, number, by: replica.node)
         }
     }
 

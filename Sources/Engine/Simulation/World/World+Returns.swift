@@ -15,7 +15,7 @@ extension World {
 
     /// Keeps the directory that a replica is about to lose, where such things happen.
     func keepDirectory(of replica: SimulatedReplica) {
-        guard hardship.returnsDirectories, !replica.isWiped else { return }
+        guard hardship.returnsDirectories, !replica.isWiped, replica.lostStoreSlot == nil else { return }
         replica.shelf = Directory(image: replica.disk.image, base: replica.base.copy(), identity: replica.identity)
         schedule(.directoryReturns(replica.place), after: generator.next() % 1_000_000)
     }
@@ -24,10 +24,7 @@ extension World {
     /// lose anything until the present one is back and votes: the others may have readmitted the old one instead.
     func returnDirectory(of replica: SimulatedReplica) {
         guard phase == .safety, replica.shelf != nil, !replica.isOutdated else { return }
-        reviewLosses()
-        guard !replica.isWiped, replica.engine != nil, replica.losses.isEmpty, replica.lostStoreSlot == nil,
-            (try? atlas.grant(.wiped, to: replica.id)) != nil
-        else { return schedule(.directoryReturns(replica.place), after: 100_000) }
+        guard reserveLoss(of: replica) else { return schedule(.directoryReturns(replica.place), after: 100_000) }
         counters.directoriesReturned += 1
         crash(replica)
         replica.isWiped = true
@@ -39,7 +36,7 @@ extension World {
     /// The present directory is back.
     func removeReturned(from replica: SimulatedReplica) {
         guard replica.isOutdated else { return }
-        if replica.engine != nil { crash(replica) }
+        crash(replica)
         replica.isOutdated = false
         exchangeDirectories(of: replica)
         replica.shelf = nil

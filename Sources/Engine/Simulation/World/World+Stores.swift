@@ -4,14 +4,12 @@ import ZnodeTree
 
 /// Stores that fail or vanish, while the log stays intact.
 extension World {
-    /// The next checkpoint finds the store corrupt, or the store is gone after a crash. The replica then depends on its peers
-    /// for applied slots, so the atlas counts it like a lost directory until it has a new store.
+    /// The next checkpoint finds the store corrupt, or the store is gone after a crash. The replica's own snapshots and log, or
+    /// else its peers, must be able to replace it.
     func loseStore(of replica: SimulatedReplica) {
-        guard let engine = replica.engine, !replica.isWiped, replica.lostStoreSlot == nil,
-            !options.isChanging || isChangeComplete
+        guard let engine = replica.engine, replicas.allSatisfy({ $0.lostStoreSlot == nil }),
+            !options.mayVoteAlone && reserveLoss(of: replica) || canRebuildAlone(replica, engine)
         else { return }
-        reviewLosses()
-        guard replica.losses.isEmpty, (try? atlas.grant(.wiped, to: replica.id)) != nil else { return }
         replica.lostStoreSlot = engine.appliedSlot
         if generator.oneIn(2) {
             counters.storesFailed += 1
@@ -19,8 +17,15 @@ extension World {
         } else {
             counters.storesLost += 1
             crashAndRestart(replica)
-            replica.base = ModelZnodeBase()
+            (replica.base, replica.isStoreMissing) = (ModelZnodeBase(), true)
         }
+    }
+
+    /// The atlas has no place for this, so it applies only to worlds that lose no directory and damage no log.
+    private func canRebuildAlone(_ replica: SimulatedReplica, _ engine: ReplicaEngine) -> Bool {
+        guard options.mayVoteAlone || options.voterCount == 1, !replica.hasCorruptSnapshot else { return false }
+        // A restored directory depends on its store until it has written a snapshot.
+        return origin.restoredSlot == .none || !snapshotPaths(of: replica).isEmpty
     }
 
     /// Once the replica has a working store again, another replica may lose data.

@@ -10,10 +10,10 @@ extension World {
         listener("\(now.rawValue) us  \(text())")
     }
 
-    func tellStory(_ body: [UInt8], _ direction: String) {
+    func tellStory(_ body: [UInt8], _ direction: @autoclosure () -> String) {
         guard listener != nil, let (message, payloadOffset) = decode(body) else { return }
         let payload = payloadOffset < body.count ? ", with \(body.count - payloadOffset) bytes" : ""
-        tellStory("\(direction): \(Self.plain("\(message)"))\(payload)")
+        tellStory("\(direction()): \(Self.plain("\(message)"))\(payload)")
     }
 
     /// A client says something.

@@ -12,7 +12,7 @@ extension World {
     /// The replica loses its disk for good, and starts again with an empty one under a new incarnation, if that leaves
     /// whole copies of everything.
     func wipe(_ replica: SimulatedReplica) {
-        guard replica.engine != nil, !replica.isOutdated, generator.oneIn(3) else { return }
+        guard replica.engine != nil, !replica.isOutdated, isBootstrapped, generator.oneIn(3) else { return }
         // On the way from one list to the next as few as two may vote.
         if options.isChanging, !isChangeComplete { return }
         reviewLosses()
@@ -23,16 +23,28 @@ extension World {
             return
         }
         counters.wipes += 1
+        erase(replica)
+    }
+
+    /// Asks the atlas whether the cluster can do without an intact replica for a while, and records that.
+    func reserveLoss(of replica: SimulatedReplica) -> Bool {
+        guard replica.engine != nil, !replica.isWiped, replica.lostStoreSlot == nil, isBootstrapped,
+            !options.isChanging || isChangeComplete
+        else { return false }
+        reviewLosses()
+        return replica.losses.isEmpty && (try? atlas.grant(.wiped, to: replica.id)) != nil
+    }
+
+    /// Whether every initial voter has joined the cluster.
+    var isBootstrapped: Bool { replicas.prefix(options.voterCount).allSatisfy(\.hasOpened) }
+
+    /// Restarts a replica with an empty directory.
+    func erase(_ replica: SimulatedReplica) {
         if !replica.isWiped { replica.former = replica.identity }
         crash(replica)
         keepDirectory(of: replica)
         replica.isWiped = true
-        replica.stale = nil
-        replica.lostStoreSlot = nil
-        replica.losses.removeAll()
-        replica.replaceDisk(DiskImage())
-        try? replica.disk.createDirectory("/data")
-        replica.base = ModelZnodeBase()
+        replica.eraseDirectory()
         if options.mutant != .wipedKeepsName {
             let incarnation = Identifier128(high: generator.next(), low: generator.next())
             replica.identity.incarnation = Incarnation(incarnation)
@@ -42,7 +54,9 @@ extension World {
 
     /// A wiped replica that votes again has caught up, and another one may be wiped.
     func noteReadmission(of replica: SimulatedReplica) {
-        guard replica.isWiped, !replica.isOutdated, let engine = replica.engine else { return }
+        guard replica.isWiped, !replica.isOutdated, duplicate?.original !== replica, let engine = replica.engine else {
+            return
+        }
         let isSpared =
             options.isChanging && !knownVoters.contains(replica.id) && engine.health(of: replica.id) == .current
             && isChangeComplete
@@ -62,16 +76,18 @@ extension World {
     ///
     /// - Parameter identity: another one than the sender's, for a bug.
     func transmit(
-        _ body: [UInt8], from sender: SimulatedReplica, as identity: ReplicaIdentity? = nil, to receiver: ReplicaID
+        _ body: [UInt8], from sender: SimulatedReplica, as identity: ReplicaIdentity? = nil, to receiver: ReplicaID,
+        isReliable: Bool = false
     ) {
+        guard let link = sender.transport?[receiver] else { return }
         let incarnation = (identity ?? sender.identity).incarnation.value
         let frame = ByteBuilder(capacity: body.count + Self.stampByteCount)
         frame.append(littleEndian: incarnation.high)
         frame.append(littleEndian: incarnation.low)
         unsafe frame.append(body.span.bytes)
         network.send(
-            [UInt8](copying: frame.bytes), from: sender.id, to: receiver,
-            isUrgent: unsafe PeerWire.isUrgent(body.span.bytes), at: now)
+            [UInt8](copying: frame.bytes), from: sender.node, to: link.process.node,
+            isUrgent: unsafe PeerWire.isUrgent(body.span.bytes), isReliable: isReliable, at: now)
     }
 
     /// Who sent a frame, and what.

@@ -11,6 +11,7 @@ import ReplicaEngine
 /// 3. *Liveness*: all is healed, all replicas run. Every client must get another write answered, all that is
 ///    outstanding must be answered, and the replicas must come to the same slot, within a simulated time.
 /// 4. *The end*: every client reads everything; the history goes to the checkers.
+/// 5. One voter is started from an old disk image; see `OldImageTrial`.
 ///
 /// Invariant: equal options give equal traces, whatever the machine.
 package final class World {
@@ -25,6 +26,7 @@ package final class World {
     package let options: WorldOptions
     package let plan: WorldPlan
     var hardship: Hardship
+    let origin: Origin
     /// For everything that has no generator of its own.
     var generator: SplitMix64
     /// For what clients do, so that a fault more or less leaves them what they are.
@@ -40,11 +42,17 @@ package final class World {
     private(set) var events = EventQueue<WorldEvent>()
     var network: SimulatedNetwork
     private(set) var replicas: [SimulatedReplica] = []
+    /// The replicas, and after them a spare machine.
+    private(set) var processes: [SimulatedReplica] = []
+    var spare: SimulatedReplica { processes[replicas.count] }
+    var duplicate: DuplicateServer?
+    private(set) var tenant: Tenant?
+    private(set) var oldImageTrial: OldImageTrial?
     var clients: [SimulatedClient] = []
     var connections: [SimulatedConnection] = []
     var history = History()
     private var historyStep: UInt64 = 0
-    var agreement = SlotAgreement()
+    var agreement: SlotAgreement
     /// What may be lost.
     var atlas: Atlas
     var sessions = HashTable<SessionID, KnownSession>()
@@ -53,8 +61,9 @@ package final class World {
     var counters = WorldCounters()
     /// Of the newest membership that anybody has applied.
     var knownVoters: [ReplicaID] = []
+    var knownServers: ServerList?
     var trace = TraceHash()
-    var proposals = ProposalWatch()
+    var proposals: ProposalWatch
     /// Until then pieces of snapshots change on their way.
     var tamperingEnd = SimulatedTime.zero
     private(set) var failure: WorldFailure?
@@ -77,17 +86,21 @@ package final class World {
         var plan = WorldPlan(using: &generator)
         plan.serve(options.mutant)
         if options.mayVoteAlone { plan.spareTheOnlyVoter() }
+        if options.replicaCount == 1 { plan.removePeerFaults() }
         hardship = Hardship(options)
+        origin = Origin(options, hardship)
+        agreement = SlotAgreement(after: origin.restoredSlot)
+        proposals = ProposalWatch(after: origin.restoredSlot)
         hardship.adjust(&plan)
         self.plan = plan
         let possibleVoters = 1...(options.isChanging ? options.replicaCount : options.voterCount)
         atlas = Atlas(
             voters: possibleVoters.map { ReplicaID(rawValue: UInt8($0)) }, quorumCount: options.isChanging ? 2 : nil)
         network = SimulatedNetwork(
-            replicaCount: options.replicaCount, options: plan.network, seed: generator.next())
-        workload = Workload(seed: generator.next(), plan: plan)
+            replicaCount: options.replicaCount + 1, options: plan.network, seed: generator.next())
+        workload = Workload(seed: generator.next(), plan: plan, hasTenant: origin.hasTenant)
         self.generator = generator
-        for place in 0..<options.replicaCount {
+        for place in 0...options.replicaCount {
             let identity = ReplicaIdentity(
                 replica: ReplicaID(rawValue: UInt8(place + 1)),
                 incarnation: Incarnation(Identifier128(high: 9, low: UInt64(place + 1))))
@@ -95,8 +108,11 @@ package final class World {
                 startMicroseconds: self.generator.next() % 1_000_000_000_000,
                 wallMicroseconds: Self.firstWallMicroseconds
                     + Int64(self.generator.next() % (hardship.ailing == nil ? 1_000_000_000 : 1_000_000)))
-            replicas.append(SimulatedReplica(place: place, identity: identity, clock: clock, world: self))
+            processes.append(SimulatedReplica(place: place, identity: identity, clock: clock, world: self))
         }
+        replicas = processes.dropLast()
+        spare.identity = replicas[0].identity
+        if origin.hasTenant { tenant = Tenant(self) }
         for index in 0..<(options.clientCount * options.replicaCount) {
             clients.append(SimulatedClient(index: index))
         }
@@ -113,22 +129,36 @@ package final class World {
         }
         var undecidedCount = 0
         if failure == nil { undecidedCount = checkHistory() }
+        if failure == nil, options.mutant == nil {
+            oldImageTrial = OldImageTrial(self)
+            oldImageTrial?.run()
+        }
         for replica in replicas { takeCounters(of: replica) }
         reviewLosses()
         noteEnd()
         // An engine and its gateway, the replica, hold each other: a run of many seeds would keep them all.
-        for replica in replicas { abandon(replica) }
+        for process in processes { abandon(process) }
         return WorldReport(
             options: options, plan: plan, failure: failure, traceHash: trace.value, counters: counters,
-            network: network.counters, hardship: hardship, stepCount: stepCount, time: now,
+            network: network.counters, hardship: hardship, origin: origin, stepCount: stepCount, time: now,
             operationCount: history.operations.count, undecidedCount: undecidedCount)
     }
 
     private func begin() {
-        for replica in replicas { start(replica) }
-        for replica in replicas {
-            for other in replicas where other !== replica { replica.engine?.peerConnected(other.id) }
+        replicas[0].isStandalone = origin.kind == .standalone
+        if origin.restoredSlot > .none {
+            counters.restoredClusters += 1
+            do {
+                for replica in replicas.prefix(origin.kind == .standalone ? 1 : options.voterCount) {
+                    try origin.restore(replica)
+                }
+            } catch {
+                return fail(.safety, "a directory cannot be restored: \(error)")
+            }
         }
+        for replica in replicas { start(replica) }
+        if origin.kind == .standalone { schedule(.grow, after: generator.next() % 6_000_000) }
+        if tenant != nil { schedule(.tenantActs, after: 100_000) }
         for index in clients.indices { schedule(.clientActs(index), after: generator.next() % 100_000) }
         schedule(.nemesis, after: generator.next() % 1_000_000)
         if options.isChanging { schedule(.change, after: generator.next() % 2_000_000) }
@@ -136,7 +166,7 @@ package final class World {
     }
 
     /// Lets the next thing happen.
-    private func step() {
+    func step() {
         guard let own = events.firstTime else { return fail(.liveness, "nothing is left to happen") }
         stepCount += 1
         if let there = network.nextTime, there <= own {
@@ -190,6 +220,7 @@ package final class World {
     private func beginLiveness() {
         (phase, trial) = (.liveness, nil)
         deadline = now.adding(microseconds: Self.livenessMicroseconds)
+        grow()
         healAll()
         for index in clients.indices { clients[index].owesWrite = true }
     }
@@ -200,7 +231,7 @@ package final class World {
         deadline = now.adding(microseconds: Self.livenessMicroseconds)
         // Not the root and what ZooKeeper puts there, which nobody creates.
         let paths = (1..<history.paths.count).map { PathID(rawValue: UInt32($0)) }.filter {
-            !history.paths.text(of: $0).hasPrefix("/zookeeper")
+            !history.paths.text(of: $0).hasPrefix("/zookeeper") && history.paths.text(of: $0) != Tenant.root
         }.suffix(60)
         for index in clients.indices { clients[index].finalReads = Array(paths) }
     }
@@ -220,10 +251,13 @@ package final class World {
         }
         // A removed replica receives nothing new, and may be too far behind to learn of its removal.
         guard let newest = mostAdvancedEngine else { return false }
-        return replicas.allSatisfy { replica in
+        let areEqual = replicas.allSatisfy { replica in
             guard let engine = replica.engine else { return false }
             return engine.appliedSlot == newest.appliedSlot || wasRemoved(replica, by: newest)
         }
+        guard areEqual, tenant?.isSettled(in: newest) != false else { return false }
+        // A batch that is never released blocks every later sync at its replica.
+        return replicas.allSatisfy { $0.engine?.status.pendingByteCount == 0 || wasRemoved($0, by: newest) }
     }
 
     var mostAdvancedEngine: ReplicaEngine? {
@@ -235,7 +269,9 @@ package final class World {
         let replicas = replicas.map { replica in
             let name = "replica \(replica.id.rawValue)"
             let losses = replica.losses.isEmpty ? "" : ", lost \(replica.losses.map(\.slot.rawValue).sorted())"
-            guard let engine = replica.engine else { return "\(name) is dead" + losses }
+            guard let engine = replica.engine else {
+                return "\(name) \(replica.isRunning ? "waits for its cluster" : "is dead")" + losses
+            }
             return "\(name) is \(engine.mode.rawValue) \(engine.roleState) at slot \(engine.appliedSlot.rawValue)"
                 + losses
                 + (options.isChanging ? ", voters \(engine.voters.listed), \(engine.changeUnderWay ?? "settled")" : "")
@@ -285,7 +321,7 @@ package final class World {
     }
 
     private func noteEnd() {
-        counters.slots = Int(agreement.highestSlot.rawValue)
+        counters.slots = Int(agreement.highestSlot.rawValue - origin.restoredSlot.rawValue)
         trace.add(network.trace.value)
         trace.add(UInt64(history.operations.count))
         for operation in history.operations { trace.add(operation.zxid.rawValue) }

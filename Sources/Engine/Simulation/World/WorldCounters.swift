@@ -22,6 +22,9 @@ package struct WorldCounters: Hashable, Sendable {
     package var wipesDenied = 0
     package var storesFailed = 0
     package var storesLost = 0
+    package var duplicates = 0
+    package var restoredClusters = 0
+    package var standalonesGrown = 0
     package var flips = 0
     package var misdirectedWrites = 0
     package var unreadableBlocks = 0
@@ -70,6 +73,10 @@ package struct WorldCounters: Hashable, Sendable {
     /// Begun and not finished, because the process died or the values came after all.
     package var installationsCut = 0
     package var readmissions = 0
+    package var storesRebuilt = 0
+    package var duplicatesRefused = 0
+    package var duplicatesAccepted = 0
+    package var oldImagesRefused = 0
     package var quorumTrials = 0
     package var slots = 0
 
@@ -87,6 +94,9 @@ package struct WorldCounters: Hashable, Sendable {
     package var refusals = 0
     package var events = 0
     package var cutOffs = 0
+    package var aclRefusals = 0
+    package var quotaRefusals = 0
+    package var ttlZnodes = 0
 
     // MARK: Where the members change
 
@@ -110,6 +120,11 @@ package struct WorldCounters: Hashable, Sendable {
             (\.handOvers, "hand-overs"), (\.clientDisconnects, "client disconnects"),
             (\.wipes, "directories lost"), (\.wipesDenied, "not lost, for a copy must be left"),
             (\.storesFailed, "stores failed"), (\.storesLost, "stores lost"),
+            (\.storesRebuilt, "stores rebuilt from a snapshot"), (\.duplicates, "duplicate servers"),
+            (\.duplicatesRefused, "duplicate connections refused"), (\.duplicatesAccepted, "duplicates accepted"),
+            (\.restoredClusters, "clusters restored at slot 2^40"), (\.standalonesGrown, "standalone servers grown"),
+            (\.oldImagesRefused, "old disk images refused"), (\.aclRefusals, "ACL refusals"),
+            (\.quotaRefusals, "quota refusals"), (\.ttlZnodes, "TTL znodes"),
             (\.quorumTrials, "bare quorums that served"),
             (\.flips, "flipped bits in logs"), (\.misdirectedWrites, "misdirected writes"),
             (\.unreadableBlocks, "unreadable blocks"), (\.snapshotsDamaged, "damaged snapshots"),
@@ -146,8 +161,8 @@ package struct WorldCounters: Hashable, Sendable {
     package func missing(isChanging: Bool) -> [String] {
         let impossible: [WritableKeyPath<WorldCounters, Int>] =
             isChanging ? [\.directoriesReturned, \.startsUpgraded] : [\.changesAsked, \.votersChanged, \.leasedReads]
-        return Self.rows.filter { self[keyPath: $0.0] == 0 && $0.0 != \.refusedStarts && !impossible.contains($0.0) }
-            .map(\.1)
+        let optional = impossible + [\.refusedStarts, \.standalonesGrown]
+        return Self.rows.filter { self[keyPath: $0.0] == 0 && !optional.contains($0.0) }.map(\.1)
     }
 
     /// Names and numbers, in an order that reads well.

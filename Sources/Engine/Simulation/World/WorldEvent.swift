@@ -16,6 +16,10 @@ enum WorldEvent {
     case nemesis
     /// Somebody wants other servers.
     case change
+    /// The standalone server becomes the first member of a cluster.
+    case grow
+    case duplicateStops
+    case tenantActs
     case resume(Int, pause: Int)
     case restart(Int)
     case reconnect(Int, Int)

@@ -56,12 +56,18 @@ package struct WorldPlan: Sendable {
 extension WorldPlan {
     /// Lets happen nothing that one replica alone cannot survive.
     mutating func spareTheOnlyVoter() {
-        nemeses.removeAll { [.wipe, .rot, .misdirect, .unreadable].contains($0) }
+        nemeses.removeAll { [.wipe, .duplicateID, .rot, .misdirect, .unreadable].contains($0) }
+    }
+
+    /// For a single replica.
+    mutating func removePeerFaults() {
+        nemeses.removeAll { [.partition, .oneWay, .clog, .disconnect, .tamper].contains($0) }
     }
 
     /// Lets happen what a bug needs to show.
     mutating func serve(_ mutant: Mutant?) {
         guard let mutant else { return }
+        nemeses.removeAll { $0 == .storeLoss || $0 == .duplicateID }
         // Where something is damaged, the atlas lets hardly a directory be lost.
         if mutant.needs.contains(.wipe) { nemeses.removeAll { [.rot, .misdirect, .unreadable].contains($0) } }
         for nemesis in mutant.needs where !nemeses.contains(nemesis) { nemeses.append(nemesis) }
@@ -104,7 +110,7 @@ package struct WorldOptions: Hashable, Sendable {
     package var seed: UInt64
     package var voterCount = 3
     package var observerCount = 0
-    /// The first replica votes alone at the beginning, and gives the others their votes.
+    /// The first replica is standalone or the sole voter at the beginning, and gives the others their votes.
     package var isGrowing = false
     /// The list of servers is changed again and again. Two more replicas run, which are no members at first.
     package var isChanging = false

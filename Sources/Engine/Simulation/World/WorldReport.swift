@@ -9,6 +9,7 @@ package struct WorldReport: Sendable {
     package var counters: WorldCounters
     package var network: NetworkCounters
     package var hardship: Hardship
+    var origin: Origin
     package var stepCount: UInt64
     package var time: SimulatedTime
     package var operationCount: Int
@@ -22,7 +23,7 @@ extension WorldReport: CustomStringConvertible {
         return """
             seed \(options.seed): \(options)
             \(plan)
-            \(hardship)
+            \(hardship); \(origin)
             \(counts); \(network)
             \(stepCount) steps, \(time.rawValue) us, \(operationCount) operations, trace \
             \(String(traceHash, radix: 16))

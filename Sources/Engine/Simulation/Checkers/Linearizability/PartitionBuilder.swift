@@ -15,11 +15,14 @@ struct PartitionBuilder {
     private var places: [Int]
     /// By path: its partition.
     private var homes: [Int]
+    /// The names that answered sequential creates returned.
+    private let returnedNames: Set<PathID>
     private(set) var partitions: [SearchPartition] = []
 
     init(_ history: History, hints: [Zxid]) {
         self.history = history
         self.hints = hints
+        returnedNames = Set(history.results.lazy.map(\.created))
         roots = (0..<history.paths.count).map { PathID(rawValue: UInt32($0)) }
         places = Array(repeating: 0, count: history.paths.count)
         homes = Array(repeating: -1, count: history.paths.count)
@@ -126,7 +129,7 @@ struct PartitionBuilder {
                 let path = PathID(rawValue: UInt32(number))
                 let text = history.paths.text(of: path)
                 guard text.utf8.count == prefix.utf8.count + 10, text.hasPrefix(prefix) else { continue }
-                append([(path, searched(place, operation))], operation, index)
+                append([(path, searched(place, operation))], operation, index, isLikely: !returnedNames.contains(path))
             }
         }
     }
@@ -161,8 +164,9 @@ struct PartitionBuilder {
             shownVersion: result.version, shownContent: result.content)
     }
 
+    /// - Parameter isLikely: false leaves it out of the order that is tried first. The search still considers it.
     private mutating func append(
-        _ actions: [(path: PathID, action: SearchAction)], _ operation: Operation, _ index: Int
+        _ actions: [(path: PathID, action: SearchAction)], _ operation: Operation, _ index: Int, isLikely: Bool = true
     ) {
         guard let path = actions.first?.path else { return }
         let home = homes[path.index]
@@ -172,7 +176,7 @@ struct PartitionBuilder {
             placed.znode = places[path.index]
             partitions[home].actions.append(placed)
         }
-        let zxid = hints[index]
+        let zxid = isLikely ? hints[index] : .zero
         partitions[home].operations.append(
             SearchOperation(
                 invoked: operation.invoked, responded: operation.responded,

@@ -1,0 +1,49 @@
+package import CoreTypes
+internal import PosixIO
+package import SnapshotFile
+package import SystemPackage
+internal import ZnodeStore
+
+/// The operations on a closed store that a rebuild needs. The simulator implements them on its model of the store.
+package protocol ClosedStore {
+    func exists(in directory: DataDirectory) -> Bool
+
+    /// The slot of the last checkpoint; nil if the store is missing or too corrupt to say.
+    func checkpointSlot(in directory: DataDirectory) throws(MaintenanceFailure) -> Slot?
+
+    /// Replaces the store with the contents of a snapshot, or with an empty store. Durable on return.
+    ///
+    /// - Returns: where the old file is kept, if there was one.
+    /// - Throws: a permanent failure if the snapshot is corrupt.
+    func replace(in directory: DataDirectory, with snapshot: SnapshotReader?) throws(MaintenanceFailure) -> FilePath?
+}
+
+/// The LMDB file of a data directory.
+struct ClosedDiskStore: ClosedStore {
+    func exists(in directory: DataDirectory) -> Bool {
+        ZnodeStore.isThere(in: directory.storePath, directory.fileSystem)
+    }
+
+    func checkpointSlot(in directory: DataDirectory) throws(MaintenanceFailure) -> Slot? {
+        do throws(StoreError) {
+            return try ZnodeStore.checkpointSlot(in: directory.storePath)
+        } catch {
+            throw MaintenanceFailure(error)
+        }
+    }
+
+    func replace(in directory: DataDirectory, with snapshot: SnapshotReader?) throws(MaintenanceFailure) -> FilePath? {
+        do throws(StoreError) {
+            if let snapshot {
+                return try ZnodeStore.restore(in: directory.storePath, from: snapshot, keepsOld: true).aside
+            }
+            let aside = try ZnodeStore.setAside(in: directory.storePath)
+            _ = try ZnodeStore.open(directory.storePath)
+            return aside
+        } catch {
+            var failure = MaintenanceFailure(error)
+            failure.isPermanent = error.kind == .damagedSnapshot
+            throw failure
+        }
+    }
+}

@@ -1,0 +1,21 @@
+import CoreTypes
+import ZnodeTree
+
+/// What the checkers need to know of a slot that a replica has applied.
+struct AppliedSlot {
+    var slot: Slot
+    var checksum: UInt64
+    /// The leader's timestamp; nil for a no-op.
+    var time: WallClockTime?
+    var lastZxid: Zxid
+    var results: [CommandResult]
+    var sessionEvents: [SessionEvent]
+
+    init(_ slot: Slot, proposal: RawSpan, lastZxid: Zxid, output: ApplyOutput) {
+        self.slot = slot
+        self.lastZxid = lastZxid
+        checksum = hash64(proposal)
+        time = (try? ProposalHeader(proposal))?.time
+        (results, sessionEvents) = (output.results, output.sessionEvents)
+    }
+}

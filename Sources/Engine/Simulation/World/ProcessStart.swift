@@ -1,0 +1,212 @@
+import Clustering
+import Consensus
+import CoreTypes
+import DurableLog
+import Logging
+import PosixIO
+import ReplicaEngine
+import SystemPackage
+import ZnodeTree
+
+/// One start of a replica's process. A member may wait for its cluster before it opens its engine, and the power may fail while
+/// the engine opens.
+final class ProcessStart {
+    private struct PowerFailure: Error {
+        var image: DiskImage
+    }
+
+    private unowned let world: World
+    private unowned let replica: SimulatedReplica
+    private let replayed = ReplayedSlots()
+
+    private static let logger = Logger(label: "simulation") { _ in SwiftLogNoOpLogHandler() }
+
+    init(_ replica: SimulatedReplica) {
+        self.replica = replica
+        world = replica.world
+    }
+
+    func run() {
+        do {
+            if replica.isStandalone { serve(try open(nil)) } else { try join() }
+        } catch {
+            failed(error)
+        }
+    }
+
+    // MARK: Joining the cluster
+
+    private func join() throws {
+        let state = try directoryState()
+        replica.identity = state.identity
+        if case .unfounded = state, let listed = world.knownServers { replica.configuredServers = listed }
+        let servers = configuredServers
+        guard let members = servers.members else { invariantBroken("a configuration without voters", #fileID, #line) }
+        var terms = ClusterMember.Terms(servers: world.options.isChanging ? servers : nil)
+        terms.mayBeAhead = world.options.isChanging
+        let member = try ClusterMember(
+            configured: members, terms: terms, state: state,
+            clusterID: ClusterID(Identifier128(using: &world.generator)), logger: Self.logger, openEngine: open)
+        let transport = SimulatedTransport(replica, member)
+        replica.transport = transport
+        let isToConnect = member.prepare(transport) { [self] result in
+            switch result {
+            case .success(let engine): serve(engine)
+            case .failure(let error): failed(error)
+            }
+        }
+        guard isToConnect else { return }
+        member.begin()
+        for other in world.processes where other !== replica && other.transport != nil {
+            world.dueReconnect(replica.place, other.place)
+        }
+    }
+
+    private func directoryState() throws -> DirectoryState {
+        guard world.options.mutant != nil || world.origin.kind == .given && replica.life == 1 && !replica.isSpare else {
+            return try DataDirectory.prepareMember(
+                replica.id, at: "/data", logDirectory: nil, fileSystem: replica.disk, using: &world.generator)
+        }
+        let options = world.options
+        let members = world.replicas.prefix(options.voterCount + options.observerCount).map { member in
+            let isVoter = member.place < (options.isGrowing ? 1 : options.voterCount)
+            return Member(
+                identity: member.founder, isVoter: options.mutant == .splitBrain ? member === replica : isVoter)
+        }
+        return .founded(
+            DirectoryIdentity(
+                cluster: ClusterID(Identifier128(high: 7, low: 7)), incarnation: replica.identity.incarnation,
+                replica: replica.id, foundingMembers: Membership(members)))
+    }
+
+    /// A server that is not listed names itself as an observer.
+    private var configuredServers: ServerList {
+        let options = world.options
+        let initial = world.replicas.prefix(options.voterCount + options.observerCount).map {
+            $0.entry(isObserver: $0.place >= options.voterCount)
+        }
+        let servers = replica.configuredServers?.servers ?? initial
+        let isListed = servers.contains { $0.member.replica == replica.id }
+        return ServerList(isListed ? servers : servers + [replica.entry(isObserver: true)])
+    }
+
+    // MARK: Opening the engine
+
+    private func open(_ cluster: ReplicationOptions?) throws -> ReplicaEngine {
+        let mayCrash =
+            world.phase == .safety && replica.life > 1 && !replica.isSpare && world.plan.nemeses.contains(.crash)
+            && world.generator.oneIn(4)
+        let moment = Moment(skipping: mayCrash ? world.generator.index(40) : Int.max)
+        if mayCrash { replica.disk.observe { _, image in moment.note(image) } }
+        defer { replica.disk.observe(nil) }
+        let (face, replica, mutant) = (replica.face, replica, world.options.mutant)
+        let findsCorruption = replica.base.isCorrupt && world.generator.oneIn(2)
+        let engine = try ReplicaEngine.open(
+            "/data", options: engineOptions(cluster), fileSystem: replica.disk,
+            openStore: { _ throws(EngineError) in
+                if findsCorruption, replica.base.isCorrupt { throw EngineError(.damagedStore, "the store is corrupt") }
+                return SimulatedStore(replica.base, replica.disk, mutant: mutant)
+            }, closedStore: ClosedModelStore(replica: replica), observer: replayed, wallClock: { face.wall }, wake: {})
+        guard let image = moment.image else { return engine }
+        engine.abandon()
+        throw PowerFailure(image: image)
+    }
+
+    private func engineOptions(_ cluster: ReplicationOptions?) -> EngineOptions {
+        let (face, plan) = (replica.face, world.plan)
+        var options = EngineOptions()
+        options.replica = replica.id
+        options.log.segmentByteCount = plan.segmentByteCount
+        options.log.syncMode = world.options.mutant == .unsyncedLog ? .unsafeNoSync : plan.syncMode
+        options.log.runsOwnThreads = false
+        // No two processes may create segments of the same generation.
+        options.log.randomSeed = world.generator.next()
+        options.runsMaintenanceThreads = false
+        options.clock = { face.tick }
+        options.applyClock = { 0 }
+        options.scrub = nil
+        options.enforcesQuotas = world.origin.hasTenant
+        options.commandsPerCheckpointMax = plan.commandsPerCheckpoint
+        // These measure the real machine, which must not influence a run.
+        options.replayMillisecondsCheckpoint = 1 << 40
+        options.replayMillisecondsWaiting = 1 << 40
+        options.snapshotIntervalMilliseconds = 1 << 50
+        options.logByteCountPerSnapshot = plan.logByteCountPerSnapshot
+        options.logByteCountForPeers = plan.logTailByteCount
+        if world.hardship.isFlooded { options.undurableByteCountMax = Hardship.undurableByteCountMax }
+        options.commandVersionMax = replica.commandVersionMax
+        options.cluster = cluster
+        options.cluster?.seed = world.generator.next()
+        options.cluster?.snapshotPieceByteCount = plan.snapshotPieceByteCount
+        options.cluster?.digestPeriodSlotCount = plan.digestPeriodSlotCount
+        return options
+    }
+
+    // MARK: Outcomes
+
+    private func serve(_ engine: ReplicaEngine) {
+        world.counters.starts += 1
+        world.counters.replayedSlots += engine.replay.slotCount
+        if engine.replay.log.cut != nil { world.counters.torn += 1 }
+        if engine.commandVersion > ReplicaEngine.commandVersionMax { world.counters.startsUpgraded += 1 }
+        world.counters.damagesFound += engine.replay.log.damages.count
+        world.tellStory(
+            "\(replica) starts, applied through \(engine.appliedSlot.rawValue), damages \(engine.replay.log.damages), "
+                + "\(engine.replay.notices)")
+        replica.engine = engine
+        replica.hasOpened = true
+        replica.knownRole = ""
+        keepImage()
+        for slot in replayed.take() { world.observeReplay(slot, at: replica) }
+        world.agreement.started(replica.node, from: engine.appliedSlot)
+        if engine.appliedSlot > .none { world.noteDigest(of: engine, at: replica) }
+        engine.register(replica)
+        engine.observer = replica
+        replica.setClocks(world.now)
+        engine.tick(now: replica.face.tick)
+        world.schedule(.tick(replica.place, life: replica.life), after: world.generator.next() % 20_000)
+        world.schedule(.maintenance(replica.place, life: replica.life), after: world.generator.next() % 60_000)
+        world.dueWrite(replica)
+    }
+
+    /// Takes a disk image, as a backup of the machine would.
+    private func keepImage() {
+        guard replica.oldImage == nil || world.generator.oneIn(3), replica.transport != nil,
+            replica.losses.isEmpty && !replica.hasUnreadableBlocks && replica.lostStoreSlot == nil
+        else { return }
+        replica.oldImage = World.Directory(
+            image: replica.disk.image, base: replica.base.copy(), identity: replica.identity)
+    }
+
+    private func failed(_ error: any Error) {
+        world.tellStory("\(replica) does not start: \(error is PowerFailure ? "power failure" : "\(error)")")
+        world.endProcess(of: replica)
+        if let failure = error as? PowerFailure {
+            world.counters.crashesInStart += 1
+            replica.replaceDisk(world.crashed(failure.image, at: replica))
+            return world.schedule(.restart(replica.place), after: world.generator.next() % 500_000)
+        }
+        let kind = (error as? EngineError)?.kind
+        if world.oldImageTrial?.expects("\(error)", at: replica) == true { return }
+        if kind == .damaged, replica.hasUnreadableBlocks { return world.copyDisk(of: replica) }
+        if replica.isDiskFull, kind == .diskFull || kind == .directoryNotUsable {
+            world.counters.startsWithoutRoom += 1
+        } else if world.knownServers == nil || !"\(error)".contains("the configuration names the voters") {
+            // Otherwise the list changed while an empty directory was joining, and its next start gets the new one.
+            return world.fail(.safety, "\(replica) does not start: \(error)")
+        }
+        replica.replaceDisk(replica.disk.image)
+        world.schedule(.restart(replica.place), after: 100_000)
+    }
+}
+
+/// Holds back what an engine replays until its start has succeeded: a crash in the start can still lose those slots.
+private final class ReplayedSlots: ApplyObserver {
+    private var slots: [AppliedSlot] = []
+
+    func applied(_ slot: Slot, proposal: RawSpan, lastZxid: Zxid, output: ApplyOutput) {
+        slots.append(AppliedSlot(slot, proposal: proposal, lastZxid: lastZxid, output: output))
+    }
+
+    func take() -> [AppliedSlot] { exchange(&slots, with: []) }
+}

@@ -1,0 +1,77 @@
+import Clustering
+import Consensus
+import CoreTypes
+import PeerWire
+import ReplicaEngine
+
+/// The peer transport of one process. It keeps one connection for each server ID, and hands what arrives to the real
+/// `ClusterMember`.
+final class SimulatedTransport: PeerNetwork {
+    struct Link {
+        unowned let process: SimulatedReplica
+        /// As of the handshake.
+        let identity: ReplicaIdentity
+    }
+
+    let member: ClusterMember
+    private unowned let own: SimulatedReplica
+    private unowned let world: World
+    /// By server ID.
+    private var links: [Link?]
+
+    init(_ own: SimulatedReplica, _ member: ClusterMember) {
+        self.own = own
+        self.member = member
+        world = own.world
+        links = Array(repeating: nil, count: world.replicas.count + 1)
+    }
+
+    subscript(replica: ReplicaID) -> Link? { links[Int(replica.rawValue)] }
+
+    func isConnected(with process: SimulatedReplica) -> Bool { self[process.id]?.process === process }
+
+    // MARK: Network events
+
+    func connected(_ peer: SimulatedReplica) {
+        guard peer.transport != nil, peer.id != own.id else { return close(peer) }
+        if let older = self[peer.id] {
+            guard peer.identity.replacesConnection(of: older.identity) else {
+                world.counters.duplicatesRefused += 1
+                return close(peer)
+            }
+            if older.process !== peer { close(older.process) }
+            member.peerDisconnected(peer.id)
+        }
+        links[Int(peer.id.rawValue)] = Link(process: peer, identity: peer.identity)
+        world.duplicate?.noteConnection(of: peer, at: own)
+        own.removals.connected(peer.identity)
+        // The check for old disk images would stop many mutants before they reach the checker that they test.
+        let messageVersion = world.options.mutant == nil ? PeerWire.version : PeerWire.versionMin
+        let refusal = member.peerConnected(
+            peer.identity, commandVersion: peer.commandVersionMax, messageVersion: messageVersion)
+        if let refusal { world.fail(.safety, refusal) }
+    }
+
+    func disconnected(_ peer: SimulatedReplica) {
+        guard isConnected(with: peer) else { return }
+        links[Int(peer.id.rawValue)] = nil
+        world.duplicate?.noteDisconnection(of: peer)
+        member.peerDisconnected(peer.id)
+    }
+
+    private func close(_ peer: SimulatedReplica) { world.network.disconnect(own.node, peer.node, at: world.now) }
+
+    // MARK: PeerNetwork
+
+    func send(_ body: RawSpan, to replica: ReplicaID) { world.send([UInt8](copying: body), from: own, to: replica) }
+
+    func flush() { member.followServers() }
+
+    func disconnect(_ replica: ReplicaID, reason: String) {
+        world.tellStory("\(own) disconnects replica \(replica.rawValue): \(reason)")
+        if let link = self[replica] { close(link.process) }
+    }
+
+    /// Every process can reach every other one.
+    func follow(_ addresses: [ReplicaID: PeerAddress]) {}
+}

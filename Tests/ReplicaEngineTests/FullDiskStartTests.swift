@@ -1,0 +1,29 @@
+import PosixIO
+import SystemPackage
+import Testing
+import ZnodeTree
+
+@testable import ReplicaEngine
+
+@Suite("Starts on a full disk")
+struct FullDiskStartTests {
+    @Test("a standalone server that has used up the log's reserve refuses to start, until there is free space")
+    func reserveIsUsedUp() throws {
+        let base = ModelZnodeBase()
+        var disk = MemoryFileSystem()
+        try EngineDriver(fileSystem: disk, base: base).engine.abandon()
+        var refusal: EngineError?
+        // Each start writes one promise.
+        for _ in 0..<100 where refusal == nil {
+            disk = MemoryFileSystem(image: disk.image)
+            disk.limit(toByteCount: .max - (try disk.freeByteCount("/data")))
+            do throws(EngineError) {
+                try EngineDriver(fileSystem: disk, base: base).engine.abandon()
+            } catch {
+                refusal = error
+            }
+        }
+        #expect(refusal?.kind == .diskFull)
+        try EngineDriver(fileSystem: MemoryFileSystem(image: disk.image), base: base).engine.close()
+    }
+}
