@@ -33,10 +33,9 @@ package struct NewDirectory {
         let identity = ReplicaIdentity(replica: .none, incarnation: Incarnation(Identifier128(using: &random)))
         try directory.write(.restored(identity, nil))
         // What an unfinished run left.
+        let leftovers = try names(in: directory.storePath)
         do throws(FileError) {
-            for name in try fileSystem.list(directory.storePath) {
-                try fileSystem.remove(directory.storePath.appending(name))
-            }
+            for name in leftovers { try fileSystem.remove(directory.storePath.appending(name)) }
         } catch {
             throw EngineError(file: error, purpose: "what an unfinished run left cannot be removed")
         }
@@ -50,9 +49,14 @@ package struct NewDirectory {
     }
 
     /// What may stand in a directory that is to be filled: nothing of it is data.
-    private static let harmless: Set<String> = [
-        "LOCK", "identity.new", "identity.copy", "identity.copy.new", "lost+found", "myid",
-    ]
+    private static let harmless: Set<String> = ["LOCK", "identity.new", "identity.copy", "identity.copy.new", "myid"]
+
+    /// Whether a name is of the kind that file systems and filers put on an empty volume, such as `.snapshot`, `.zfs`,
+    /// `#recycle` or `@eaDir`. No file of a data directory has such a name.
+    private static func belongsToVolume(_ name: String) -> Bool {
+        name == "lost+found" || name.first.map { ".#@~$".contains($0) } == true
+    }
+
     /// Whether a folder's name is one that this gave: there the snapshot is put together that fills the directory.
     static func isWork(_ name: String) -> Bool {
         name.hasPrefix("restoring-") && name.utf8.count == 42 && name.dropFirst(10).allSatisfy(\.isHexDigit)
@@ -85,9 +89,11 @@ package struct NewDirectory {
                 + "or move these away first")
     }
 
+    /// The entries of a directory, except the volume's own.
     private func names(in directory: FilePath) throws(EngineError) -> [String] {
         do throws(FileError) {
-            return try fileSystem.exists(directory) ? try fileSystem.list(directory) : []
+            guard try fileSystem.exists(directory) else { return [] }
+            return try fileSystem.list(directory).filter { !Self.belongsToVolume($0) }
         } catch {
             throw EngineError(file: error, purpose: "the directory cannot be looked at")
         }
