@@ -97,6 +97,18 @@ struct ZooKeeperFiles {
 
     static func delete(_ path: String) -> (ByteBuilder) -> Void { { $0.append(juteString: path) } }
 
+    /// Writes a log file that creates one znode for each zxid.
+    func writeLog(_ zxids: [Int64]) throws {
+        let records = zxids.map { (zxid: $0, type: 1 as Int32, body: Self.create("/n\($0)", parentCount: -1)) }
+        try write("log.\(String(zxids[0], radix: 16))", Self.log(records))
+    }
+
+    func write(_ name: String, text: String) throws {
+        let bytes = ByteBuilder()
+        bytes.append(utf8: text)
+        try write(name, bytes)
+    }
+
     func read() throws(EngineError) -> (StoppedTree, ZooKeeperImport.Report) {
         let new = "\(folder).new"
         let report = try ZooKeeperImport(from: folder, logSource: folder, scratch: "/tmp")

@@ -23,6 +23,9 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             finds that nothing changes any more. Sessions and ephemerals do not come along. Where standard input is at its \
             end from the beginning, the first time that nothing changes counts.
 
+            With --live, container and TTL znodes become permanent: ZooKeeper reports them to clients as ordinary znodes. An \
+            import of its files keeps their types.
+
             Examples:
               aviaryctl import-zookeeper /var/lib/zookeeper /var/lib/aviary
               aviaryctl import-zookeeper --live 10.0.0.1:2181,10.0.0.2:2181 /var/lib/aviary
@@ -62,7 +65,9 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
         }
     }
 
-    private static let skippedEpochCount: UInt64 = 1_000
+    private static let liveWarning =
+        "container and TTL znodes become permanent, because ZooKeeper reports them to clients as ordinary znodes; to keep "
+        + "their types, import ZooKeeper's files instead (without --live)"
 
     private func copyLive() async throws {
         do throws(any Error) {
@@ -75,9 +80,9 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             let client = try await MetadataStore.withTimeout(.seconds(10)) {
                 try await ZooKeeperClient.connect(source, options: options)
             }
+            say("warning: \(Self.liveWarning)")
             let last = try await LiveImport(client: client, mirror: mirror).follow()
-            // More than clients can have seen, also of the elections of an ensemble that is stopped.
-            let zxid = Zxid(rawValue: (UInt64(bitPattern: client.lastZxid) >> 32 + Self.skippedEpochCount) << 32)
+            let zxid = Zxid(rawValue: UInt64(bitPattern: client.lastZxid)).beyondElections()
             let base = try mirror.finish(new, lastZxid: zxid, lastTime: last.lastTime)
             try? await client.close()
             if json {
@@ -86,9 +91,11 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
                         ("znodes", .number(mirror.znodeCount)),
                         ("left_ephemerals", .number(UInt64(last.ephemeralCount))),
                         ("last_zxid", .number(zxid.rawValue)), ("base", .text(base.text)),
+                        ("warnings", .list([.text(Self.liveWarning)])),
                     ]))
             }
             print("\(mirror.znodeCount) znodes copied; nothing had changed at the end")
+            print("warning: \(Self.liveWarning)")
             print("\(directory): made; start it, and let the clients go there; base \(base.text)")
         } catch let error as EngineError {
             say("aviaryctl: \(error)")
@@ -140,6 +147,7 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             ("sessions", .number(UInt64(report.sessionCount))), ("ephemerals", .number(UInt64(report.ephemeralCount))),
             ("last_zxid", .number(report.lastZxid.rawValue)), ("last_write_ms", .signed(report.lastTime.rawValue)),
             ("digest", .text(report.digest.rawValue)), ("base", .text(report.base?.text ?? "")),
+            ("first_zxid", report.base.map { .number($0.zxid.next.rawValue) } ?? .none),
         ]
     }
 }

@@ -18,6 +18,7 @@ package struct ZooKeeperImport {
         /// Nil if everything came from the log.
         package var snapshot: FilePath?
         package var transactionCount = 0
+        /// Of the last write. An ensemble's successor continues at a later one: see `base`.
         package var lastZxid = Zxid.zero
         package var lastTime = WallClockTime.zero
         package var znodeCount: UInt64 = 0
@@ -67,7 +68,8 @@ package struct ZooKeeperImport {
             let tree = try StoppedTree(nil, store, isScratch: true)
             var builder = ZooKeeperTreeBuilder(tree)
             try read(snapshot, into: &builder, &report, onStep)
-            try builder.end()
+            report.lastZxid = builder.lastZxid
+            try builder.end(lastZxid: highestVisibleZxid(after: builder.lastZxid))
             try tree.writeCheckpoint()
             if let expected = builder.digest {
                 onStep("comparing with ZooKeeper's digest")
@@ -76,11 +78,19 @@ package struct ZooKeeperImport {
             report.znodeCount = tree.tree.nodeCount
             report.sessionCount = tree.tree.sessionCount
             report.ephemeralCount = tree.tree.ephemeralCount
-            (report.lastZxid, report.lastTime) = (tree.tree.lastZxid, tree.tree.lastTime)
+            report.lastTime = tree.tree.lastTime
             return RestoredBase(of: &tree.tree)
         }
         report.base = base
         return report
+    }
+
+    /// A standalone ZooKeeper holds no elections, so its clients have seen nothing later than its last write.
+    private func highestVisibleZxid(after last: Zxid) -> Zxid {
+        let text = (try? fileSystem.readFile(snapshots.appending("acceptedEpoch"), byteCountMax: 64)) ?? []
+        let accepted = UInt64(String(decoding: text, as: UTF8.self).filter { !$0.isWhitespace }) ?? 0
+        guard accepted > 0 || last.epoch > 0 else { return last }
+        return last.beyondElections(acceptedEpoch: min(accepted, Self.zxidMax.epoch))
     }
 
     private func read(
@@ -100,28 +110,40 @@ package struct ZooKeeperImport {
         }
         let first = files.lastIndex { $0.zxid <= snapshot?.zxid ?? 0 } ?? files.startIndex
         // A leader's first is that of its epoch.
-        if snapshot == nil, let oldest = files.first, oldest.zxid & 0xFFFF_FFFF > 1 {
+        if snapshot == nil, let oldest = files.first, Zxid(rawValue: oldest.zxid).counter > 1 {
             throw EngineError(
                 .damaged,
                 "\(snapshots): there is no snapshot, and the log begins at zxid 0x\(String(oldest.zxid, radix: 16))")
         }
-        var last = snapshot?.zxid ?? 0
+        let start = Zxid(rawValue: snapshot?.zxid ?? 0)
+        var last = start
+        // The name of a newer, unreadable snapshot proves that its transaction exists.
+        var unmatched = try self.files("snapshot.", in: snapshots).filter {
+            $0.zxid > start.rawValue && Zxid(rawValue: $0.zxid).counter > 0
+        }
         for file in files[first...] {
             onStep("reading \(file.path)")
             try ZooKeeperLog(path: file.path).read { transaction throws(EngineError) in
-                let zxid = transaction.zxid.rawValue
-                guard zxid > snapshot?.zxid ?? 0 else { return }
-                // Within an epoch none is left out; the next one begins anew.
-                guard zxid <= last + 1 || zxid >> 32 != last >> 32 else {
+                let zxid = transaction.zxid
+                guard zxid > start else { return }
+                guard zxid.continues(after: last) else {
                     throw EngineError(
                         .damaged,
-                        "\(file.path): it goes on at zxid 0x\(String(zxid, radix: 16)), and what was read ends at "
-                            + "0x\(String(last, radix: 16)): a log or a newer snapshot is missing")
+                        "\(file.path): the transaction log has a gap between zxids 0x\(String(last.rawValue, radix: 16)) and "
+                            + "0x\(String(zxid.rawValue, radix: 16)): a log or a newer snapshot is missing; restore that file, "
+                            + "or import the directory of another server")
                 }
-                last = zxid
+                last = max(last, zxid)
+                unmatched.removeAll { $0.zxid == zxid.rawValue }
                 report.transactionCount += 1
                 try builder.add(transaction)
             }
+        }
+        if let file = unmatched.last {
+            throw EngineError(
+                .damaged,
+                "\(file.path): writes are missing: this snapshot is corrupt, and the transaction log lacks its zxid; import "
+                    + "the directory of another server, or move this file away to accept the loss")
         }
     }
 

@@ -115,10 +115,12 @@ struct ZooKeeperLog {
         switch OpCode(rawValue: type) {
         case .createSession: return [.openSession(timeoutMilliseconds: UInt32(clamping: try reader.int32()))]
         case .closeSession:
-            // Since 3.6 followed by the paths that it deletes, which are those of its ephemerals. So many bytes are a digest:
-            // two paths need more.
+            // Since 3.6 the paths of the session's ephemerals may follow, then a digest. A digest alone has 12 bytes and starts
+            // with its version, 2; a list of two paths is longer.
             var paths: [[UInt8]] = []
-            if reader.remaining > 0, reader.remaining != 12 {
+            var ahead = reader
+            let isDigest = try reader.remaining == 12 && ahead.int32() == ZooKeeperDigest.version
+            if reader.remaining > 0, !isDigest {
                 for _ in 0..<(try reader.vectorCount(elementByteCountMin: 4) ?? 0) {
                     paths.append([UInt8](copying: try reader.string()))
                 }

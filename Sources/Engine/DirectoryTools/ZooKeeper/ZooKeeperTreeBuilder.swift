@@ -9,7 +9,8 @@ internal import ZooKeeperWire
 /// what is created is there, what is deleted is gone, a counter is as high already.
 struct ZooKeeperTreeBuilder {
     private let tree: StoppedTree
-    private var lastZxid = Zxid.zero
+    /// Of the newest write in the snapshot or the log.
+    private(set) var lastZxid = Zxid.zero
     private var lastTime = WallClockTime.zero
     /// Of ephemerals that the snapshot has and whose session it does not: the log must open it.
     private var unconfirmed: Set<SessionID> = []
@@ -36,6 +37,10 @@ struct ZooKeeperTreeBuilder {
             if node.stat.mzxid >= found.newestWrite {
                 (found.newestWrite, found.lastTime) = (node.stat.mzxid, node.stat.mtime)
             }
+            // A follower may have applied a write that had not reached its log when it stopped.
+            if node.path != Self.config {
+                found.lastZxid = min(max(found.lastZxid, node.stat.mzxid, node.stat.pzxid), ZooKeeperImport.zxidMax)
+            }
             if node.stat.owner.isEphemeral { found.expect(node.stat.owner.session) }
             try found.put(node.path, node.stat, node.accessList ?? [], node.data)
             if node.accessList == nil { found.unknownAccess.insert(node.path) }
@@ -52,14 +57,16 @@ struct ZooKeeperTreeBuilder {
     }
 
     /// Everything was added.
-    mutating func end() throws(EngineError) {
+    ///
+    /// - Parameter zxid: counts as the last one issued.
+    mutating func end(lastZxid zxid: Zxid) throws(EngineError) {
         if let path = unknownAccess.first {
             throw EngineError(
                 .damaged, "\(String(decoding: path, as: UTF8.self)): neither snapshot nor log has its access list")
         }
         for session in unconfirmed.sorted() { try close(session, lastZxid) }
         // At least one slot, so that no base is slot 0, which stands for none.
-        tree.tree.endImport(slot: Slot(rawValue: 1), lastZxid: lastZxid, lastTime: lastTime)
+        tree.tree.endImport(slot: Slot(rawValue: 1), lastZxid: zxid, lastTime: lastTime)
     }
 
     // MARK: Changes
@@ -72,14 +79,12 @@ struct ZooKeeperTreeBuilder {
         case .closeSession(let paths):
             unconfirmed.remove(by.session)
             try close(by.session, by.zxid)
-            for path in paths { try noteDeletion(of: path, by.zxid) }
+            // The snapshot may have a later znode at such a path, which the log has just overwritten and will create again.
+            for path in paths { try delete(path, by.zxid) }
         case .create(let path, let data, let accessList, let owner, let parentCount):
             try create(path, data, accessList, owner, parentCount, by)
         case .delete(let path):
-            try tree.changing { () throws(TreeFailure) in
-                _ = unsafe try tree.tree.deleteImported(path.span.bytes, zxid: by.zxid)
-            }
-            try noteDeletion(of: path, by.zxid)
+            try delete(path, by.zxid)
         case .setData(let path, let data, let version):
             try set(path, data: .some(data), accessList: nil) { stat in
                 stat.version = version
@@ -116,8 +121,11 @@ struct ZooKeeperTreeBuilder {
         }
     }
 
-    /// The parent was written to the snapshot before the deletion, and the child was gone when its turn came.
-    private func noteDeletion(of path: [UInt8], _ zxid: Zxid) throws(EngineError) {
+    private func delete(_ path: [UInt8], _ zxid: Zxid) throws(EngineError) {
+        try tree.changing { () throws(TreeFailure) in
+            _ = unsafe try tree.tree.deleteImported(path.span.bytes, zxid: zxid)
+        }
+        // The snapshot may have the parent from before the deletion, and lack the child already.
         try change(Self.parent(of: path)) { $0.pzxid = max($0.pzxid, zxid) }
     }
 
