@@ -102,11 +102,17 @@ extension ClientConnection {
             case .closing, .closed: return bytes.byteCount
             }
             let length = bytes.integer(bigEndianAt: offset, Int32.self)
-            guard case .body(let count) = FrameLength(length, byteCountMax: frameByteCountMax) else {
+            let start = offset + FrameLength.byteCount
+            var most = frameByteCountMax
+            if length > most, mayReadInBulk, length <= Self.multiReadByteCountMax {
+                guard bytes.byteCount - start >= RequestHeader.byteCount else { break }
+                let isMultiRead = bytes.integer(bigEndianAt: start + 4, Int32.self) == OpCode.multiRead.rawValue
+                if isMultiRead { most = Self.multiReadByteCountMax }
+            }
+            guard case .body(let count) = FrameLength(length, byteCountMax: most) else {
                 refuse(length: length)
                 return bytes.byteCount
             }
-            let start = offset + FrameLength.byteCount
             guard bytes.byteCount - start >= count else {
                 if !expect(frameOf: count) { return bytes.byteCount }
                 break
@@ -130,6 +136,13 @@ extension ClientConnection {
         return login.isRequired ? min(most, Self.loginFrameByteCountMax) : most
     }
 
+    /// Bytes of a `multiRead` from a client of ClickHouse Keeper, unless `jute.maxbuffer` allows more. ClickHouse does not split
+    /// these requests, and one may name every part of a table: 100,000 paths of about 130 bytes.
+    private static let multiReadByteCountMax = 16 << 20
+
+    /// Whether the client has a session, has authenticated if it must, and has read the feature flags.
+    private var mayReadInBulk: Bool { isOfKeeperClient && !login.isRequired }
+
     private func refuse(length: Int32) {
         let most = server.configuration.frameByteCountMax
         if length < 0 { return cutOff("a frame of negative length \(length)") }
@@ -145,7 +158,9 @@ extension ClientConnection {
     /// - Returns: false if the connection ends instead.
     private func expect(frameOf byteCount: Int) -> Bool {
         guard byteCount > Limits.largeFrameByteCountMin, expectedByteCount == 0 else { return true }
-        let others = server.expectedByteCount + engine.waitingByteCount
+        // A large read stays in memory while it waits for earlier writes or for the leader.
+        let keptByteCount = server.connections.all.reduce(0) { $0 + $1.kept.byteCount }
+        let others = server.expectedByteCount + engine.waitingByteCount + keptByteCount
         guard others + byteCount <= Limits.largeFramesByteCountMax else {
             cutOff(
                 "a request of \(byteCount) bytes while \(others) bytes of others are under way, and all may have \(Limits.largeFramesByteCountMax)"

@@ -102,10 +102,12 @@ extension ClientConnection {
             let hasData = operation == .filteredListWithData
             let request = try ListRequest(from: &reader, hasData: hasData)
             let byteCountMax = server.configuration.unreadReplyByteCountMax
-            server.seenZnodeCount += try withTree { tree, identities throws(TreeFailure) in
+            let childCount = try withTree { tree, identities throws(TreeFailure) in
                 try tree.list(
                     request, hasData: hasData, identities: identities, byteCountMax: byteCountMax, into: bytes)
             }
+            // A list of all names looks up no child. As with `getChildren`, the size of the reply bounds its cost.
+            if request.filter != .all || request.wantsStats || request.wantsData { server.seenZnodeCount += childCount }
             return request.wantsWatch && setsWatch ? watch(request.path, .child) : .body
         case .listRecursive:
             let request = try PathNumberRequest(from: &reader)
@@ -178,9 +180,8 @@ extension ClientConnection {
         else {
             return nil
         }
-        if isOfVersion { return KeeperFeatures.version }
         isOfKeeperClient = true
-        return KeeperFeatures.flags
+        return isOfVersion ? KeeperFeatures.version : KeeperFeatures.flags
     }
 
     private func exists(_ path: RawSpan, setsWatch: Bool, into bytes: ByteBuilder) throws -> LocalAnswer {
@@ -270,7 +271,8 @@ extension ClientConnection {
             case .failed(let code)?:
                 // Lists that were too long, or met something that may not be read, cost something, too.
                 if isKeeper, code == .badArguments { return .failed(.badArguments) }
-                if code == .noAuth { server.seenZnodeCount += Self.seenZnodeCountMax / 100 }
+                let isList = header.operation == .filteredList || header.operation == .filteredListWithData
+                if code == .noAuth, isList { server.seenZnodeCount += Self.seenZnodeCountMax / 100 }
                 bytes.truncate(to: start)
                 MultiHeader(operation: isKeeper ? operation : .error, error: code).encode(into: bytes)
                 if !isKeeper { bytes.append(bigEndian: code.rawValue) }
