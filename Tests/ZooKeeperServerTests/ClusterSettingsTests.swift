@@ -88,9 +88,10 @@ struct ClusterSettingsTests {
         "a line that makes no sense is refused with its place, itself and what would be right",
         arguments: [
             "server.0=a:1:2", "server.255=a:1:2", "server.x=a:1:2", "server.=a:1:2", "server.-1=a:1:2", "server.1=",
-            "server.1=a", "server.1=:1:2", "server.1=a:0:2", "server.1=a:1:65536", "server.1=a:b:2", "server.1=a:1:2:3",
-            "server.1=a:1:2:leader", "server.1=a:1:2;", "server.1=a:1:2;b", "server.1=a:1:2;:5", "server.1=a:1:2;b:c:3",
-            "server.1=a:1:2;0", "server.1=a:1:2|b:1:2", "server.1=fd00::1:2888:3888", "server.1=[fd00::1]2888:3888",
+            "server.1=a", "server.1=a:0:2", "server.1=a:1:65536", "server.1=a:b:2", "server.1=a:1:2:3",
+            "server.1=a:1:2:leader", "server.1=a:1:2;b", "server.1=a:1:2;b:c:3",
+            "server.1=a:1:2;0", "server.1=a:1:2|b", "server.1=a:1:2:observer|b:1:2:participant", "server.1=a:1:2;;b",
+            "server.1=a:1:2;3;4;5", "server.1=fd00::1:2888:3888", "server.1=[fd00::1]2888:3888",
             "server.1=[fd00::1]", "server.1=observer", "server.1=a:+b:2",
         ])
     func nonsense(line: String) {
@@ -102,6 +103,38 @@ struct ClusterSettingsTests {
             let text = error.description
             #expect(text.hasPrefix("zoo.cfg:2: server."), "\(text)")
         }
+    }
+
+    @Test(
+        "TLS ports, several addresses, empty hosts and trailing separators",
+        arguments: [
+            ("a:1:2;;4", "a:1:2:participant;;0.0.0.0:4"),
+            ("a:1:2;3;[::1]:4", "a:1:2:participant;0.0.0.0:3;[::1]:4"),
+            ("a:1:2:observer;b:3;", "a:1:2:observer;b:3"),
+            ("a:1:2:;", "a:1:2:participant"),
+            (":1:2;:3", "localhost:1:2:participant;localhost:3"),
+            ("a:1:2|[fd00::1]:5:6:observer;3", "a:1:2:observer;0.0.0.0:3"),
+        ])
+    func otherForms(value: String, canonical: String) throws {
+        for value in [value, canonical] {
+            #expect(try ServerEntry(number: "1", value: value, file: "f", line: 1).text == "server.1=\(canonical)")
+        }
+    }
+
+    @Test("further addresses of a server are reported as unused")
+    func severalAddresses() throws {
+        let found = judge(try sources("server.1=a:1|a2:1\nserver.2=b:1\nserver.3=c:1"))
+        #expect(found.settings?.members.map(\.host) == ["a", "b", "c"])
+        #expect(found.warnings == ["zoo.cfg:1: server.1: only its first address is used, with no failover to a2"])
+    }
+
+    @Test("an observer with a wildcard host is not dialed, and needs a secret only for itself")
+    func wildcardObservers() throws {
+        let text = Self.local + "\nserver.4=0.0.0.0:1:observer\nserver.5=0.0.0.0:1:observer"
+        let found = judge(try sources(text, secret: nil))
+        #expect(found.problems == [] && found.warnings == [])
+        #expect(found.settings?.addressedMembers.count == 3 && found.settings?.clientAddress == "127.0.0.1")
+        #expect(try problems(text, myid: "4", secret: nil).first?.contains("must share a secret") == true)
     }
 
     @Test("no text makes it trap")
@@ -247,6 +280,7 @@ struct ClusterSettingsTests {
         #expect(
             try conflict("clientPort=2182\nserver.1=a:1:2;2181")
                 == "zoo.cfg:1: clientPort is 2182, and server.1 says 2181: say it once, or the same")
+        #expect(try conflict("clientPortAddress=0.0.0.0\nserver.1=a:1:2;10.0.0.1:2181") == nil)
         #expect(try conflict("clientPortAddress=::1\nserver.1=a:1:2;[::2]:2181")?.hasPrefix("zoo.cfg:1: ") == true)
     }
 }

@@ -42,7 +42,10 @@ extension Settings {
             server.serverNumber = Int(cluster.ownReplica.rawValue)
         }
         let own = sources.ownEntry(in: cluster)
-        if let own { try takeClientPlace(own, clients, file) }
+        if let own {
+            try takeSecurePlace(own)
+            try takeClientPlace(own, clients, file)
+        }
         try judgePlainPort(own, clients, file)
         if clients.clientAddress == nil, file?.clientAddressLine ?? 0 == 0, own?.clientAddress == nil {
             isLocalByDefault = cluster == nil && server.security.secureAddress == nil
@@ -130,9 +133,32 @@ extension Settings {
         server.hasPlainPort = try StartFailure.ofConfiguration { () throws(ConfigurationError) in
             try file?.hasPlainPort(isNamed: clients.clientPort != nil || isListed) ?? true
         }
-        guard isListed, let own, let secure = server.security.securePort, file?.clientPortLine == 0 else { return }
+        guard isListed, let own, own.secureClientPort == nil, let secure = server.security.securePort,
+            file?.clientPortLine == 0
+        else { return }
         let text = "\(own.name) opens port \(server.clientPort) WITHOUT TLS; for TLS alone write ;\(secure) there"
         warnings.append(ConfigurationNote(file: own.file, line: own.line, text: text))
+    }
+
+    /// Takes the TLS port after the second `;` of this server's line. It is never served without TLS.
+    private mutating func takeSecurePlace(_ own: ServerEntry) throws(StartFailure) {
+        guard let port = own.secureClientPort else { return }
+        func failure(_ text: String) -> StartFailure {
+            StartFailure(.configuration, ConfigurationNote(file: own.file, line: own.line, text: text).description)
+        }
+        guard let configured = server.security.securePort else {
+            throw failure(
+                "\(own.name) has the TLS port \(port), but TLS for clients is not configured: set secureClientPort=\(port), "
+                    + "and ssl.keyStore.location or aviary.tlsDirectory")
+        }
+        guard configured == port else {
+            throw failure("secureClientPort is \(configured), but \(own.name) has \(port): make them the same")
+        }
+        guard let address = own.secureClientAddress else { return }
+        if let other = server.security.secureAddress, other != address, !ConfiguredServer.isWildcard(other) {
+            throw failure("secureClientPortAddress is \(other), but \(own.name) has \(address): make them the same")
+        }
+        server.security.secureAddress = address
     }
 
     private mutating func takeClientPlace(

@@ -5,10 +5,11 @@ package import CoreTypes
 /// ZooKeeper's forms are all read, and a shorter one for the one port that this server needs:
 ///
 /// ```
-/// host:peerPort[:electionPort][:participant|observer][;[clientAddress:]clientPort]
+/// host:peerPort[:electionPort][:participant|observer][;[[address:]clientPort][;[address:]secureClientPort]]
 /// ```
 ///
-/// An address of IPv6 stands in brackets.
+/// An IPv6 address is written in brackets. Further peer addresses may follow the first, separated by `|`; only the first is used.
+/// As in ZooKeeper, trailing separators are ignored and an empty host means `localhost`.
 package struct ServerEntry: Equatable, Sendable {
     /// The file, or the option's name.
     package var file: String
@@ -20,6 +21,11 @@ package struct ServerEntry: Equatable, Sendable {
     /// Where clients are served, if the entry says it.
     package var clientAddress: String?
     package var clientPort: Int?
+    /// Where clients are served over TLS, if the entry says it.
+    package var secureClientAddress: String?
+    package var secureClientPort: Int?
+    /// The hosts of the peer addresses after the first.
+    package var unusedHosts: [String] = []
 
     /// Reads what stands before and behind the `=`.
     ///
@@ -28,28 +34,21 @@ package struct ServerEntry: Equatable, Sendable {
         guard let replica = UInt8(number), (1...Limits.replicaNumberMax).contains(Int(replica)) else {
             throw ServerEntryFlaw("a server's number is from 1 to \(Limits.replicaNumberMax), not \(number)")
         }
-        guard !value.contains("|") else {
-            throw ServerEntryFlaw("several addresses of one server, separated by |, are not supported: name one")
+        let sections = Self.fields(value[...], separator: ";")
+        let addresses = try Self.fields((sections.first ?? "")[...], separator: "|").map(Self.peerAddress)
+        guard let first = addresses.first, sections.count <= 3 else { throw ServerEntryFlaw(Self.form) }
+        let roles = Set(addresses.compactMap(\.role))
+        guard roles.count <= 1 else {
+            throw ServerEntryFlaw("the addresses of one server have different roles: give them the same")
         }
-        let halves = value.split(separator: ";", maxSplits: 1, omittingEmptySubsequences: false)
-            .map { ServerEntry.trimmed($0) }
-        var parts = ServerEntry.parts(halves.first ?? "")
-        let role = parts.last?.lowercased() ?? ""
-        let hasRole = role == "participant" || role == "observer"
-        if hasRole { parts.removeLast() }
-        guard (2...3).contains(parts.count), !parts[0].isEmpty else { throw ServerEntryFlaw(ServerEntry.form) }
         member = ConfiguredServer(
-            replica: ReplicaID(rawValue: replica), host: parts[0],
-            peerPort: try ServerEntry.port(parts[1], "peer port"), isObserver: role == "observer")
-        electionPort = parts.count == 3 ? try ServerEntry.port(parts[2], "election port") : nil
-        if halves.count == 2 {
-            let client = ServerEntry.parts(halves[1])
-            guard client.count == 1 || (client.count == 2 && !client[0].isEmpty) else {
-                throw ServerEntryFlaw("behind the ; stands [clientAddress:]clientPort, not \"\(halves[1])\"")
-            }
-            clientPort = try ServerEntry.port(client[client.count - 1], "client port")
-            clientAddress = client.count == 2 ? client[0] : nil
-        }
+            replica: ReplicaID(rawValue: replica), host: first.host, peerPort: first.port,
+            isObserver: roles.contains("observer"))
+        electionPort = first.electionPort
+        unusedHosts = addresses.dropFirst().map(\.host)
+        (clientAddress, clientPort) = try Self.clientPlace(sections.dropFirst().first, "client port")
+        (secureClientAddress, secureClientPort) = try Self.clientPlace(
+            sections.dropFirst(2).first, "secure client port")
         self.file = file
         self.line = line
     }
@@ -65,17 +64,60 @@ package struct ServerEntry: Equatable, Sendable {
 
     /// As a dynamic configuration has it. Where clients are served stands there only if this entry says it: a client that
     /// follows the configuration would turn away from all servers but those.
-    package var text: String {
+    package var text: String { text(defaultClientAddress: "0.0.0.0") }
+
+    /// - Parameter defaultClientAddress: for a client port without an address; nil writes the port alone.
+    package func text(defaultClientAddress: String?) -> String {
         func bracketed(_ host: String) -> String { host.contains(":") ? "[\(host)]" : host }
+        func place(_ address: String?, _ port: Int?) -> String? {
+            port.map { port in (address ?? defaultClientAddress).map { "\(bracketed($0)):\(port)" } ?? "\(port)" }
+        }
+        let plain = place(clientAddress, clientPort)
+        let clients =
+            place(secureClientAddress, secureClientPort).map { ";\(plain ?? "");\($0)" } ?? plain.map { ";\($0)" } ?? ""
         let role = member.isObserver ? "observer" : "participant"
-        let client = clientPort.map { ";\(bracketed(clientAddress ?? "0.0.0.0")):\($0)" } ?? ""
         let ports = "\(member.peerPort):\(electionPort ?? member.peerPort)"
-        return "server.\(member.replica.rawValue)=\(bracketed(member.host)):\(ports):\(role)\(client)"
+        return "server.\(member.replica.rawValue)=\(bracketed(member.host)):\(ports):\(role)\(clients)"
     }
 
+    /// Whether it has a client port, with or without TLS.
+    package var hasClientPort: Bool { clientPort != nil || secureClientPort != nil }
+
     private static let form =
-        "a server is host:peerPort:electionPort, then :observer for one without a vote, then ;clientPort; an address of "
-        + "IPv6 stands in brackets"
+        "a server is host:peerPort:electionPort, then :observer for one without a vote, then ;clientPort, then "
+        + ";secureClientPort; an IPv6 address is written in brackets"
+
+    private typealias PeerAddress = (host: String, port: Int, electionPort: Int?, role: String?)
+
+    private static func peerAddress(_ text: String) throws(ServerEntryFlaw) -> PeerAddress {
+        var parts = parts(text)
+        let last = parts.last?.lowercased() ?? ""
+        let role = last == "participant" || last == "observer" ? last : nil
+        if role != nil { parts.removeLast() }
+        guard (2...3).contains(parts.count) else { throw ServerEntryFlaw(form) }
+        let electionPort = parts.count == 3 ? try port(parts[2], "election port") : nil
+        return (host(parts[0]), try port(parts[1], "peer port"), electionPort, role)
+    }
+
+    private static func clientPlace(
+        _ text: String?, _ name: String
+    ) throws(ServerEntryFlaw) -> (address: String?, port: Int?) {
+        guard let text, !text.isEmpty else { return (nil, nil) }
+        let parts = parts(text)
+        guard (1...2).contains(parts.count) else {
+            throw ServerEntryFlaw("\"\(text)\" is not a \(name): write port or address:port")
+        }
+        return (parts.count == 2 ? host(parts[0]) : nil, try port(parts[parts.count - 1], name))
+    }
+
+    private static func host(_ text: String) -> String { text.isEmpty ? "localhost" : text }
+
+    /// The trimmed fields between separators, without empty ones at the end.
+    private static func fields(_ text: Substring, separator: Character) -> [String] {
+        var fields = text.split(separator: separator, omittingEmptySubsequences: false).map(trimmed)
+        while fields.last?.isEmpty == true { fields.removeLast() }
+        return fields
+    }
 
     private static func trimmed(_ text: Substring) -> String {
         let start = text.drop { $0.isWhitespace }
@@ -84,15 +126,13 @@ package struct ServerEntry: Equatable, Sendable {
 
     /// What stands between the colons, but for those in brackets.
     private static func parts(_ text: String) -> [String] {
-        guard text.hasPrefix("["), let end = text.firstIndex(of: "]") else {
-            return text.split(separator: ":", omittingEmptySubsequences: false).map { trimmed($0) }
-        }
+        guard text.hasPrefix("["), let end = text.firstIndex(of: "]") else { return fields(text[...], separator: ":") }
         let address = String(text[text.index(after: text.startIndex)..<end])
         let rest = text[text.index(after: end)...]
         guard !rest.isEmpty else { return [address] }
         // Whatever stands between the bracket and the first colon belongs nowhere.
         guard rest.hasPrefix(":") else { return [] }
-        return [address] + rest.dropFirst().split(separator: ":", omittingEmptySubsequences: false).map { trimmed($0) }
+        return [address] + fields(rest.dropFirst(), separator: ":")
     }
 
     private static func port(_ text: String, _ name: String) throws(ServerEntryFlaw) -> Int {
@@ -138,6 +178,9 @@ package struct ConfiguredServer: Equatable, Sendable {
 
     /// Whether the host stands for every address of a machine: to listen on, not to connect to.
     package var isWildcard: Bool { ConfiguredServer.isWildcard(host) }
+
+    /// Whether it is an observer that the others never dial, because it has no address. It connects to them.
+    package var onlyDials: Bool { isObserver && isWildcard }
 
     package static func isWildcard(_ host: String) -> Bool { ["0.0.0.0", "::", "0:0:0:0:0:0:0:0"].contains(host) }
 }

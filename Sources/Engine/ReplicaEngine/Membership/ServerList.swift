@@ -61,7 +61,7 @@ package struct ServerList: Equatable, Sendable {
         if ClusterPolicy.knows(parts[0]) { return try policy.set(parts[0], to: parts[1]) }
         let number = parts[0].hasPrefix("server.") ? String(parts[0].dropFirst("server.".count)) : parts[0]
         let entry = try ServerEntry(number: number, value: parts[1], file: "", line: 1)
-        guard !needsAllPorts || entry.clientPort != nil && entry.electionPort != nil else {
+        guard !needsAllPorts || entry.hasClientPort && entry.electionPort != nil else {
             throw ServerEntryFlaw("\(entry.name) lacks a port: host:port:port;clientPort, as ZooKeeper asks for")
         }
         put(entry)
@@ -69,7 +69,7 @@ package struct ServerList: Equatable, Sendable {
 
     private mutating func put(_ entry: ServerEntry) {
         var entry = entry
-        (entry.file, entry.line) = ("", 1)
+        (entry.file, entry.line, entry.unusedHosts) = ("", 1, [])
         servers.removeAll { $0.member.replica == entry.member.replica }
         servers.insert(entry, at: servers.count { $0.member.replica < entry.member.replica })
     }
@@ -81,7 +81,7 @@ package struct ServerList: Equatable, Sendable {
         }
         for (index, entry) in servers.enumerated() {
             let member = entry.member
-            guard !member.isWildcard, member.host.isMadeOfLettersDigits(and: ".:-_%") else {
+            guard !member.isWildcard || member.onlyDials, member.host.isMadeOfLettersDigits(and: ".:-_%") else {
                 throw ServerEntryFlaw(
                     "\(entry.name): \(member.host.quoted) is no address to connect to: add it, in the same change, with "
                         + "the one that it is reached by")
@@ -89,7 +89,9 @@ package struct ServerList: Equatable, Sendable {
             let other = servers[..<index].first {
                 $0.member.host == member.host && $0.member.peerPort == member.peerPort
             }
-            if let other { throw ServerEntryFlaw("\(entry.name) has host and peer port of \(other.name)") }
+            if let other, !member.onlyDials {
+                throw ServerEntryFlaw("\(entry.name) has host and peer port of \(other.name)")
+            }
         }
         try policy.check(voters: voters)
         // Every replica must read what one has written.

@@ -223,8 +223,8 @@ extension ClientConnection {
     private func submit(_ header: RequestHeader, sequence: UInt64, body: RawSpan) {
         guard header.operation == .reconfig else { return submitCommand(header, sequence: sequence, body: body) }
         do throws(ServerChangeRefusal) {
-            let command = ByteBuilder()
-            try server.reconfiguration(body).append(to: command)
+            let (command, identities) = (ByteBuilder(), encodedIdentities)
+            try server.reconfiguration(body, identities: identities.bytes).append(to: command)
             submitCommand(header, sequence: sequence, body: command.bytes)
         } catch {
             if let suppressed = server.reconfigNote.admit(at: server.now) {

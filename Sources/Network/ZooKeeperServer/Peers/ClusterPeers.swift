@@ -111,15 +111,17 @@ final class ClusterPeers {
         var entry = entry
         if own.member.isWildcard { entry.member.host = own.member.host }
         if ConfiguredServer.isWildcard(entry.clientAddress ?? "0.0.0.0") { entry.clientAddress = own.clientAddress }
-        guard let port = entry.clientPort ?? own.clientPort else { return entry.text }
-        entry.clientPort = entry.clientAddress == nil ? nil : port
-        return entry.clientAddress == nil ? "\(entry.text);\(port)" : entry.text
+        if ConfiguredServer.isWildcard(entry.secureClientAddress ?? "0.0.0.0") {
+            entry.secureClientAddress = own.secureClientAddress
+        }
+        if !entry.hasClientPort { (entry.clientPort, entry.secureClientPort) = (own.clientPort, own.secureClientPort) }
+        return entry.text(defaultClientAddress: nil)
     }
 
     private func makeTransport() -> PeerTransport {
         var peers: [ReplicaID: PeerAddress] = [:]
         var listen = PeerAddress(host: "127.0.0.1", port: 0)
-        for member in settings.members {
+        for member in settings.addressedMembers {
             let address = PeerAddress(host: member.host, port: member.peerPort)
             if member.replica == settings.ownReplica { listen = address } else { peers[member.replica] = address }
         }

@@ -9,8 +9,31 @@ import ZooKeeperWire
 
 /// Changes of the servers, as clients ask for them by `reconfig`, and `aviaryctl` over the control socket.
 extension ZooKeeperServer {
-    /// What a request asks for, as a command.
-    func reconfiguration(_ body: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
+    /// What a request asks for, as a command. The tree checks the ACL when it applies the command.
+    ///
+    /// Some lists are invalid here but valid in ZooKeeper. So an unauthorized client is never told that its list is invalid.
+    func reconfiguration(_ body: RawSpan, identities: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
+        do throws(ServerChangeRefusal) {
+            return try command(forReconfig: body)
+        } catch {
+            guard error.code == .badArguments, !mayReconfigure(identities) else { throw error }
+            throw ServerChangeRefusal(.noAuth, "the client may not write /zookeeper/config; also, \(error.reason)")
+        }
+    }
+
+    private func mayReconfigure(_ identities: RawSpan) -> Bool {
+        let (path, owner, reply) = (Array("/zookeeper/config".utf8), Identities.owner, ByteBuilder())
+        do throws(TreeFailure) {
+            try engine.shared.withLock { tree throws(TreeFailure) in
+                try tree.getACL(path.span.bytes, identities: owner.span.bytes, into: reply)
+            }
+        } catch {
+            return false
+        }
+        return AccessCheck.allows(.write, reply.bytes.extracting(droppingLast: Stat.byteCount), identities)
+    }
+
+    private func command(forReconfig body: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
         guard configuration.isReconfigurable else {
             throw ServerChangeRefusal(.reconfigDisabled, "the configuration lacks reconfigEnabled=true")
         }

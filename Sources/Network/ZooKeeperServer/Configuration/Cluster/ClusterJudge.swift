@@ -28,10 +28,12 @@ struct ClusterJudge {
         }
         checkNumbers()
         checkPlaces()
-        checkElectionPorts()
+        checkUnusedAddresses()
         let own = ownReplica()
-        if let own, let entry = sources.servers.first(where: { $0.member.replica == own }) { checkOwn(entry) }
-        checkSecret()
+        // The servers that this one listens as, or dials.
+        let used = sources.servers.filter { !$0.member.onlyDials || $0.member.replica == own }
+        if let own { checkWildcards(used, own: own) }
+        checkSecret(used)
         let members = sources.servers.map(\.member).sorted { $0.replica < $1.replica }
         let servers = ServerList(sources.servers, policy: sources.policy)
         do throws(ServerEntryFlaw) {
@@ -70,7 +72,7 @@ struct ClusterJudge {
     }
 
     private mutating func checkPlaces() {
-        let servers = sources.servers
+        let servers = sources.servers.filter { !$0.member.onlyDials }
         for (index, entry) in servers.enumerated() {
             let member = entry.member
             if let earlier = servers[..<index].first(where: {
@@ -88,7 +90,13 @@ struct ClusterJudge {
         }
     }
 
-    private mutating func checkElectionPorts() {
+    private mutating func checkUnusedAddresses() {
+        for entry in sources.servers where !entry.unusedHosts.isEmpty {
+            warn(
+                entry,
+                "\(entry.name): only its first address is used, with no failover to "
+                    + entry.unusedHosts.joined(separator: ", "))
+        }
         guard let first = sources.servers.first(where: { $0.electionPort != nil }) else { return }
         warn(first, "election ports are not needed, and ignored: everything goes over the first port")
     }
@@ -127,17 +135,17 @@ struct ClusterJudge {
         return nil
     }
 
-    private mutating func checkOwn(_ own: ServerEntry) {
-        for entry in sources.servers where entry.member.isWildcard && entry.member.replica != own.member.replica {
+    private mutating func checkWildcards(_ servers: [ServerEntry], own: ReplicaID) {
+        for entry in servers where entry.member.isWildcard && entry.member.replica != own {
             refuse(
                 entry,
                 "\(entry.name): \(entry.member.host) is no address to connect to: name the one that it is reached by")
         }
     }
 
-    private mutating func checkSecret() {
+    private mutating func checkSecret(_ servers: [ServerEntry]) {
         guard sources.secret == nil, !sources.hasTLS,
-            let open = sources.servers.first(where: { !$0.member.isOnLoopback })
+            let open = servers.first(where: { !$0.member.isOnLoopback })
         else {
             return
         }

@@ -17,9 +17,13 @@ package struct ClusterSettings: Equatable, Sendable {
     /// `dynamicConfigFile`, into which the cluster's list is written.
     package var listPath: String?
 
+    /// This server and the members that it dials.
+    var addressedMembers: [ConfiguredServer] { members.filter { !$0.onlyDials || $0.replica == ownReplica } }
+
     /// Where clients are served if nothing says it: a cluster of several machines has clients on others, too, and serves them
     /// as ZooKeeper does.
     package var clientAddress: String {
+        let members = addressedMembers
         if members.allSatisfy(\.isOnLoopback) { return ServerConfiguration().clientAddress }
         return members.contains { $0.host.contains(":") } ? "::" : "0.0.0.0"
     }
@@ -55,7 +59,9 @@ extension ConfigurationFile {
         if let port = own.clientPort, clientPortLine > 0, port != server.clientPort {
             return note(clientPortLine, "clientPort is \(server.clientPort), and \(own.name) says \(port)")
         }
-        if let address = own.clientAddress, clientAddressLine > 0, address != server.clientAddress {
+        if let address = own.clientAddress, clientAddressLine > 0, address != server.clientAddress,
+            !ConfiguredServer.isWildcard(server.clientAddress)
+        {
             return note(
                 clientAddressLine, "clientPortAddress is \(server.clientAddress), and \(own.name) says \(address)")
         }
