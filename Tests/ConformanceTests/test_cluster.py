@@ -73,7 +73,7 @@ def test_the_servers_are_listed(cluster):
     for replica in cluster:
         with kazoo(replica) as client:
             data, stat = client.get("/zookeeper/config")
-            assert data.decode().split("\n") == [*lines, "version=0"] and stat.data_length == len(data)
+            assert data.decode().split("\n") == [*lines, "version=1"] and stat.data_length == len(data)
         assert "leads, from slot" in replica.output
 
 

@@ -209,6 +209,7 @@ extension ClientConnection {
             kept.append(body)
         case .barrier(let token, let followsCommands):
             kept.append(body)
+            if header.operation == .sync { pendingSyncCount += 1 }
             server.noteInput()
             lastBatchNumber = engine.batchNumber
             engine.barrier(

@@ -97,6 +97,7 @@ extension ClientConnection {
                 try tree.getChildren(
                     request.path, identities: identities, withStat: operation == .getChildren2, into: bytes)
             }
+            if operation == .getChildren2 { presentConfig(at: request.path, in: bytes) }
             return request.wantsWatch && setsWatch ? watch(request.path, .child) : .body
         case .filteredList, .filteredListWithData:
             let hasData = operation == .filteredListWithData
@@ -150,7 +151,7 @@ extension ClientConnection {
             return stat.encode(into: bytes)
         }
         if path.equals(KeeperFeatures.path) { isOfKeeperClient = true }
-        if byteCount == 0, path.equals("/zookeeper/config") { sayServers(in: bytes, from: start) }
+        if byteCount == 0 { presentConfig(at: path, in: bytes, dataOffset: start) }
     }
 
     /// Whether `readData` may do more for a path than ask the tree.
@@ -159,17 +160,9 @@ extension ClientConnection {
         path.equals(KeeperFeatures.path) || path.equals(KeeperFeatures.versionPath) || path.equals("/zookeeper/config")
     }
 
-    /// Before the first change the tree has no list of servers: each server says what it was configured with.
-    ///
-    /// - Parameter start: where the tree's answer begins.
-    private func sayServers(in bytes: ByteBuilder, from start: Int) {
-        var reader = JuteReader(bytes.bytes.extracting(last: Stat.byteCount))
-        guard let servers = engine.servers, var stat = try? Stat(from: &reader) else { return }
-        let text = servers.text + "\nversion=0".utf8
-        stat.dataLength = Int32(text.count)
-        bytes.truncate(to: start)
-        bytes.append(juteBytes: text)
-        stat.encode(into: bytes)
+    /// Completes a reply that ends with the Stat of `path`, if that is `/zookeeper/config`.
+    private func presentConfig(at path: RawSpan, in bytes: ByteBuilder, dataOffset: Int? = nil) {
+        if path.equals("/zookeeper/config") { ConfigZnode(of: engine)?.present(in: bytes, dataOffset: dataOffset) }
     }
 
     /// What Keeper's clients are told of this server, unless somebody has a znode of his own there. Before all servers know
@@ -191,6 +184,7 @@ extension ClientConnection {
         if setsWatch, watch(path, .data) == .tooManyWatches { return .tooManyWatches }
         guard let stat else { return .failed(.noNode) }
         stat.encode(into: bytes)
+        presentConfig(at: path, in: bytes)
         return .body
     }
 
@@ -209,6 +203,7 @@ extension ClientConnection {
         try withTree { tree, identities throws(TreeFailure) in
             try tree.getACL(path, identities: identities, into: bytes)
         }
+        presentConfig(at: path, in: bytes)
         return .body
     }
 

@@ -92,6 +92,7 @@ extension ClientConnection {
         }
         let body = kept.popFirst()
         if request.operation == .sync {
+            pendingSyncCount -= 1
             answer(sync: request, body: body.span.bytes)
         } else {
             guard hasRoomForAnswer() else { return }

@@ -57,6 +57,8 @@ final class ClientConnection: ChannelDuplexHandler {
     let output = ByteBuilder(capacity: 0)
     /// Bodies of requests that wait for their turn.
     @exclusivity(unchecked) var kept = KeptRequests()
+    /// `sync` requests that have not been answered yet.
+    var pendingSyncCount = 0
     /// The engine's batch that took this connection's last command or barrier.
     @exclusivity(unchecked) var lastBatchNumber: UInt64 = 0
     /// The session is there, and requests that came right behind the first frame have not been looked at yet.

@@ -109,6 +109,7 @@ extension ZooKeeperServer {
         var pairs = [
             (key: "peer_state", value: state), ("quorum_size", "\(engine.members.count(where: \.isVoter))"),
             ("leader_id", "\(engine.leader.rawValue)"),
+            ("pending_syncs", "\(connections.all.reduce(0) { $0 + $1.pendingSyncCount })"),
         ]
         if let following = engine.following {
             pairs += [

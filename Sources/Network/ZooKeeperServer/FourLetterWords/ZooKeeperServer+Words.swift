@@ -10,7 +10,8 @@ extension ZooKeeperServer {
             return configuration.answerWithoutReplica(to: word)
         }
         switch word {
-        case .ruok, .conf, .envi: return configuration.answerWithoutReplica(to: word)
+        case .ruok, .envi: return configuration.answerWithoutReplica(to: word)
+        case .conf: return configuration.answerWithoutReplica(to: word) + ensembleConfiguration()
         case .srvr: return "Zookeeper version: \(ServerConfiguration.versionLine)\n" + serverStatistics()
         case .stat: return stat()
         case .mntr: return monitor()
@@ -35,6 +36,22 @@ extension ZooKeeperServer {
             resetStatistics()
             return "Server stats reset.\n"
         }
+    }
+
+    /// The lines that `conf` adds for a member of a cluster. Solr's status page reads them.
+    private func ensembleConfiguration() -> String {
+        let replica = engine.options.replica
+        guard let own = engine.options.cluster?.servers?[replica], let config = ConfigZnode(of: engine) else {
+            return ""
+        }
+        return """
+            electionPort=\(own.electionPort ?? own.member.peerPort)
+            quorumPort=\(own.member.peerPort)
+            peerType=\((engine.servers?[replica] ?? own).member.isObserver ? 1 : 0)
+            membership:\u{20}
+            \(config.text)
+
+            """
     }
 
     private func serverStatistics() -> String {

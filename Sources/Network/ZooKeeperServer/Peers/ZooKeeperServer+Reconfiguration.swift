@@ -51,7 +51,9 @@ extension ZooKeeperServer {
             change = ServerChange(joining: Self.items(request.newMembers))
             change.replacesAll = true
         }
-        if request.fromVersion != -1 { change.fromVersion = UInt64(bitPattern: request.fromVersion) }
+        if request.fromVersion != -1 {
+            change.fromVersion = ConfigZnode(of: engine)?.listVersion(of: UInt64(bitPattern: request.fromVersion))
+        }
         change.voterCountMin = configuration.voterCountMin
         return try engine.plan(change).command
     }

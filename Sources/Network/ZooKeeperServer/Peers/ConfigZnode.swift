@@ -1,0 +1,42 @@
+import CoreTypes
+import ReplicaEngine
+import ZooKeeperWire
+
+/// `/zookeeper/config` as clients see it.
+///
+/// The tree holds no list before the first reconfiguration. Until then each server presents its configured list, with the
+/// version and Stat that a reconfiguration would have given it. Nothing of this is replicated.
+struct ConfigZnode {
+    /// The version of the configured list. The reader's session has taken a zxid, so any later list has a higher version.
+    private static let initialVersion: UInt64 = 1
+
+    private let list: ServerList
+
+    /// Nil for a standalone server.
+    init?(of engine: ReplicaEngine) {
+        guard let list = engine.servers else { return nil }
+        self.list = list
+    }
+
+    private var version: UInt64 { max(list.version, Self.initialVersion) }
+
+    var text: String { (list.lines + ["version=\(String(version, radix: 16))"]).joined(separator: "\n") }
+
+    /// The engine's number for a version that a client specifies.
+    func listVersion(of clientVersion: UInt64) -> UInt64 { clientVersion == version ? list.version : clientVersion }
+
+    /// Rewrites the tree's reply about this znode, if the znode is still empty.
+    ///
+    /// - Parameters:
+    ///   - reply: ends with the Stat.
+    ///   - dataOffset: where the data starts, if the reply has it.
+    func present(in reply: ByteBuilder, dataOffset: Int?) {
+        var reader = JuteReader(reply.bytes.extracting(last: Stat.byteCount))
+        guard var stat = try? Stat(from: &reader), stat.dataLength == 0 else { return }
+        let data = Array(text.utf8)
+        (stat.mzxid, stat.version, stat.dataLength) = (Int64(version), -1, Int32(data.count))
+        reply.truncate(to: dataOffset ?? reply.count - Stat.byteCount)
+        if dataOffset != nil { reply.append(juteBytes: data) }
+        stat.encode(into: reply)
+    }
+}
