@@ -57,21 +57,35 @@ extension Settings {
         }
     }
 
-    /// Whether the only server that is named is the last one of a cluster, or is to be the first.
+    /// Whether the only configured server is a cluster of one, which `reconfig` can grow, rather than a standalone server.
     ///
-    /// An empty directory may be that of a first server whose cluster has grown since, and must not found a second one: so it takes
-    /// an operator's word, or a file that would have been written back.
-    private func isClusterOfOne(_ entry: ServerEntry, _ options: ClusterOptions, _ file: ConfigurationFile?) -> Bool {
+    /// An existing directory keeps its mode unless the operator gives `--initialize`. An empty one may replace the disk of a first
+    /// server whose cluster has grown since; `FormerClusterWatch` guards against that.
+    private mutating func isClusterOfOne(
+        _ entry: ServerEntry, _ options: ClusterOptions, _ file: ConfigurationFile?
+    ) -> Bool {
         if options.initialize { return true }
-        let state = try? DataDirectory.state(in: FilePath(dataDirectory), RealFileSystem())
-        if case .founded(let identity) = state { return identity.foundingMembers != nil }
-        guard server.isReconfigurable, server.voterCountMin == 1, file?.dynamicConfigurationFile != nil else {
-            return false
+        var remedies: [String] = []
+        if options.replica == nil, access("\(dataDirectory)/myid", F_OK) != 0 {
+            remedies.append("write \(entry.member.replica.rawValue) into \(dataDirectory)/myid")
         }
-        let hasNumber = options.replica != nil || access("\(dataDirectory)/myid", F_OK) == 0
-        return hasNumber
-            && ((options.peerSecretFile ?? file?.peerSecretFile) != nil || entry.member.isOnLoopback
-                || server.security.dialsPeersWithTLS)
+        let hasSecret = (options.peerSecretFile ?? file?.peerSecretFile) != nil
+        if !hasSecret, !entry.member.isOnLoopback, !server.security.dialsPeersWithTLS {
+            remedies.append("set aviary.peerSecretFile or sslQuorum")
+        }
+        let isMeantToGrow = server.isReconfigurable && server.voterCountMin == 1
+        let state = try? DataDirectory.state(in: FilePath(dataDirectory), RealFileSystem())
+        if case .founded(let identity) = state {
+            if identity.foundingMembers != nil { return true }
+        } else if isMeantToGrow, remedies.isEmpty {
+            return true
+        }
+        guard isMeantToGrow else { return false }
+        let text =
+            "running standalone despite standaloneEnabled=false, so reconfig cannot add servers: "
+            + (remedies + ["restart once with --initialize"]).joined(separator: ", then ")
+        warnings.append(ConfigurationNote(file: entry.file, line: entry.line, text: text))
+        return false
     }
 
     private mutating func servers(

@@ -44,10 +44,11 @@ package enum FormationRefusal: Error, Hashable, Sendable, CustomStringConvertibl
         switch self {
         case .configuredOtherwise(let configured, let founded):
             "the configuration names the voters \(text(configured)), and the cluster is known here to have "
-                + "\(text(founded)), which counts: name these; if they were changed since, this replica hears of it then"
+                + "\(text(founded)), because editing the configuration does not change the members: start this server with the "
+                + "former list (or with reconfigEnabled=true, if it has data), then \(change(from: founded, to: configured))"
         case .peerConfiguredOtherwise(let peer, let own, let theirs):
             "the configuration here names the voters \(text(own)), that of replica \(peer.rawValue) \(text(theirs)): "
-                + "make them the same"
+                + "make them the same; to change the voters of an existing cluster, use aviaryctl cluster"
         case .otherCluster(let peer, let own, let theirs):
             "replica \(peer.rawValue) belongs to cluster \(theirs.value), this one to \(own.value): one of the two "
                 + "directories does not belong here"
@@ -68,6 +69,18 @@ package enum FormationRefusal: Error, Hashable, Sendable, CustomStringConvertibl
         case .notConfigured(let peer):
             "replica \(peer.rawValue) connected, and the configuration does not name it: name it, or stop it"
         }
+    }
+
+    /// The commands that change the voters.
+    private func change(from present: [ReplicaID], to wanted: [ReplicaID]) -> String {
+        let added = wanted.filter { !present.contains($0) }.map { "'\($0.rawValue)=HOST:PEER_PORT;CLIENT_PORT'" }
+        let removed = present.filter { !wanted.contains($0) }.map { "\($0.rawValue)" }
+        var steps: [String] = []
+        if !added.isEmpty {
+            steps.append("start the new servers and run aviaryctl cluster add DATA_DIR \(added.joined(separator: " "))")
+        }
+        if !removed.isEmpty { steps.append("run aviaryctl cluster remove DATA_DIR \(removed.joined(separator: " "))") }
+        return steps.isEmpty ? "check aviaryctl cluster status" : steps.joined(separator: ", then ")
     }
 
     private func origin(_ base: RestoredBase?) -> String {
