@@ -47,3 +47,19 @@ def test_the_former_server_accepts_a_new_password_hash(former, server, tmp_path)
         wire.connect()
         wire.auth("digest", b"app:secret")
         assert ("user", "app") in wire.call(Op.WHO_AM_I).body
+
+
+@pytest.mark.parametrize("begins_with_former", [True, False])
+def test_one_static_line_survives_upgrade_and_rollback(former, tmp_path, begins_with_former):
+    """The directory keeps the mode that its first start chose."""
+    with Cluster(tmp_path, 1, settings={"reconfigEnabled": "true", "standaloneEnabled": "false"}) as cluster:
+        server = cluster[1]
+        mode, programs = ("standalone", [former, None, former]) if begins_with_former else ("leader", [None, former])
+        for step, program in enumerate(programs):
+            server.program = program
+            server.launch()
+            wait_until(lambda: server.mode == mode, 20, f"it serves as {mode}")
+            with kazoo(server) as client:
+                client.create(f"/steps/{step}", makepath=True)
+                assert len(client.get_children("/steps")) == step + 1
+            assert server.stop() == 0
