@@ -45,6 +45,7 @@ struct ServerListTests {
             #expect(try ServerList(next.text, version: 1).lines == next.lines)
         }
         #expect(takenCount > 0)
+        #expect(throws: ServerEntryFlaw.self) { try list.changed(by: ServerChange(joining: ["3=h:1;[ ]:2"])) }
     }
 
     @Test("a membership has the bytes of the first release, unless it has leases")

@@ -95,7 +95,9 @@ package struct ServerList: Equatable, Sendable {
         }
         try policy.check(voters: voters)
         // Every replica must read what one has written.
-        _ = try ServerList(text, version: 0)
+        guard try ServerList(text, version: 0).lines == lines else {
+            throw ServerEntryFlaw("an address in the list is malformed: write a host name or an IP address")
+        }
     }
 }
 
