@@ -32,8 +32,10 @@ def frame_start(length: int, op: int) -> bytes:
 
 @pytest.mark.parametrize("reads, count", [(FLAGS, 100_000), ("/keeper/api_version", 10_000)])
 def test_one_request_checks_every_block_or_part_of_a_table(shared, reads, count):
-    checks = [multi_get(f"{BLOCKS}{number:040}", op=Op.EXISTS) for number in range(count)]
-    body = multi_body(*checks, multi_get("/", op=Op.EXISTS))
+    # Joined here, because multi_body takes quadratic time.
+    header = struct.pack(">i?ii", Op.EXISTS, False, -1, len(BLOCKS) + 40)
+    checks = b"".join(header + f"{BLOCKS}{number:040}\0".encode() for number in range(count))
+    body = checks + multi_body(multi_get("/", op=Op.EXISTS))
     with session(shared, reads) as wire:
         # The operation code arrives after the length.
         frame = frame_start(8 + len(body), Op.MULTI_READ) + body

@@ -87,11 +87,10 @@ def test_one_static_line_grows_by_reconfig(cluster):
 
 def test_a_standalone_directory_keeps_its_mode_until_it_is_initialized(cluster):
     one = cluster[1]
-    one.named = []
+    one.named = [one]
     one.launch()
     wait_until(lambda: one.mode == "standalone", 20, "it serves")
     assert one.stop() == 0
-    one.named = [one]
     one.settings |= SETTINGS
     one.launch().wait_for_output("reconfig cannot add servers: restart once with --initialize")
     wait_until(lambda: one.mode == "standalone", 20, "it serves")
