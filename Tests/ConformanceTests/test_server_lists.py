@@ -49,6 +49,9 @@ def observations(side):
             found[f"unauthorized {host}"] = outcome(anybody.reconfig, f"server.9={host}:1:2;3", None, None)
         found["from the first version"] = outcome(admin.reconfig, None, "99", None, version).count("server.")
         found["from it again"] = outcome(admin.reconfig, None, "99", None, version)
+        line = "server.100=0.0.0.0:2888:3888:observer;0.0.0.0:2181"
+        found["wildcard joins"] = line in outcome(admin.reconfig, line, None, None).split("\n")
+        found["wildcard leaves"] = outcome(admin.reconfig, None, "100", None).count("server.")
     return found
 
 

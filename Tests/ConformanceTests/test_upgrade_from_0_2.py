@@ -63,3 +63,22 @@ def test_one_static_line_survives_upgrade_and_rollback(former, tmp_path, begins_
                 client.create(f"/steps/{step}", makepath=True)
                 assert len(client.get_children("/steps")) == step + 1
             assert server.stop() == 0
+
+
+@pytest.mark.parametrize("line", ["4=127.0.0.1:1:2:observer;;3", "4=0.0.0.0:1:2:observer;3"])
+def test_new_forms_of_server_lines_wait_for_the_last_upgrade(former, tmp_path, line):
+    with Cluster(tmp_path, 3) as cluster:
+        one, _, three = cluster
+        three.program = former
+        cluster.start()
+
+        def is_refused():
+            return "upgrade and start server 3" in aviaryctl("cluster", "add", one.data, line, status=1)
+
+        wait_until(is_refused, 20, "the old server is named")
+        assert three.stop() == 0
+        assert is_refused()
+        three.program = None
+        cluster.start(three)
+        wait_until(lambda: "4 joins" in aviaryctl("cluster", "add", one.data, line, status=(0, 1)), 20, "it joins")
+        cluster.check_no_crash()

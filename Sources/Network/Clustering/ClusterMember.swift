@@ -332,7 +332,7 @@ package final class ClusterMember {
     }
 
     private func noteAddresses(of list: ServerList) {
-        for server in list.servers.map(\.member) where server.replica != identity.replica {
+        for server in list.servers.map(\.member) where server.replica != identity.replica && !server.onlyDials {
             addresses[server.replica] = PeerAddress(host: server.host, port: server.peerPort)
         }
     }

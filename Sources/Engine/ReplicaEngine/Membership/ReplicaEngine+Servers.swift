@@ -72,7 +72,9 @@ extension ReplicaEngine {
                 next.voters.isEmpty
                     ? "nobody would vote" : "one server would vote alone: that takes standaloneEnabled=false")
         }
-        if options.cluster?.isOnLoopbackOnly == true, let far = next.servers.first(where: { !$0.member.isOnLoopback }) {
+        try requireUpgradedServers(from: present, to: next)
+        let far = next.servers.first { !$0.member.isOnLoopback && !$0.member.onlyDials }
+        if options.cluster?.isOnLoopbackOnly == true, let far {
             throw ServerChangeRefusal(
                 .badArguments, "\(far.name) is reached over a network: give the servers a secret first")
         }
@@ -92,6 +94,22 @@ extension ReplicaEngine {
             wantedVersion: change.fromVersion.map { Int64(bitPattern: $0) } ?? -1, formerVersion: present.version,
             text: next.text)
         return ServerChangePlan(present: present, next: next, command: command, healthy: healthy)
+    }
+
+    /// Release 0.2 stops at a list with a TLS port, and cannot restart with a wildcard host in its `dynamicConfigFile`.
+    private func requireUpgradedServers(from present: ServerList, to next: ServerList) throws(ServerChangeRefusal) {
+        guard next.hasTLSPortOrWildcard else { return }
+        let isFirstUse = present.version == 0 || !present.hasTLSPortOrWildcard
+        let outdated = Set((present.servers + next.servers).map(\.member.replica)).sorted().filter { replica in
+            // Release 0.2 is the last one without this message version.
+            if let versions = links.versions[replica] { return versions.messages < PeerWire.versionWithSynced }
+            return isFirstUse && replica != options.replica && present[replica] != nil && next[replica] != nil
+        }
+        guard !outdated.isEmpty else { return }
+        throw ServerChangeRefusal(
+            .unimplemented,
+            "a TLS port or a wildcard host in the list needs a release after 0.2 on every server: upgrade and start "
+                + "server \(outdated.listed)")
     }
 
     private func changeableServers() throws(ServerChangeRefusal) -> ServerList {

@@ -28,6 +28,8 @@ package struct ServerList: Equatable, Sendable {
 
     package var voters: [ReplicaID] { servers.filter { !$0.member.isObserver }.map(\.member.replica) }
 
+    var hasTLSPortOrWildcard: Bool { servers.contains { $0.secureClientPort != nil || $0.member.isWildcard } }
+
     /// Nil if they can be no cluster.
     package var members: ConfiguredMembers? {
         ConfiguredMembers(voters: voters, observers: servers.filter(\.member.isObserver).map(\.member.replica))
