@@ -32,6 +32,8 @@ struct RunCommand: ParsableCommand {
     @Flag(help: "It is a failure if a fault or repair of some kind never happens.") var requireAll = false
     @Flag(help: "Says what each seed drew, and what came of it.") var verbose = false
     @Flag(help: "Tells everything that happens, a line each: messages, crashes, what is applied.") var trace = false
+    @Option(help: "Start the trace at this step. A full trace takes about a second for each 1000 steps.") var traceFrom:
+        UInt64?
 
     func validate() throws {
         guard replicas > 0, observers >= 0, clients > 0, replicas + observers < 10 else {
@@ -93,7 +95,8 @@ struct RunCommand: ParsableCommand {
 
     private func runWorld(_ options: WorldOptions) -> WorldReport {
         let world = World(options)
-        if trace { world.listener = { print($0) } }
+        if trace || traceFrom != nil { world.listener = { print($0) } }
+        world.firstListenedStep = traceFrom ?? 0
         return world.run()
     }
 

@@ -4,21 +4,23 @@ import PeerWire
 
 /// What happens, in words, for whoever reads a failing seed.
 extension World {
+    private var isListening: Bool { listener != nil && stepCount >= firstListenedStep }
+
     /// Tells one thing, if anybody listens.
     func tellStory(_ text: @autoclosure () -> String) {
-        guard let listener else { return }
+        guard isListening, let listener else { return }
         listener("\(now.rawValue) us  \(text())")
     }
 
     func tellStory(_ body: [UInt8], _ direction: @autoclosure () -> String) {
-        guard listener != nil, let (message, payloadOffset) = decode(body) else { return }
+        guard isListening, let (message, payloadOffset) = decode(body) else { return }
         let payload = payloadOffset < body.count ? ", with \(body.count - payloadOffset) bytes" : ""
         tellStory("\(direction()): \(Self.plain("\(message)"))\(payload)")
     }
 
     /// A client says something.
     func tellStory(_ message: ClientMessage, on connection: SimulatedConnection) {
-        guard listener != nil else { return }
+        guard isListening else { return }
         let text =
             switch message {
             case .operation(let operation): history.describe(operation)
@@ -30,7 +32,7 @@ extension World {
 
     /// A client hears something.
     func tellStory(_ message: ReplicaMessage, on connection: SimulatedConnection) {
-        guard listener != nil else { return }
+        guard isListening else { return }
         let text =
             if case .answer(let operation, _, _) = message { "answer to #\(operation)" } else {
                 Self.plain("\(message)")

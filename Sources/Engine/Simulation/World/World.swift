@@ -69,6 +69,8 @@ package final class World {
     private(set) var failure: WorldFailure?
     /// Is told what happens, a line each.
     package var listener: ((String) -> Void)?
+    /// The listener is told nothing before this step.
+    package var firstListenedStep: UInt64 = 0
     /// The last write that was answered by another replica than the ailing one.
     var lastHealthyWrite = SimulatedTime.zero
     /// By rising zxid.
