@@ -271,6 +271,7 @@ package struct SimulatedNetwork: Sendable {
     /// Ends all that is wrong: from now on all are connected, and every frame arrives once and in order.
     package mutating func heal(at now: SimulatedTime) {
         isFaulty = false
+        hurrySlowLinks(at: now)
         for link in links.indices {
             links[link].isBlocked = false
             links[link].clogNumber += 1
@@ -278,6 +279,15 @@ package struct SimulatedNetwork: Sendable {
             let (sender, receiver) = (link / replicaCount, link % replicaCount)
             if sender < receiver { connect(replica(sender), replica(receiver), at: now) }
         }
+    }
+
+    /// Delivers the backlog of slow links at once and in order. Otherwise they would stay slow for seconds after `heal`.
+    private mutating func hurrySlowLinks(at now: SimulatedTime) {
+        guard links.indices.contains(where: { isSending($0, at: now) }) else { return }
+        var backlog: [Pending] = []
+        while let (_, pending) = queue.pop(through: SimulatedTime(rawValue: .max)) { backlog.append(pending) }
+        for pending in backlog { queue.push(pending, at: now) }
+        for link in links.indices { (links[link].lastDeparture, links[link].lastArrival) = (now, now) }
     }
 
     /// Frames meet again what the options say.
