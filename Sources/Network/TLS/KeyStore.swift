@@ -9,18 +9,21 @@ struct KeyStore {
     /// As DER; that of the key first.
     private(set) var certificates: [[UInt8]] = []
 
-    /// - Parameter wantsKey: if not, a key is passed over, and may have another password.
+    /// - Parameter wantsKey: false for a trust store. Its keys are skipped, and may have another password.
     init(_ bytes: [UInt8], password: String?, wantsKey: Bool) throws(TLSError) {
         let blocks: [PEMBlock]
         let isText = bytes.firstRange(of: "-----BEGIN ".utf8) != nil
         if isText {
             blocks = try PEMBlock.all(inPEM: bytes)
         } else if bytes.starts(with: JavaKeyStore.magic) {
-            blocks = try JavaKeyStore(password: password).blocks(in: bytes, wantsKey: wantsKey)
+            let entries = try JavaKeyStore(password: password).blocks(in: bytes, wantsKey: wantsKey)
+            if wantsKey { blocks = entries } else { blocks = try Self.trusted(among: entries) }
         } else if ShownCertificate(der: bytes) != nil {
             blocks = [PEMBlock(label: PEMBlock.certificate, bytes: bytes)]
-        } else if bytes.first == 0x30 {
+        } else if bytes.first == 0x30, wantsKey {
             blocks = try PEMBlock.all(inPKCS12: bytes, password: password ?? "")
+        } else if bytes.first == 0x30 {
+            blocks = try Self.trusted(among: try PEMBlock.entries(inPKCS12: bytes, password: password ?? ""))
         } else {
             throw TLSError("it is neither PEM nor PKCS#12 nor JKS")
         }
@@ -32,6 +35,20 @@ struct KeyStore {
         }
         key = isText ? PEMBlock.firstKey(inPEM: bytes, password: password ?? "") : block.bytes
         if key == nil { throw TLSError("its private key cannot be read: is the password right?") }
+    }
+
+    /// The certificates that a PKCS#12 or JKS trust store trusts: its trusted-certificate entries, never the issuers of a key.
+    ///
+    /// OpenSSL 3.0 cannot write such entries. A file that has none is therefore used whole, unless it holds a key's issuers.
+    private static func trusted(among entries: [PEMBlock]) throws(TLSError) -> [PEMBlock] {
+        let marked = entries.filter { $0.label == PEMBlock.trustedCertificate }
+        guard marked.isEmpty else { return marked.map { PEMBlock(label: PEMBlock.certificate, bytes: $0.bytes) } }
+        let certificates = entries.filter { $0.label == PEMBlock.certificate }
+        guard certificates.count > 1, entries.contains(where: { $0.label == PEMBlock.key }) else { return certificates }
+        throw TLSError(
+            "it cannot be used as a trust store: it has no trusted-certificate entry, and the certificate chain of a private "
+                + "key is not trusted; add the CA with keytool -importcert, or use a PEM file of the CA as the trust store"
+        )
     }
 }
 
@@ -46,7 +63,7 @@ private struct JavaKeyStore {
 
     init(password: String?) { self.password = (password ?? "").utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] } }
 
-    /// The first key and its certificates; or all trusted certificates and the first of each key.
+    /// The first key and its certificates; or all entries, with an empty block for each key.
     func blocks(in bytes: [UInt8], wantsKey: Bool) throws(TLSError) -> [PEMBlock] {
         let body = Array(bytes.dropLast(Self.hashByteCount))
         let seal = Digest.sha1.hash(password + Array("Mighty Aphrodite".utf8) + body)
@@ -61,7 +78,7 @@ private struct JavaKeyStore {
             guard let field = rest.readBytes(length: length) else { throw Self.damaged }
             return field
         }
-        var trusted: [PEMBlock] = []
+        var entries: [PEMBlock] = []
         for _ in 0..<(try number(UInt32.self)) {
             let isKey = try number(UInt32.self) == 1
             _ = (alias: try field(UInt16.self), time: try number(UInt64.self))
@@ -69,12 +86,13 @@ private struct JavaKeyStore {
             var chain: [PEMBlock] = []
             for _ in 0..<(isKey ? try number(UInt32.self) : 1) {
                 _ = try field(UInt16.self)
-                chain.append(PEMBlock(label: PEMBlock.certificate, bytes: try field(UInt32.self)))
+                let label = isKey || wantsKey ? PEMBlock.certificate : PEMBlock.trustedCertificate
+                chain.append(PEMBlock(label: label, bytes: try field(UInt32.self)))
             }
             if wantsKey, let key { return [PEMBlock(label: PEMBlock.key, bytes: try open(key))] + chain }
-            trusted += chain.prefix(1)
+            entries += (isKey ? [PEMBlock(label: PEMBlock.key, bytes: [])] : []) + chain
         }
-        return trusted
+        return entries
     }
 
     private func open(_ protected: [UInt8]) throws(TLSError) -> [UInt8] {

@@ -3,6 +3,8 @@ internal import COpenSSL
 /// One item of a key file as DER, with its PEM label.
 struct PEMBlock {
     static let certificate = "CERTIFICATE"
+    /// A trusted-certificate entry of a PKCS#12 or JKS file.
+    static let trustedCertificate = "TRUSTED CERTIFICATE"
     static let key = "PRIVATE KEY"
 
     var label: String
@@ -23,6 +25,13 @@ struct PEMBlock {
     static func all(inPKCS12 bytes: [UInt8], password: String) throws(TLSError) -> [PEMBlock] {
         let (isRead, blocks) = gather { aviary_read_pkcs12(bytes, bytes.count, password, $0, $1) }
         guard isRead else { throw TLSError("the password is wrong, or it is no PKCS#12 with one key at most") }
+        return blocks
+    }
+
+    /// The entries of a PKCS#12 file. Keys are not decrypted, so their blocks are empty.
+    static func entries(inPKCS12 bytes: [UInt8], password: String) throws(TLSError) -> [PEMBlock] {
+        let (isRead, blocks) = gather { aviary_list_pkcs12(bytes, bytes.count, password, $0, $1) }
+        guard isRead else { throw TLSError("the password is wrong, or it is not a valid PKCS#12 file") }
         return blocks
     }
 

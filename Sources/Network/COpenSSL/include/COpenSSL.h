@@ -31,6 +31,9 @@ bool aviary_equal_in_constant_time(const uint8_t *left, const uint8_t *right, si
 bool aviary_read_pem(const uint8_t *bytes, size_t count, void *taker, aviary_take_block take);
 /// The key's certificate comes before the others. False if the file is malformed, has several keys, or the password is wrong.
 bool aviary_read_pkcs12(const uint8_t *bytes, size_t count, const char *password, void *taker, aviary_take_block take);
+/// Lists the entries without decrypting keys: an empty "PRIVATE KEY" for each key, "TRUSTED CERTIFICATE" for Java's
+/// trusted-certificate entries, and "CERTIFICATE" for the others. False if the file is malformed or the password is wrong.
+bool aviary_list_pkcs12(const uint8_t *bytes, size_t count, const char *password, void *taker, aviary_take_block take);
 /// Decrypts the first private key of a PEM text. False if there is none or the password is wrong.
 bool aviary_read_pem_key(const uint8_t *bytes, size_t count, const char *password, void *taker, aviary_take_block take);
 /// Encodes DER as a PEM block.
