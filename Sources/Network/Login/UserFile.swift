@@ -55,8 +55,8 @@ package final class UserFile: Sendable {
 
     package init(parsing text: String, file: String) throws(LoginError) {
         var users: [User] = []
-        for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated()
-        where !line.allSatisfy(\.isWhitespace) && !line.hasPrefix("#") {
+        let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map(Self.trimmed)
+        for (index, line) in lines.enumerated() where !line.isEmpty && !line.hasPrefix("#") {
             guard let user = User(line: line), !users.contains(where: { $0.name == user.name }) else {
                 throw LoginError(
                     "\(file):\(index + 1): no user, or one for the second time; aviaryctl user add writes such lines")
@@ -64,6 +64,12 @@ package final class UserFile: Sendable {
             users.append(user)
         }
         self.users = users
+    }
+
+    private static func trimmed(_ line: Substring) -> Substring {
+        var line = line.drop(while: \.isWhitespace)
+        while line.last?.isWhitespace == true { line.removeLast() }
+        return line
     }
 
     package subscript(name: String) -> User? { users.first { $0.name == name } }

@@ -88,6 +88,8 @@ struct UserCommand: ParsableCommand {
     }
 
     private static func lines(of text: String, without name: String) -> String {
-        text.split(whereSeparator: \.isNewline).filter { !$0.hasPrefix(name + ":") }.map { $0 + "\n" }.joined()
+        text.split(whereSeparator: \.isNewline).filter { !$0.drop(while: \.isWhitespace).hasPrefix(name + ":") }.map {
+            $0 + "\n"
+        }.joined()
     }
 }
