@@ -11,17 +11,18 @@ extension ZooKeeperServer {
         for (key, value) in figures() {
             guard let number = Double(value) else { continue }
             guard let (part, name) = Self.summaryPart(key) else {
-                text += "# TYPE \(key) gauge\n\(key) \(number)\n"
+                text += MetricCatalog.header(key) + "\(key) \(number)\n"
                 continue
             }
             if quantiles.last?.name != name { quantiles.append((name, "")) }
             quantiles[quantiles.count - 1].lines += "\(name)\(part) \(number)\n"
         }
         for name in Set(quantiles.map(\.name)).sorted() {
-            text += "# TYPE \(name) summary\n" + quantiles.filter { $0.name == name }.map(\.lines).joined()
+            text += MetricCatalog.header(name, type: "summary")
+            text += quantiles.filter { $0.name == name }.map(\.lines).joined()
         }
         for (key, figures) in Dictionary(grouping: quotaFigures(), by: \.key).sorted(by: { $0.key < $1.key }) {
-            text += "# TYPE \(key) gauge\n"
+            text += MetricCatalog.header(key)
             for figure in figures { text += "\(key){key=\(Self.quoted(figure.namespace))} \(figure.value)\n" }
         }
         text += histogram("aviary_read_seconds", statistics.readTimes)
@@ -51,15 +52,11 @@ extension ZooKeeperServer {
         let fields = words("/proc/self/stat").drop { !$0.hasSuffix(")") }.dropFirst()
         let processor = fields.dropFirst(11).prefix(2).compactMap { Double($0) }.reduce(0, +) / 100
         let memory = words("/proc/self/status").drop { $0 != "VmRSS:" }.dropFirst().first.flatMap { Int($0) } ?? 0
-        return """
-            # TYPE process_resident_memory_bytes gauge
-            process_resident_memory_bytes \(memory * 1_024)
-            # TYPE process_cpu_seconds_total counter
-            process_cpu_seconds_total \(processor)
-            # TYPE process_open_fds gauge
-            process_open_fds \(DescriptorLimit.openCount)
-
-            """
+        let samples = [
+            ("process_resident_memory_bytes", "\(memory * 1_024)"), ("process_cpu_seconds_total", "\(processor)"),
+            ("process_open_fds", "\(DescriptorLimit.openCount)"),
+        ]
+        return samples.map { name, value in MetricCatalog.header(name) + "\(name) \(value)\n" }.joined()
     }
 
     /// How a key of a summary is written as a sample of it; nil for any other key.
@@ -81,7 +78,7 @@ extension ZooKeeperServer {
     private func histogram(_ name: String, _ times: TimeHistogram) -> String {
         let counts = times.counts(upTo: Self.bounds.map { UInt64($0 * 1e9) })
         let buckets = zip(Self.bounds, counts).map { "\(name)_bucket{le=\"\($0)\"} \($1)\n" }.joined()
-        return "# TYPE \(name) histogram\n\(buckets)\(name)_bucket{le=\"+Inf\"} \(times.count)\n"
+        return MetricCatalog.header(name, type: "histogram") + "\(buckets)\(name)_bucket{le=\"+Inf\"} \(times.count)\n"
             + "\(name)_sum \(Double(times.sumNanoseconds) / 1e9)\n\(name)_count \(times.count)\n"
     }
 }
