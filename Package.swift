@@ -131,7 +131,7 @@ let network: [Target] = [
         path: "Sources/Network/ControlSocket",
         swiftSettings: house),
     .target(
-        name: "HTTPPort", dependencies: [nioCore, nioPosix, nioHTTP], path: "Sources/Network/HTTPPort",
+        name: "HTTPPort", dependencies: ["TLS", nioCore, nioPosix, nioHTTP], path: "Sources/Network/HTTPPort",
         swiftSettings: house),
     .target(
         name: "ZooKeeperServer",
@@ -254,7 +254,8 @@ let verification: [Target] = [
     tests("Clustering", "CoreTypes", "Consensus", "PeerWire", "ReplicaEngine", logging),
     tests("Simulation", "CoreTypes", "ZooKeeperWire", "Consensus"),
     tests(
-        "ZooKeeperServer", "CoreTypes", "ZooKeeperWire", "ReplicaEngine", "ZnodeTree", nioCore, nioPosix,
+        "ZooKeeperServer", "CoreTypes", "Cryptography", "ZooKeeperWire", "ReplicaEngine", "ZnodeTree", nioCore,
+        nioPosix,
         logging, system),
     tests("AviaryCommon", "CoreTypes", "ZooKeeperWire"),
     tests("Aviary", "CoreTypes", "ZooKeeperWire", "ReplicaEngine", "PosixIO", system),

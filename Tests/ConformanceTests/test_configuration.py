@@ -106,7 +106,7 @@ def test_connections_of_one_address(server):
         wire.close()
 
 
-@pytest.mark.parametrize("line", ["someDay=maybe", "electionAlg=3", "quorumListenOnAllIPs=true"])
+@pytest.mark.parametrize("line", ["someDay=maybe", "electionAlg=3", "forceSync=no"])
 def test_what_means_nothing_here_is_said(server, line):
     configure(server, *usual(server), line)
     server.start()

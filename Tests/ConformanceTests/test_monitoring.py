@@ -140,6 +140,20 @@ def test_metrics(server):
             assert counts == sorted(counts) and counts[-1] == samples[(f"{name}_count",)] >= 20
 
 
+def check_described(metrics: str):
+    undescribed = [family.name for family in text_string_to_metric_families(metrics) if not family.documentation]
+    assert undescribed == [], "add them to MetricCatalog"
+
+
+def test_metrics_have_help_and_counters_keep_their_names(server):
+    text = get(server.admin_port, "/metrics")[1]
+    check_described(text)
+    for name in ("packets_received", "commit_count", "auth_failed_count", "process_cpu_seconds_total"):
+        assert f"# TYPE {name} counter\n{name} " in text
+    for name in ("znode_count", "watch_count", "scrub_findings"):
+        assert f"# TYPE {name} gauge\n{name} " in text
+
+
 def test_metrics_on_a_port_of_their_own(tmp_path):
     (port,) = free_ports(1)
     with Aviary(tmp_path) as server:
@@ -174,6 +188,7 @@ def test_probes_follow_the_cluster(tmp_path):
         assert f"serverId={leader.number}\n" in four_letter_word(leader.port, b"conf").decode()
         assert f"server {leader.number} of 3, which leads" in get(leader.admin_port, "/")[1]
         check_known(get(leader.admin_port, "/metrics")[1])
+        check_described(get(leader.admin_port, "/metrics")[1])
         for replica in others:
             replica.kill()
         wait_until(lambda: get(first.admin_port, "/readyz")[0] == 503, 10, "nobody leads")
@@ -187,7 +202,7 @@ def check_known(metrics: str):
     asked = [target["expr"] for panel in dashboard["panels"] for target in panel["targets"]]
     asked += re.findall(r"expr: (.*)", (folder / "alerts.yml").read_text())
     names = {name for expression in asked for name in re.findall(r"([a-z_]+)\{", expression)} - {"up"}
-    names.remove("certificate_seconds_left")  # Only with TLS.
+    names -= {"certificate_seconds_left", "ca_certificate_seconds_left"}  # Only with TLS.
     assert len(names) > 20
     assert [name for name in sorted(names) if not re.search(rf"^{name}[ {{]", metrics, re.MULTILINE)] == []
 

@@ -38,6 +38,20 @@ def test_upgrade_and_full_rollback_with_tls_and_a_secret(former, keys, tmp_path)
         cluster.check_no_crash()
 
 
+def test_ignored_settings_of_the_former_server_lock_no_client_out(former, server):
+    server.settings |= {"DigestAuthenticationProvider.digestAlg": "SHA-256", "skipACL": "yes"}
+    for step, program in enumerate((former, server.find(), former)):
+        server.find = lambda program=program: program
+        with Wire(server.start().port) as owner, Wire(server.port) as other:
+            owner.connect(), other.connect()
+            owner.auth("digest", b"app:secret")
+            assert owner.create(f"/{step}", acl=[(31, "auth", "")]).error == 0
+            assert [owner.get(f"/{made}").error for made in range(step + 1)] == [0] * (step + 1)
+            assert other.get("/0").error == -102
+        assert server.stop() == 0
+    assert "skipACL=yes is not supported" in server.output
+
+
 def test_the_former_server_accepts_a_new_password_hash(former, server, tmp_path):
     users = tmp_path / "users"
     aviaryctl("user", "add", users, "app", input="secret\n")

@@ -1,4 +1,5 @@
 import CoreTypes
+import Cryptography
 import Testing
 import ZnodeTree
 
@@ -10,7 +11,7 @@ struct AuthenticatorTests {
         _ scheme: String, _ credentials: String, superDigest: String? = nil
     ) -> (isProven: Bool, ids: [String]) {
         var identities = ClientIdentities(address: [127, 0, 0, 1])
-        let isProven = Authenticator(superDigest: superDigest).prove(
+        let isProven = Authenticator(DigestSettings(superIdentity: superDigest)).prove(
             scheme: Array(scheme.utf8), credentials: Array(credentials.utf8), to: &identities)
         let ids = identities.proven.map {
             String(decoding: $0.scheme, as: UTF8.self) + "|" + String(decoding: $0.id, as: UTF8.self)
@@ -28,10 +29,10 @@ struct AuthenticatorTests {
         var identities = ClientIdentities(address: [])
         let credentials = Array("bob:p".utf8) + [0xE4]
         #expect(
-            Authenticator(superDigest: nil).prove(
+            Authenticator(DigestSettings()).prove(
                 scheme: Array("digest".utf8), credentials: credentials, to: &identities))
-        let text = Authenticator.digestIdentity(of: Array("bob:p\u{FFFD}".utf8))
-        #expect(identities.proven.map(\.id) == [Authenticator.digestIdentity(of: credentials), text])
+        let text = Authenticator.digestIdentity(of: Array("bob:p\u{FFFD}".utf8), algorithm: .sha1)
+        #expect(identities.proven.map(\.id) == [Authenticator.digestIdentity(of: credentials, algorithm: .sha1), text])
     }
 
     @Test("credentials without a colon are their own user; colons of the password are the password's")
@@ -49,6 +50,20 @@ struct AuthenticatorTests {
         #expect(prove("digest", "super:admin").ids.count == 1)
     }
 
+    @Test(
+        "Java's names of digest algorithms",
+        arguments: [
+            ("SHA", 20), ("sha-1", 20), ("MD5", 16), ("SHA-224", 28), ("SHA256", 32), ("SHA-384", 48), ("SHA-512", 64),
+            ("SHA-512/224", 28), ("SHA-512/256", 32), ("SHA3-224", 28), ("SHA3-256", 32), ("SHA3-384", 48),
+            ("SHA3-512", 64),
+        ])
+    func algorithms(name: String, byteCount: Int) throws {
+        let algorithm = try #require(Digest(javaName: name))
+        #expect(algorithm.hash([]).count == byteCount)
+        let id = Authenticator.digestIdentity(of: [1, 2], algorithm: algorithm)
+        #expect(Authenticator.isDigestIdentity(id, of: [1, 2]) && !Authenticator.isDigestIdentity(id, of: [1, 3]))
+    }
+
     @Test("other schemes are not known", arguments: ["world", "auth", "super", "sasl", "x509", "", "DIGEST"])
     func schemes(name: String) { #expect(!prove(name, "anything").isProven) }
 
@@ -58,7 +73,7 @@ struct AuthenticatorTests {
     @Test("an identity counts once, and there is a limit to them")
     func limits() {
         var identities = ClientIdentities(address: [])
-        let authenticator = Authenticator(superDigest: nil)
+        let authenticator = Authenticator(DigestSettings())
         func prove(_ text: String) -> Bool {
             authenticator.prove(scheme: Array("digest".utf8), credentials: Array(text.utf8), to: &identities)
         }

@@ -41,7 +41,7 @@ struct ConfigurationFileTests {
         #expect(file.server.fourLetterWords == .all)
         #expect(file.snapshotCountKept == 3)
         #expect(file.warnings.map(\.line) == [3, 4, 10])
-        #expect(file.warnings[0].description.hasPrefix("zoo.cfg:3: initLimit has no meaning here"))
+        #expect(file.warnings[0].description.hasPrefix("zoo.cfg:3: ignoring initLimit: "))
     }
 
     @Test("every key that means something")
@@ -76,7 +76,7 @@ struct ConfigurationFileTests {
         expected.frameByteCountMax = 4_194_303
         expected.outstandingRequestCountMax = 500
         expected.fourLetterWords = FourLetterWordSet([.ruok, .srvr, .mntr])
-        expected.superDigest = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
+        expected.security.digest.superIdentity = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
         expected.administration = .init(address: "127.0.0.1", port: 8_080)
         #expect(file.server == expected)
         #expect(file.server.sessionTimeoutMilliseconds == 200...60_000)
@@ -104,8 +104,8 @@ struct ConfigurationFileTests {
         arguments: [
             "ssl.keyStore.location=x", "admin.idleTimeout=1",
             "metricsProvider.exportJvmInfo=true",
-            "authProvider.1=x", "quorum.auth.enableSasl=true", "group.1=1:2", "forceSync=no", "skipACL=yes",
-            "preAllocSize=100", "peerType=observer", "electionAlg=3", "weight.1=2",
+            "quorum.auth.enableSasl=true", "forceSync=no", "ssl.ocsp=true", "preAllocSize=100", "peerType=observer",
+            "electionAlg=3",
         ])
     func withoutMeaning(line: String) throws {
         let file = try read(line)
@@ -216,9 +216,41 @@ struct ConfigurationFileTests {
             metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider
             """)
         #expect(file.server.administration == .init(address: "0.0.0.0", port: 9_090))
-        #expect(file.server.metrics == .init(address: nil, port: 7_000) && file.warnings.isEmpty)
+        #expect(file.server.metrics == [.init(address: nil, port: 7_000)] && file.warnings.isEmpty)
         #expect(try read("admin.enableServer=false").server.administration == nil)
         #expect(problems("admin.serverPort=http\nmetricsProvider.httpPort=-1").count == 2)
+    }
+
+    @Test("an IPv6 address to listen on may be in brackets")
+    func brackets() throws {
+        let server = try read(
+            """
+            clientPortAddress=[::1]
+            secureClientPort=2281
+            secureClientPortAddress=[::2]
+            aviary.tlsDirectory=/tls
+            admin.serverAddress=[::3]
+            metricsProvider.className=PrometheusMetricsProvider
+            metricsProvider.httpHost=[::4]
+            """
+        ).server
+        let addresses = [server.security.secureAddress, server.administration?.address, server.metrics.first?.address]
+        #expect(server.clientAddress == "::1" && addresses == ["::2", "::3", "::4"])
+    }
+
+    @Test(
+        "an HTTP port that asks for TLS and cannot get it is refused",
+        arguments: [
+            "admin.forceHttps=true", "admin.needClientAuth=true",
+            "admin.needClientAuth=true\nadmin.portUnification=true",
+            "admin.needClientAuth=true\nadmin.forceHttps=true\nssl.quorum.keyStore.location=a",
+            "metricsProvider.httpsPort=7443", "metricsProvider.ssl.keyStore.location=a",
+            "metricsProvider.httpsPort=7443\nmetricsProvider.ssl.keyStore.location=a",
+        ])
+    func incompleteHTTPS(lines: String) {
+        let found = problems(lines + "\nmetricsProvider.className=PrometheusMetricsProvider")
+        #expect(found.count == 1 && found.allSatisfy { $0.hasPrefix("zoo.cfg:1: " + lines.prefix { $0 != "=" }) })
+        #expect(problems(lines + "\nadmin.enableServer=false").isEmpty, "a disabled port needs no keys")
     }
 
     @Test("more than a request can have is asked for because of replies")

@@ -66,6 +66,7 @@ struct Aviaryd: AsyncParsableCommand {
                 settings.protection.auditLogger = Logger(label: "audit") { _ in audit }
             }
             for warning in settings.warnings { logger.warning("\(warning)") }
+            for warning in settings.protection.warnings { logger.warning("\(warning)") }
             if settings.isLocalByDefault {
                 logger.info(
                     "only this machine is served; clientPortAddress=0.0.0.0, or --client-address, serves others")

@@ -89,6 +89,12 @@ struct ClientOptions: ParsableArguments {
                 + "/commands. (default: 8080 with a configuration file, as ZooKeeper has it, else none)",
             valueName: "port"))
     var adminPort: Int?
+
+    @Flag(
+        help: ArgumentHelp(
+            "Serve the admin port on the address of the client port instead of 127.0.0.1, unless admin.serverAddress is "
+                + "set. The container does this."))
+    var adminOnClientAddress = false
 }
 
 /// The cluster that the server is a member of.

@@ -1,5 +1,7 @@
 import DurableLog
+import Glibc
 import NIOCore
+import PosixIO
 import ReplicaEngine
 import SystemPackage
 import ZooKeeperServer
@@ -22,7 +24,8 @@ struct Settings {
     init(
         place: PlaceOptions, clients: ClientOptions, cluster options: ClusterOptions, isUnsafe: Bool
     ) throws(StartFailure) {
-        let file = try Settings.read(place.config, properties: place.systemProperties)
+        let file = try Settings.read(
+            place.config, properties: place.systemProperties, forcesAdminPort: clients.adminPort != nil)
         guard let directory = place.dataDir ?? file?.dataDirectory else {
             if let path = place.config {
                 throw StartFailure(
@@ -33,7 +36,9 @@ struct Settings {
         dataDirectory = directory
         server = file?.server ?? ServerConfiguration()
         // Only a file of ZooKeeper's, or whoever names it, asks for the port that ZooKeeper has.
-        if place.config == nil, !place.systemProperties.contains(where: { $0.name.hasPrefix("zookeeper.admin.") }) {
+        if place.config == nil, clients.adminPort == nil,
+            !place.systemProperties.contains(where: { $0.name.hasPrefix("zookeeper.admin.") })
+        {
             server.administration = nil
         }
         engine = EngineOptions()
@@ -60,21 +65,78 @@ struct Settings {
         server.dataDirectory = dataDirectory
         server.logDirectory = engine.logDirectory ?? dataDirectory
         server.environment = ProcessEnvironment.entries
+        if clients.adminOnClientAddress, file?.namesAdminAddress != true { server.administration?.address = nil }
+        try applyPeerSettings(file)
+        if let file { try checkDirectories(against: file) }
         do {
-            protection = try Protection(server.security)
+            protection = try Protection(server)
         } catch {
             throw StartFailure(.configuration, "\(error)")
         }
     }
 
+    /// Refuses unsupported settings, unless a server already ran in the directory: an upgrade must not stop it.
+    private mutating func checkDirectories(against file: ConfigurationFile) throws(StartFailure) {
+        let directories: [String] = [dataDirectory, server.logDirectory]
+        let missing = directories.first { access($0, F_OK) != 0 && errno == ENOENT }
+        if let missing, !file.createsDirectories {
+            throw StartFailure(
+                .directory, "\(missing) does not exist, and datadir.autocreate is false: create it, or correct the path"
+            )
+        }
+        guard !file.unsupported.isEmpty else { return }
+        guard hasServedBefore else {
+            throw StartFailure(.configuration, ConfigurationError(problems: file.unsupported).description)
+        }
+        for var note in file.unsupported {
+            note.text += ". It is ignored for now, but the server will not start on a new or restored data directory"
+            warnings.append(note)
+        }
+    }
+
+    /// True for an unreadable directory too, which the engine reports better.
+    private var hasServedBefore: Bool {
+        do throws(EngineError) {
+            guard case .founded? = try DataDirectory.state(in: FilePath(dataDirectory), RealFileSystem()) else {
+                return false
+            }
+            return true
+        } catch {
+            return true
+        }
+    }
+
+    private mutating func applyPeerSettings(_ file: ConfigurationFile?) throws(StartFailure) {
+        guard let settings = cluster else { return }
+        if server.security.requiresPeerAuthentication, settings.secret == nil, !server.security.dialsPeersWithTLS {
+            throw StartFailure(
+                .configuration,
+                "quorum.auth.serverRequireSasl is true, and the servers would not authenticate each other: they do not "
+                    + "use SASL; set aviary.peerSecretFile or sslQuorum")
+        }
+        // The own member only says where to listen; the other servers get its host from the list of servers.
+        guard file?.listensForPeersEverywhere == true,
+            let own = settings.members.firstIndex(where: { $0.replica == settings.ownReplica }),
+            !settings.members[own].isOnLoopback
+        else { return }
+        cluster?.members[own].host = Settings.isDualStack ? "::" : "0.0.0.0"
+    }
+
+    /// Whether a socket on `::` can be opened and accepts IPv4 as well.
+    private static var isDualStack: Bool {
+        let onlyIPv6 = try? TextFile.read("/proc/sys/net/ipv6/bindv6only")
+        return onlyIPv6?.hasPrefix("0") == true
+    }
+
     /// Nil if there is neither a file nor anything beside it.
     private static func read(
-        _ path: String?, properties: [SystemProperty]
+        _ path: String?, properties: [SystemProperty], forcesAdminPort: Bool = false
     ) throws(StartFailure) -> ConfigurationFile? {
         guard path != nil || !properties.isEmpty else { return nil }
         let text = try path.map { path throws(StartFailure) in try bytes(path) } ?? []
         var file = try StartFailure.ofConfiguration { () throws(ConfigurationError) in
-            try ConfigurationFile(parsing: text, file: path ?? "configuration", properties: properties)
+            try ConfigurationFile(
+                parsing: text, file: path ?? "configuration", properties: properties, forcesAdminPort: forcesAdminPort)
         }
         if let servers = file.dynamicConfigurationFile {
             let text = try bytes(servers)
@@ -109,7 +171,7 @@ struct Settings {
     private static func apply(_ options: ClientOptions, to server: inout ServerConfiguration) throws(StartFailure) {
         let day = 86_400_000
         if let port = try number(options.clientPort, 0...65_535, "client-port") { server.clientPort = port }
-        if let address = options.clientAddress { server.clientAddress = address }
+        if let address = options.clientAddress { server.clientAddress = hostWithoutBrackets(address) }
         if let tick = try number(options.tickTime, 1...3_600_000, "tick-time") { server.tickTimeMilliseconds = tick }
         if let least = try number(options.minSessionTimeout, 1...day, "min-session-timeout") {
             server.sessionTimeoutMillisecondsMin = least
@@ -129,7 +191,8 @@ struct Settings {
             server.frameByteCountMax = bytes
         }
         if let port = try number(options.adminPort, 0...65_535, "admin-port") {
-            server.administration = .init(address: server.administration?.address ?? "127.0.0.1", port: port)
+            server.administration = server.administration ?? HTTPPlace(address: "127.0.0.1", port: port)
+            server.administration?.port = port
         }
         if let words = options.fourLetterWords {
             guard let set = FourLetterWordSet(parsing: words) else {

@@ -44,3 +44,7 @@ groups:
         expr: certificate_seconds_left{job="aviary"} < 14 * 86400
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within two weeks: replace its file"
+      - alert: AviaryCACertificate
+        expr: ca_certificate_seconds_left{job="aviary"} < 30 * 86400
+        annotations:
+          summary: "A CA that {{ $labels.instance }} relies on expires within 30 days: renew it, or remove it if it is unused"

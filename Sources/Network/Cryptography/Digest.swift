@@ -1,12 +1,29 @@
 internal import COpenSSL
 
 /// A hash function.
-package enum Digest: String, Sendable {
+package enum Digest: String, Sendable, CaseIterable {
     /// Broken; only for protocols and formats that prescribe it.
     case md5 = "MD5"
     /// Broken; only for protocols and formats that prescribe it.
     case sha1 = "SHA1"
+    case sha224 = "SHA224"
     case sha256 = "SHA256"
+    case sha384 = "SHA384"
+    case sha512 = "SHA512"
+    case sha512Truncated224 = "SHA512-224"
+    case sha512Truncated256 = "SHA512-256"
+    case sha3With224 = "SHA3-224"
+    case sha3With256 = "SHA3-256"
+    case sha3With384 = "SHA3-384"
+    case sha3With512 = "SHA3-512"
+
+    /// Accepts the names of Java's `MessageDigest`, in which case and hyphens do not matter.
+    package init?(javaName: String) {
+        func essence(_ name: String) -> String { name.uppercased().filter { $0 != "-" && $0 != "/" } }
+        let name = essence(javaName) == "SHA" ? "SHA1" : essence(javaName)
+        guard let digest = Self.allCases.first(where: { essence($0.rawValue) == name }) else { return nil }
+        self = digest
+    }
 
     package func hash(_ bytes: some Sequence<UInt8>) -> [UInt8] {
         let bytes = Array(bytes)

@@ -1,6 +1,7 @@
 package import NIOCore
 import NIOHTTP1
 import NIOPosix
+package import TLS
 
 /// Answers questions over HTTP, one for each connection: for probes, monitoring, and people with a browser.
 ///
@@ -9,6 +10,25 @@ import NIOPosix
 package final class HTTPListener: Sendable {
     /// Called on the event loop.
     package typealias Answer = @Sendable (HTTPQuestion) -> EventLoopFuture<HTTPAnswer>
+
+    /// How a port serves HTTPS.
+    package struct Encryption: Sendable {
+        let keys: WatchedFiles<TLSKeys>
+        let allowsPlain: Bool
+        let onRefusal: @Sendable (_ reason: String, _ client: SocketAddress?) -> Void
+
+        /// - Parameters:
+        ///   - allowsPlain: the port serves plain HTTP as well.
+        ///   - onRefusal: called on the event loop when a handshake fails.
+        package init(
+            keys: WatchedFiles<TLSKeys>, allowsPlain: Bool,
+            onRefusal: @escaping @Sendable (_ reason: String, _ client: SocketAddress?) -> Void
+        ) {
+            self.keys = keys
+            self.allowsPlain = allowsPlain
+            self.onRefusal = onRefusal
+        }
+    }
 
     /// Connections at a time; a further one is closed.
     private static let connectionCountMax = 64
@@ -20,7 +40,7 @@ package final class HTTPListener: Sendable {
     package var address: SocketAddress? { listener.localAddress }
 
     package static func start(
-        host: String, port: Int, on eventLoop: any EventLoop, answer: @escaping Answer
+        host: String, port: Int, encryption: Encryption? = nil, on eventLoop: any EventLoop, answer: @escaping Answer
     ) async throws -> HTTPListener {
         let count = NIOLoopBoundBox.makeBoxSendingValue(0, eventLoop: eventLoop)
         let listener = try await ServerBootstrap(group: eventLoop)
@@ -31,8 +51,9 @@ package final class HTTPListener: Sendable {
                     count.value += 1
                     channel.closeFuture.assumeIsolated().whenComplete { _ in count.value -= 1 }
                     let pipeline = channel.pipeline.syncOperations
+                    if let encryption { try pipeline.acceptTLS(encryption.keys, allowsPlain: encryption.allowsPlain) }
                     try pipeline.configureHTTPServerPipeline()
-                    try pipeline.addHandler(HTTPConnection(answer: answer))
+                    try pipeline.addHandler(HTTPConnection(encryption: encryption, answer: answer))
                 }
             }
             .bind(host: host, port: port).get()
@@ -49,11 +70,25 @@ private final class HTTPConnection: ChannelInboundHandler {
     typealias OutboundOut = HTTPServerResponsePart
 
     private let answer: HTTPListener.Answer
+    private let encryption: HTTPListener.Encryption?
+    private var isEncrypted = false
     private var isAnswered = false
     private var isHead = false
     private var deadline: Scheduled<Void>?
 
-    init(answer: @escaping HTTPListener.Answer) { self.answer = answer }
+    init(encryption: HTTPListener.Encryption?, answer: @escaping HTTPListener.Answer) {
+        self.encryption = encryption
+        self.answer = answer
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        switch event as? TLSEvent {
+        case .established?: isEncrypted = true
+        case .refused(let reason, let holder)?:
+            encryption?.onRefusal(reason + (holder.map { " (\($0))" } ?? ""), context.remoteAddress)
+        case .plain?, .beginning?, nil: context.fireUserInboundEventTriggered(event)
+        }
+    }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         // What follows the head is not wanted.
@@ -67,7 +102,8 @@ private final class HTTPConnection: ChannelInboundHandler {
         guard !isOfOtherPage || head.headers.first(name: "sec-fetch-mode") == "navigate" else {
             return end(context, with: .text("pages of others get no answer here\n", status: 403))
         }
-        guard Self.names(head.headers.first(name: "host"), context.localAddress) else {
+        // With TLS the browser has checked the name against the certificate.
+        guard isEncrypted || Self.names(head.headers.first(name: "host"), context.localAddress) else {
             return end(context, with: .text("ask for localhost, or for this machine's address\n", status: 403))
         }
         guard

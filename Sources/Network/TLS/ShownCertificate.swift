@@ -49,12 +49,19 @@ package final class ShownCertificate: @unchecked Sendable {
             .compactMap { String(validating: $0.bytes, as: UTF8.self) }
     }
 
+    /// The encoded subject and public key, which a renewed copy of a CA shares with the original.
+    var subjectAndKey: [UInt8] { fieldsFromSubject.prefix(2).flatMap(\.encodedBytes) }
+
     /// The most specific part first; nothing unless all of it can be read.
     private var subject: [[NameAttribute]] {
-        // Behind the version: number, algorithm, issuer, validity, subject.
-        let fields = (try? DER.parse(der))?.children.first?.children.drop { $0.identifier.tagClass == .contextSpecific }
-        guard let name = fields?.dropFirst(4).first else { return [] }
+        guard let name = fieldsFromSubject.first else { return [] }
         return (try? name.children.reversed().map { try $0.children.map(NameAttribute.init) }) ?? []
+    }
+
+    private var fieldsFromSubject: ArraySlice<ASN1Node> {
+        // After the version: serial number, algorithm, issuer, validity, subject, public key.
+        let fields = (try? DER.parse(der))?.children.first?.children.drop { $0.identifier.tagClass == .contextSpecific }
+        return fields?.dropFirst(4) ?? []
     }
 }
 

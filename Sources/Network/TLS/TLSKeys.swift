@@ -12,6 +12,7 @@ package final class TLSKeys: Sendable {
     let contexts: TLSContexts
     private let own: ShownCertificate?
     private let trust = Trust()
+    private let authorityExpirySeconds: Int64?
 
     /// Reads the files.
     ///
@@ -31,12 +32,19 @@ package final class TLSKeys: Sendable {
             }
         }
         self.settings = settings
-        if let store = settings.trust { try trust.add(try read(store, wantsKey: false).certificates, of: store.path) }
+        let trusted = try settings.trust.map { try read($0, wantsKey: false).certificates } ?? []
+        if let store = settings.trust { try trust.add(trusted, of: store.path) }
         if let path = settings.revocationPath { try trust.revoke(files[path] ?? [], of: path) }
         let keys = try settings.keys.map { try read($0, wantsKey: true) }
         contexts = try TLSContexts(settings, keys)
         own = keys?.certificates.first.flatMap { ShownCertificate(der: $0) }
+        let authorities = (trusted + (keys?.certificates.dropFirst() ?? [])).compactMap { ShownCertificate(der: $0) }
+        authorityExpirySeconds =
+            Dictionary(authorities.map { ($0.subjectAndKey, $0.expirySeconds) }, uniquingKeysWith: max).values.min()
     }
+
+    /// Until the first CA of the trust store or of the own chain expires. Only the last copy of a renewed CA counts.
+    package var authoritySecondsLeft: Int64? { authorityExpirySeconds.map { $0 - WallClock.now.rawValue / 1_000 } }
 
     /// Until the own certificate expires.
     package var secondsLeft: Int64? { own.map { $0.expirySeconds - WallClock.now.rawValue / 1_000 } }

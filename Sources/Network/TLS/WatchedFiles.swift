@@ -15,21 +15,29 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
 
     private let paths: [String]
     private let make: @Sendable (Contents) throws -> Value
+    private let findWarnings: @Sendable (Value) -> [String]
     private let present: Mutex<Value>
     /// What was found last, good or not; nil if it could not be read.
     private let seen: Mutex<Contents?>
     private let isLooking = Atomic(false)
 
-    package init(_ paths: [String], make: @escaping @Sendable (Contents) throws -> Value) throws {
+    /// - Parameter warnings: what an operator must know about a value that can be used; logged after each reload.
+    package init(
+        _ paths: [String], make: @escaping @Sendable (Contents) throws -> Value,
+        warnings: @escaping @Sendable (Value) -> [String] = { _ in [] }
+    ) throws {
         let contents = try Self.read(paths)
         let value = try make(contents)
         self.paths = paths
         self.make = make
+        findWarnings = warnings
         present = Mutex(value)
         seen = Mutex(contents)
     }
 
     package var value: Value { present.withLock { $0 } }
+
+    package var warnings: [String] { findWarnings(value) }
 
     /// Has another thread look at the files: they may lie where reading takes long.
     package func lookSoon(logger: Logger) {
@@ -49,6 +57,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
             let value = try make(try found.get())
             present.withLock { $0 = value }
             logger.notice("reloaded \(paths.filter { former?[$0] != contents?[$0] }.joined(separator: ", "))")
+            for warning in findWarnings(value) { logger.warning("\(warning)") }
         } catch {
             logger.error("what was loaded before stays in use: \(error)")
         }

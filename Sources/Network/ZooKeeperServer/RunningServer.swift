@@ -1,5 +1,4 @@
 import ControlSocket
-import HTTPPort
 package import Logging
 package import NIOCore
 import NIOPosix
@@ -18,7 +17,7 @@ package final class RunningServer: Sendable {
     /// Where tools on this machine ask; nil if there can be no socket.
     private let control: ControlListener?
     /// Where probes, monitoring and browsers ask.
-    private let pages: [HTTPListener]
+    private let pages: HTTPPorts
 
     /// How often time is told to engine and connections.
     private static let tickMilliseconds: Int64 = 100
@@ -29,7 +28,7 @@ package final class RunningServer: Sendable {
 
     private init(
         listeners: [any Channel], server: NIOLoopBound<ZooKeeperServer>, ticker: RepeatedTask,
-        opening: NIOLoopBound<ServerOpening>, control: ControlListener?, pages: [HTTPListener]
+        opening: NIOLoopBound<ServerOpening>, control: ControlListener?, pages: HTTPPorts
     ) {
         self.eventLoop = server.eventLoop
         self.listeners = listeners
@@ -65,7 +64,7 @@ package final class RunningServer: Sendable {
             return NIOLoopBound(opening, eventLoop: eventLoop)
         }.get()
         // First of all: a probe may ask while the other servers are waited for.
-        let pages = await ServerOpening.listen(opening, configuration, logger, on: eventLoop)
+        let pages = try await HTTPPorts(opening, configuration, protection, logger: logger)
         var listeners: [any Channel] = []
         do {
             let opened = try await eventLoop.submit { opening.value.open() }.get()
@@ -80,7 +79,7 @@ package final class RunningServer: Sendable {
             return try await serve(
                 server, opening, listeners, pages, configuration, isClustered: cluster != nil, on: eventLoop)
         } catch {
-            for page in pages { await page.stop() }
+            await pages.stop()
             for listener in listeners { try? await listener.close().get() }
             try? await eventLoop.flatSubmit { opening.value.stop() }.get()
             throw error
@@ -89,7 +88,7 @@ package final class RunningServer: Sendable {
 
     private static func serve(
         _ server: NIOLoopBound<ZooKeeperServer>, _ opening: NIOLoopBound<ServerOpening>, _ early: [any Channel],
-        _ pages: [HTTPListener], _ configuration: ServerConfiguration, isClustered: Bool, on eventLoop: any EventLoop
+        _ pages: HTTPPorts, _ configuration: ServerConfiguration, isClustered: Bool, on eventLoop: any EventLoop
     ) async throws -> RunningServer {
         let period = TimeAmount.milliseconds(isClustered ? clusterTickMilliseconds : tickMilliseconds)
         let ticker = eventLoop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in server.value.tick() }
@@ -164,7 +163,7 @@ package final class RunningServer: Sendable {
     package func stop() async throws {
         for listener in listeners { try? await listener.close().get() }
         await control?.stop()
-        for page in pages { await page.stop() }
+        await pages.stop()
         let timeout = eventLoop.scheduleTask(in: .seconds(RunningServer.drainSeconds)) { [server] in
             server.value.cutOffAll("the server stops")
         }

@@ -101,7 +101,7 @@ package final class ZooKeeperServer {
         self.configuration = configuration
         self.eventLoop = eventLoop
         self.logger = logger
-        authenticator = Authenticator(superDigest: configuration.superDigest)
+        authenticator = Authenticator(configuration.security.digest)
         timeoutBounds = configuration.sessionTimeoutMilliseconds
         now = Int64(NIODeadline.now().uptimeNanoseconds)
         startedAt = now
@@ -109,7 +109,9 @@ package final class ZooKeeperServer {
         doorkeeper = Doorkeeper(configuration.security, protection, eventLoop: eventLoop)
         doorkeeper.start(self)
         engine.register(self)
-        if configuration.security.closesRoot { rootClosing = RootClosing(engine, logger: logger) }
+        if configuration.security.closesRoot {
+            rootClosing = RootClosing(engine, configuration.security.digest, logger: logger)
+        }
         closeRoot()
         guard configuration.isAudited else { return }
         let log = AuditLog(replica: engine.identity.replica, logger: protection.auditLogger ?? logger)

@@ -3,7 +3,7 @@ package import TLS
 
 /// How replicas use TLS with each other. Within it the certificates say who is who, and the secret has no part.
 package struct PeerTLS: Sendable {
-    let keys: WatchedFiles<TLSKeys>
+    package let keys: WatchedFiles<TLSKeys>
     /// Whether this replica speaks TLS where it dials; it answers it in any case.
     package let isDialled: Bool
     /// Whether others may connect without, and prove the secret.
@@ -19,8 +19,6 @@ package struct PeerTLS: Sendable {
         self.isDialled = isDialled
         self.allowsPlain = allowsPlain
     }
-
-    package var secondsLeft: Int64? { keys.value.secondsLeft }
 
     private static let numberPrefix = "urn:aviary:server:"
 

@@ -193,7 +193,7 @@ final class AuditLog: ApplyObserver {
             let (scheme, id) = (text(identity.scheme), [UInt8](copying: identity.id))
             var shown = ClientIdentities.Identity(scheme: Array(scheme.utf8), id: id).name
             // Credentials without a colon are all password.
-            if scheme == "digest", Authenticator.digestIdentity(of: shown) == id { shown = Array("x".utf8) }
+            if scheme == "digest", Authenticator.isDigestIdentity(id, of: shown) { shown = Array("x".utf8) }
             let escaped = shown.flatMap {
                 $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "\\") ? [UInt8(ascii: "\\"), $0] : [$0]
             }

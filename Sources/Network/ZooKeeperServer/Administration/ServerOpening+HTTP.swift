@@ -6,7 +6,12 @@ import ReplicaEngine
 
 /// What is answered over HTTP, also while there is no replica yet.
 extension ServerOpening {
-    func answer(to question: HTTPQuestion) -> HTTPAnswer {
+    func respond(to question: HTTPQuestion, on eventLoop: any EventLoop) -> EventLoopFuture<HTTPAnswer> {
+        ["/commands/snapshot", "/commands/snap"].contains(question.path)
+            ? takeSnapshot(for: question, on: eventLoop) : eventLoop.makeSucceededFuture(answer(to: question))
+    }
+
+    private func answer(to question: HTTPQuestion) -> HTTPAnswer {
         let path = question.path
         switch path {
         case "/livez": return server?.stopReason.map { .text("\($0)\n", status: 500) } ?? .text("ok\n")
@@ -112,32 +117,5 @@ extension ServerOpening {
     ) -> HTTPAnswer {
         let end: ZooKeeperServer.Members = [("command", .text(command)), ("error", error.map { .text($0) } ?? .none)]
         return .json(jsonObject(members + end) + "\n", status: status)
-    }
-
-    /// Listens wherever the configuration says. A port that somebody else has is no reason not to serve clients.
-    static func listen(
-        _ opening: NIOLoopBound<ServerOpening>, _ configuration: ServerConfiguration, _ logger: Logger,
-        on eventLoop: any EventLoop
-    ) async -> [HTTPListener] {
-        var listeners: [HTTPListener] = []
-        let places = [(configuration.administration, false), (configuration.metrics, true)]
-        for case (let place?, let isForMetricsAlone) in places {
-            let address = place.address ?? configuration.clientAddress
-            do {
-                listeners.append(
-                    try await HTTPListener.start(host: address, port: place.port, on: eventLoop) { question in
-                        guard !isForMetricsAlone || question.path == "/metrics" else {
-                            return eventLoop.makeSucceededFuture(.text("here is /metrics alone\n", status: 404))
-                        }
-                        if ["/commands/snapshot", "/commands/snap"].contains(question.path) {
-                            return opening.value.takeSnapshot(for: question, on: eventLoop)
-                        }
-                        return eventLoop.makeSucceededFuture(opening.value.answer(to: question))
-                    })
-            } catch {
-                logger.notice("nothing is answered over HTTP on \(address):\(place.port): \(error)")
-            }
-        }
-        return listeners
     }
 }

@@ -2,32 +2,19 @@ internal import Cryptography
 
 /// Turns an auth packet into the identities that it proves.
 ///
-/// Schemes: `digest`, whose credentials are `user:password` and whose identity is `user:base64(sha1("user:password"))`
+/// Schemes: `digest`, whose credentials are `user:password` and whose identity is `user:base64(hash("user:password"))`
 /// as in ZooKeeper's `DigestAuthenticationProvider` (a packet without a colon is its own user, as there), and `ip`,
-/// which proves the address that the connection has anyway. SHA-1 is what the access lists of existing trees hold; it is
-/// a name for a secret here, not a defence against whoever can read the lists.
+/// which proves the address that the connection has anyway. The hash is a name for a secret here, not a defence against a
+/// client that can read the ACLs.
 struct Authenticator {
-    /// `user:digest` of who may do everything.
-    private let superDigest: [UInt8]?
+    private let settings: DigestSettings
 
-    init(superDigest: String?) { self.superDigest = superDigest.map { Array($0.utf8) } }
+    init(_ settings: DigestSettings) { self.settings = settings }
 
     /// - Returns: false if the scheme is not known or the identity was not proven; the connection is then closed.
     func prove(scheme: [UInt8], credentials: [UInt8], to identities: inout ClientIdentities) -> Bool {
         switch scheme {
-        case Authenticator.digest:
-            let id = Authenticator.digestIdentity(of: credentials)
-            // Hashed first, so that the time does not reveal the length either.
-            if let superDigest, areEqualInConstantTime(Digest.sha256.hash(id), Digest.sha256.hash(superDigest)) {
-                guard identities.add(ClientIdentities.Identity(scheme: Authenticator.superScheme, id: [])) else {
-                    return false
-                }
-            }
-            guard identities.add(ClientIdentities.Identity(scheme: scheme, id: id)) else { return false }
-            // ZooKeeper hashes text. A password that is none has another identity there, and access lists that came from
-            // there name that one.
-            let text = Authenticator.digestIdentity(of: Array(String(decoding: credentials, as: UTF8.self).utf8))
-            return text == id || identities.add(ClientIdentities.Identity(scheme: scheme, id: text))
+        case Authenticator.digest: return settings.isEnabled && proveDigest(credentials, to: &identities)
         case Authenticator.address:
             return true
         case Array("x509".utf8):
@@ -38,14 +25,45 @@ struct Authenticator {
         }
     }
 
-    /// `user:base64(sha1(credentials))`.
-    static func digestIdentity(of credentials: [UInt8]) -> [UInt8] {
-        let colon = UInt8(ascii: ":")
-        let user = credentials.prefix { $0 != colon }
-        return Array(user) + [colon] + Base64.encode(Digest.sha1.hash(credentials))
+    private func proveDigest(_ credentials: [UInt8], to identities: inout ClientIdentities) -> Bool {
+        // ZooKeeper hashes text, so a password that is not UTF-8 has another identity in ACLs that were imported.
+        let text = Array(String(decoding: credentials, as: UTF8.self).utf8)
+        for algorithm in settings.algorithms {
+            for form in text == credentials ? [credentials] : [credentials, text] {
+                let id = Self.digestIdentity(of: form, algorithm: algorithm)
+                if form == credentials, isSuper(id), !identities.add(.init("super", "")) { return false }
+                let isAlias = algorithm != settings.algorithm
+                guard identities.add(.init(scheme: Self.digest, id: id), isAlias: isAlias) else { return false }
+            }
+        }
+        return true
     }
 
+    private func isSuper(_ id: [UInt8]) -> Bool {
+        // Hashed first, so that the time does not reveal the length either.
+        settings.superIdentity.map { areEqualInConstantTime(Digest.sha256.hash(id), Digest.sha256.hash($0.utf8)) }
+            == true
+    }
+
+    /// `user:base64(hash(credentials))`.
+    static func digestIdentity(of credentials: [UInt8], algorithm: Digest) -> [UInt8] {
+        let colon = UInt8(ascii: ":")
+        let user = credentials.prefix { $0 != colon }
+        return Array(user) + [colon] + Base64.encode(algorithm.hash(credentials))
+    }
+
+    /// Whether some algorithm makes `id` of these credentials. Another server may have used another algorithm.
+    static func isDigestIdentity(_ id: [UInt8], of credentials: [UInt8]) -> Bool {
+        let hashLength = id.reversed().prefix { $0 != UInt8(ascii: ":") }.count
+        return algorithmsByHashLength[hashLength, default: []].contains {
+            digestIdentity(of: credentials, algorithm: $0) == id
+        }
+    }
+
+    /// The number of characters after the colon of a digest identity.
+    static func hashLength(of algorithm: Digest) -> Int { Base64.encode(algorithm.hash([])).count }
+
+    private static let algorithmsByHashLength = Dictionary(grouping: Digest.allCases, by: hashLength)
     private static let digest = Array("digest".utf8)
     private static let address = Array("ip".utf8)
-    private static let superScheme = Array("super".utf8)
 }

@@ -18,6 +18,9 @@ struct ClientIdentities {
     /// In the order in which they were proven, each once. Invariant: at most `Identities.countMax`.
     private(set) var proven: [Identity] = []
 
+    /// Further names of proven identities: they match ACL entries, but `whoAmI` does not list them.
+    private var aliases: [Identity] = []
+
     /// As `Identities` encodes them.
     let encoded = ByteBuilder(capacity: 32)
 
@@ -29,19 +32,34 @@ struct ClientIdentities {
     /// Adds an identity that was proven.
     ///
     /// - Returns: false if the connection has as many as it may have, or the identity is too long.
-    mutating func add(_ identity: Identity) -> Bool {
-        if proven.contains(identity) { return true }
+    mutating func add(_ identity: Identity, isAlias: Bool = false) -> Bool {
+        if proven.contains(identity) || aliases.contains(identity) { return true }
         guard
             Identities.add(
                 scheme: identity.scheme, id: identity.id, addressByteCount: address.count, to: encoded)
         else { return false }
-        proven.append(identity)
+        if isAlias { aliases.append(identity) } else { proven.append(identity) }
         return true
+    }
+
+    /// The identities that `whoAmI` lists, including the address.
+    ///
+    /// ZooKeeper iterates over a Java hash set, so its order depends on the IDs. This is that order for up to 11 identities.
+    func listed(addressText: String) -> [Identity] {
+        ([Identity("ip", addressText)] + proven).sorted { $0.javaBucket < $1.javaBucket }
     }
 }
 
 extension ClientIdentities.Identity {
     init(_ scheme: String, _ name: String) { self.init(scheme: Array(scheme.utf8), id: Array(name.utf8)) }
+
+    /// Its slot in a Java hash table of 16.
+    fileprivate var javaBucket: UInt32 {
+        let hash = [scheme, id].reduce(UInt32(17)) { hash, field in
+            37 &* hash &+ String(decoding: field, as: UTF8.self).utf16.reduce(UInt32(0)) { 31 &* $0 &+ UInt32($1) }
+        }
+        return (hash ^ hash >> 16) % 16
+    }
 
     /// What may be shown of it: of a digest, which is made of a password, only the user.
     var name: [UInt8] { scheme.elementsEqual("digest".utf8) ? Array(id.prefix { $0 != UInt8(ascii: ":") }) : id }

@@ -6,6 +6,8 @@ internal import TLS
 /// What the files hold that `SecuritySettings` names: read before anything else is touched, and again when they change.
 package struct Protection: Sendable {
     private(set) var clientKeys: WatchedFiles<TLSKeys>?
+    private(set) var adminKeys: WatchedFiles<TLSKeys>?
+    private(set) var metricsKeys: WatchedFiles<TLSKeys>?
     private(set) var peers: PeerTLS?
     private(set) var jaas: WatchedFiles<JAASSection>?
     private(set) var users: WatchedFiles<UserFile>?
@@ -15,29 +17,65 @@ package struct Protection: Sendable {
     package init() {}
 
     /// - Throws: which file cannot be used, and why.
-    package init(_ settings: SecuritySettings) throws {
+    package init(_ configuration: ServerConfiguration) throws {
+        let settings = configuration.security
         clientKeys = try settings.clientTLS.map(TLSKeys.load)
+        adminKeys = try configuration.administration?.tls.map(TLSKeys.load)
+        metricsKeys = try configuration.metrics.compactMap(\.tls).first.map(TLSKeys.load)
         peers = try settings.peerTLS.map {
             try PeerTLS($0, isDialled: settings.dialsPeersWithTLS, allowsPlain: settings.unifiesPeerPort)
         }
-        users = try settings.usersPath.map { path in
-            try WatchedFiles([path]) {
-                try UserFile(parsing: PropertiesText.characters(of: $0[path] ?? []), file: path)
-            }
-        }
+        users = try settings.usersPath.map(Self.loadUsers)
         guard let path = settings.jaasPath else { return }
-        jaas = try WatchedFiles([path]) { files in
-            let text = PropertiesText.characters(of: files[path] ?? [])
-            var section = try JAASSection(named: settings.jaasSection, in: text, file: path)
-            if let password = settings.superPassword { section.passwords["super"] = password.text }
-            return section
-        }
+        jaas = try Self.loadJAAS(path, settings)
         if jaas?.value.isEmpty == true, settings.requiredSchemes.contains("sasl") {
             throw LoginError(
                 "\(path): SASL is required, and no section \(settings.jaasSection) names a user or a keytab")
         }
     }
 
+    /// About files that were loaded but do not do what an operator probably expects.
+    package var warnings: [String] { (jaas?.warnings ?? []) + (users?.warnings ?? []) }
+
     /// Until the first of this server's certificates expires.
-    var certificateSecondsLeft: Int64? { [clientKeys?.value.secondsLeft, peers?.secondsLeft].compactMap { $0 }.min() }
+    var certificateSecondsLeft: Int64? { allKeys.compactMap(\.secondsLeft).min() }
+
+    /// Until the first CA in this server's trust stores and certificate chains expires.
+    var authoritySecondsLeft: Int64? { allKeys.compactMap(\.authoritySecondsLeft).min() }
+
+    private var allKeys: [TLSKeys] { [clientKeys, adminKeys, metricsKeys, peers?.keys].compactMap { $0?.value } }
+
+    private static func loadUsers(_ path: String) throws -> WatchedFiles<UserFile> {
+        try WatchedFiles([path]) {
+            try UserFile(parsing: PropertiesText.characters(of: $0[path] ?? []), file: path)
+        } warnings: { file in
+            guard file.users.isEmpty else { return [] }
+            return ["\(path): no user can log in: the users file is empty; add a user with aviaryctl user add"]
+        }
+    }
+
+    private static func loadJAAS(_ path: String, _ settings: SecuritySettings) throws -> WatchedFiles<JAASSection> {
+        try WatchedFiles([path]) { files in
+            let text = PropertiesText.characters(of: files[path] ?? [])
+            var section = try JAASSection(named: settings.jaasSection, in: text, file: path)
+            if let password = settings.superPassword { section.passwords["super"] = password.text }
+            return section
+        } warnings: { section in
+            if section.isEmpty {
+                return [
+                    "\(path): SASL authentication is disabled: no section \(settings.jaasSection) defines a user or a "
+                        + "keytab; add one, or remove \(SecurityJudge.jaasKey)"
+                ]
+            }
+            // ZooKeeper's rule for this name would change how replicas apply commands. Making the user a superuser
+            // instead grants more than ZooKeeper does, so the operator must ask for it.
+            guard section.passwords["super"] != nil, settings.superPassword == nil,
+                !settings.superUsers.contains(.init("sasl", "super"))
+            else { return [] }
+            return [
+                "\(path): user_super is an ordinary user here, whereas in ZooKeeper it matches every sasl ACL entry; "
+                    + "set superUser=super to exempt it from all ACLs"
+            ]
+        }
+    }
 }

@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import Cryptography
 internal import Logging
 internal import Login
 internal import PosixIO
@@ -22,6 +23,7 @@ final class RootClosing {
     private static let retryNanoseconds: Int64 = 5_000_000_000
 
     private unowned let engine: ReplicaEngine
+    private let algorithm: Digest
     private let logger: Logger
     private let files = RealFileSystem()
     private let directory: FilePath
@@ -30,8 +32,9 @@ final class RootClosing {
     private var session: SessionID?
     private var retryAt = Int64.min
 
-    init(_ engine: ReplicaEngine, logger: Logger) {
+    init(_ engine: ReplicaEngine, _ settings: DigestSettings, logger: Logger) {
         self.engine = engine
+        algorithm = settings.algorithm
         self.logger = logger
         directory = FilePath(engine.status.dataDirectory)
         engine.register(self)
@@ -84,15 +87,20 @@ final class RootClosing {
         entry.scheme.elementsEqual("world".utf8) && !entry.permissions.isSubset(of: .read)
     }
 
+    private func candidateCredentials() throws -> [UInt8] {
+        Array(try files.readFile(candidate, byteCountMax: 1_024).dropLast())
+    }
+
     private func candidateEntry() throws -> AccessEntry {
-        let line = try files.readFile(candidate, byteCountMax: 1_024).dropLast()
-        return AccessEntry(
-            permissions: .all, scheme: Array("digest".utf8), id: Authenticator.digestIdentity(of: Array(line)))
+        let id = Authenticator.digestIdentity(of: try candidateCredentials(), algorithm: algorithm)
+        return AccessEntry(permissions: .all, scheme: Array("digest".utf8), id: id)
     }
 
     private func settlePassword(_ root: AccessList) throws {
         guard try files.exists(candidate) else { return }
-        guard root.entries.contains(try candidateEntry()) else {
+        // The algorithm may have been changed since the entry was made.
+        let credentials = try candidateCredentials()
+        guard root.entries.contains(where: { Authenticator.isDigestIdentity($0.id, of: credentials) }) else {
             try files.remove(candidate)
             return logger.notice("another server has closed the root: the file administrator is in its data directory")
         }

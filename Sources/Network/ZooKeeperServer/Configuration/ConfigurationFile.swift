@@ -11,6 +11,8 @@ package struct ConfigurationFile: Equatable, Sendable {
     package private(set) var dataDirectory: String?
     /// `dataLogDir`.
     package private(set) var logDirectory: String?
+    /// `datadir.autocreate`: whether missing directories are created.
+    package private(set) var createsDirectories = true
     /// What the file says of serving clients, the rest being the defaults.
     package private(set) var server = ServerConfiguration()
     /// `autopurge.snapRetainCount`: snapshots kept.
@@ -34,6 +36,10 @@ package struct ConfigurationFile: Equatable, Sendable {
     package private(set) var peerSecretFile: String?
     /// Where `aviary.peerSecretFile` stands, for whoever cannot use it; 0 if it does not.
     package private(set) var peerSecretLine = 0
+    /// `quorumListenOnAllIPs`.
+    package private(set) var listensForPeersEverywhere = false
+    /// Whether `admin.serverAddress` is set.
+    package private(set) var namesAdminAddress = false
     /// Where `clientPort` stands; 0 if it does not.
     package private(set) var clientPortLine = 0
     /// Where `secureClientPort` stands; 0 if it does not.
@@ -42,6 +48,8 @@ package struct ConfigurationFile: Equatable, Sendable {
     package private(set) var clientAddressLine = 0
     /// In the order of the file.
     package private(set) var warnings: [ConfigurationNote] = []
+    /// Settings that are not supported. The caller refuses them on a new data directory, and warns on an existing one.
+    package private(set) var unsupported: [ConfigurationNote] = []
 
     /// `dynamicConfigFile`: where the `server.N` lines stand, which `addServers` takes.
     package private(set) var dynamicConfigurationFile: String?
@@ -52,25 +60,31 @@ package struct ConfigurationFile: Equatable, Sendable {
     /// What is being read: the file, or what stands beside it.
     private var source: String
     private var problems: [ConfigurationNote] = []
-    private var pages = HTTPKeys()
-    private var securityEntries: [String: SecurityJudge.Entry] = [:]
+    /// By name; empty after parsing, because it holds passwords.
+    private var entries: [String: SettingValues.Entry] = [:]
     private var lineOfKey: [String: Int] = [:]
 
     /// - Parameters:
     ///   - bytes: the whole file, in any encoding that editors save it in.
     ///   - file: its name, for messages.
     ///   - properties: what was given beside it; the file wins, and of these the last.
+    ///   - forcesAdminPort: the command line enables the admin port.
     package init(
-        parsing bytes: [UInt8], file: String, properties: [SystemProperty] = []
+        parsing bytes: [UInt8], file: String, properties: [SystemProperty] = [], forcesAdminPort: Bool = false
     ) throws(ConfigurationError) {
-        try self.init(parsing: PropertiesText.characters(of: bytes), file: file, properties: properties)
+        try self.init(
+            parsing: PropertiesText.characters(of: bytes), file: file, properties: properties,
+            forcesAdminPort: forcesAdminPort)
     }
 
     /// - Parameters:
     ///   - text: the whole file.
     ///   - file: its name, for messages.
     ///   - properties: what was given beside it; the file wins, and of these the last.
-    package init(parsing text: String, file: String, properties: [SystemProperty] = []) throws(ConfigurationError) {
+    ///   - forcesAdminPort: the command line enables the admin port.
+    package init(parsing text: String, file: String, properties: [SystemProperty] = [], forcesAdminPort: Bool = false)
+        throws(ConfigurationError)
+    {
         self.file = file
         source = file
         for property in properties where property.isOfServer || property.source == "-D" { take(property) }
@@ -83,8 +97,7 @@ package struct ConfigurationFile: Equatable, Sendable {
             take(entry)
         }
         checkTogether()
-        judgeSecurity()
-        (server.administration, server.metrics) = (pages.administration, pages.metrics)
+        judgeDeferred(forcesAdminPort: forcesAdminPort)
         if !problems.isEmpty { throw ConfigurationError(problems: problems) }
         // Equal files are equal wherever their keys stood.
         lineOfKey = [:]
@@ -100,8 +113,12 @@ package struct ConfigurationFile: Equatable, Sendable {
         defer { source = file }
         for entry in PropertiesText(parsing: PropertiesText.characters(of: bytes)).entries {
             switch ConfigurationKey(entry.key) {
-            case .server(let number): takeServer(entry, number)
-            case .without(let reason): warn(entry.line, "\(entry.key) \(reason); the line is ignored")
+            case .server: takeServer(entry)
+            case .ignored(let reason): warn(entry.line, "ignoring \(entry.key): \(reason)")
+            case .unsupported(let setting) where !setting.isProtection:
+                guard setting.trigger.matches(entry.value) else { continue }
+                let text = "\(entry.key)=\(entry.value) \(setting.message)"
+                unsupported.append(ConfigurationNote(file: name, line: entry.line, text: text))
             case .policy: takePolicy(entry)
             default: refuse(entry.line, "\(entry.key) does not belong here: write it into \(file)")
             }
@@ -127,8 +144,8 @@ package struct ConfigurationFile: Equatable, Sendable {
     private mutating func take(_ property: SystemProperty) {
         source = property.source
         switch ConfigurationKey(property.name) {
-        case .frameByteCount, .outstandingRequests, .fourLetterWords, .superDigest, .commandsPerCheckpoint,
-            .connectionCount, .listenBacklog, .administration, .quotaEnforcement, .audit, .security, .without:
+        case .frameByteCount, .outstandingRequests, .fourLetterWords, .directoryCreation, .commandsPerCheckpoint,
+            .connectionCount, .listenBacklog, .quotaEnforcement, .audit, .deferred, .ignored, .unsupported:
             take(PropertiesText.Entry(line: 0, key: property.name, value: property.value))
         default:
             warn(0, "\(property.name) is no system property that ZooKeeper reads, and ignored: write it into the file")
@@ -137,6 +154,7 @@ package struct ConfigurationFile: Equatable, Sendable {
 
     private mutating func take(_ entry: PropertiesText.Entry) {
         let key = ConfigurationKey(entry.key)
+        entries[ConfigurationKey.name(of: entry.key)] = .init(value: entry.value, file: source, line: entry.line)
         // A blank may stand for the sign, as in Java; but a line of prose is a comment that lacks its mark.
         var isSlip = !entry.hasSeparator && entry.value.isEmpty
         if !entry.hasSeparator, case .unknown = key { isSlip = true }
@@ -149,12 +167,13 @@ package struct ConfigurationFile: Equatable, Sendable {
         switch key {
         case .dataDirectory: dataDirectory = text(entry, "the directory for the store, for example /var/lib/aviary")
         case .logDirectory: logDirectory = text(entry, "the directory for the log")
+        case .directoryCreation: createsDirectories = flag(entry)
         case .clientPort:
             number(entry, 0...65_535, "a port", into: \.clientPort)
             clientPortLine = entry.line
         case .clientAddress:
             guard let address = text(entry, "an address to listen on, for example 127.0.0.1") else { return }
-            server.clientAddress = address
+            server.clientAddress = hostWithoutBrackets(address)
             clientAddressLine = entry.line
         case .listenBacklog: number(entry, -1...65_535, "a number of connections", into: \.listenBacklog)
         case .tickTime: number(entry, 1...3_600_000, "milliseconds, for example 2000", into: \.tickTimeMilliseconds)
@@ -167,13 +186,13 @@ package struct ConfigurationFile: Equatable, Sendable {
         case .outstandingRequests:
             integer(entry, 1...100_000_000, "a number of requests").map { server.outstandingRequestCountMax = $0 }
         case .fourLetterWords: takeWords(entry)
-        case .superDigest: takeSuperDigest(entry)
         case .snapshotsKept: snapshotCountKept = integer(entry, 1...1_000_000, "a number of snapshots")
         case .commandsPerCheckpoint:
             commandsPerCheckpointMax = integer(entry, 2...1_000_000_000, "a number of commands")
         case .peerSecretFile:
             peerSecretFile = text(entry, "the file with the secret that the servers share")
             peerSecretLine = entry.line
+        case .peerWildcard: listensForPeersEverywhere = flag(entry)
         case .peerLogMegabytes:
             peerLogMegabytes = integer(entry, 0...1_048_576, "a number of megabytes, by default 512")
         case .snapshotMegabytes:
@@ -188,15 +207,12 @@ package struct ConfigurationFile: Equatable, Sendable {
         case .reconfiguration: server.isReconfigurable = flag(entry)
         case .standalone: server.voterCountMin = flag(entry) ? 2 : 1
         case .quotaEnforcement: enforcesQuotas = flag(entry)
-        case .administration(let name): takeAdministration(entry, name)
-        case .metrics(let name): takeMetrics(entry, name)
-        case .server(let number): takeServer(entry, number)
+        case .server: takeServer(entry)
         case .policy: takePolicy(entry)
         case .dynamicConfiguration:
             dynamicConfigurationFile = text(entry, "the file with the server.N lines")
-        case .security(let name):
-            securityEntries[name] = SecurityJudge.Entry(value: entry.value, file: source, line: entry.line)
-        case .without(let reason): warn(entry.line, "\(entry.key) \(reason); the line is ignored")
+        case .deferred, .unsupported: break
+        case .ignored(let reason): warn(entry.line, "ignoring \(entry.key): \(reason)")
         case .unknown:
             warn(
                 entry.line,
@@ -299,19 +315,8 @@ package struct ConfigurationFile: Equatable, Sendable {
         server.fourLetterWords = FourLetterWordSet(words)
     }
 
-    private mutating func takeSuperDigest(_ entry: PropertiesText.Entry) {
-        let parts = entry.value.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
-        // The base64 of the 20 bytes of a SHA-1 has 28 characters and ends in one "=".
-        guard parts.count == 2, !parts[0].isEmpty, parts[1].utf8.count == 28, parts[1].hasSuffix("=") else {
-            refuse(
-                entry.line,
-                "\(entry.key) is not user:digest; the digest is base64(sha1(\"user:password\")), 28 characters long")
-            return
-        }
-        server.superDigest = entry.value
-    }
-
-    private mutating func takeServer(_ entry: PropertiesText.Entry, _ number: String) {
+    private mutating func takeServer(_ entry: PropertiesText.Entry) {
+        let number = String(ConfigurationKey.name(of: entry.key).trimmingPrefix("server."))
         do throws(ServerEntryFlaw) {
             servers.append(try ServerEntry(number: number, value: entry.value, file: source, line: entry.line))
         } catch {
@@ -327,45 +332,21 @@ package struct ConfigurationFile: Equatable, Sendable {
         }
     }
 
-    // MARK: HTTP
-
-    private mutating func takeAdministration(_ entry: PropertiesText.Entry, _ name: String) {
-        switch name {
-        case "enableServer": pages.isEnabled = flag(entry)
-        case "snapshot.enabled": server.givesSnapshots = flag(entry)
-        case "serverAddress": pages.address = text(entry, "an address to listen on")
-        case "serverPort":
-            guard let port = integer(entry, 0...65_535, "a port") else { return }
-            pages.port = port
-        case "commandURL" where entry.value == "/commands": break
-        default:
-            warn(
-                entry.line,
-                "\(entry.key) has no meaning here: commands are answered below /commands; the line is ignored")
-        }
-    }
-
-    private mutating func takeMetrics(_ entry: PropertiesText.Entry, _ name: String) {
-        switch name {
-        case "className":
-            pages.hasMetrics = entry.value.contains("Prometheus")
-            if !pages.hasMetrics { warn(entry.line, "\(entry.key): only Prometheus' format is served, and mntr") }
-        case "httpHost": pages.metricsAddress = text(entry, "an address to listen on")
-        case "httpPort":
-            guard let port = integer(entry, 0...65_535, "a port") else { return }
-            pages.metricsPort = port
-        default: warn(entry.line, "\(entry.key) has no meaning here; the line is ignored")
-        }
-    }
-
     // MARK: Values together
 
-    private mutating func judgeSecurity() {
-        var judge = SecurityJudge(exchange(&securityEntries, with: [:]))
+    private mutating func judgeDeferred(forcesAdminPort: Bool) {
+        let values = SettingValues(exchange(&entries, with: [:]))
+        var judge = SecurityJudge(values)
         server.security = judge.judge()
         if server.security.auditPath != nil { server.isAudited = true }
-        warnings = (warnings + judge.warnings).sorted { $0.line < $1.line }
-        problems = (problems + judge.problems).sorted { $0.line < $1.line }
+        server.administration = HTTPJudge(values: values).adminPort(isForced: forcesAdminPort)
+        server.metrics = HTTPJudge(values: values).metricsPorts()
+        server.givesSnapshots = values.flag("admin.snapshot.enabled", default: true)
+        namesAdminAddress = values.text("admin.serverAddress") != nil
+        values.finish()
+        warnings = (warnings + values.warnings).sorted { $0.line < $1.line }
+        problems = (problems + values.problems).sorted { $0.line < $1.line }
+        unsupported = values.unsupported.sorted { $0.line < $1.line }
     }
 
     private mutating func checkTogether() {
@@ -393,23 +374,6 @@ package struct ConfigurationFile: Equatable, Sendable {
     private mutating func refuse(_ line: Int, _ text: String) {
         problems.append(ConfigurationNote(file: source, line: line, text: text))
     }
-}
-
-/// Where the keys put what is answered over HTTP. As in ZooKeeper it is on unless a file says otherwise; but only this machine
-/// is answered then.
-private struct HTTPKeys: Equatable, Sendable {
-    var isEnabled = true
-    var address: String?
-    var port = 8_080
-    var hasMetrics = false
-    var metricsAddress: String?
-    var metricsPort = 7_000
-
-    var administration: ServerConfiguration.HTTPPlace? {
-        isEnabled ? .init(address: address ?? "127.0.0.1", port: port) : nil
-    }
-
-    var metrics: ServerConfiguration.HTTPPlace? { hasMetrics ? .init(address: metricsAddress, port: metricsPort) : nil }
 }
 
 /// A configuration that cannot be served with; holds everything that is wrong, not only what is wrong first.

@@ -39,8 +39,6 @@ package struct ServerConfiguration: Sendable, Equatable {
     package var connectTimeoutMilliseconds = 10_000
     /// Which four-letter words are answered.
     package var fourLetterWords = FourLetterWordSet.standard
-    /// `user:base64(sha1("user:password"))` of who may do everything; nil: nobody.
-    package var superDigest: String?
     /// Shown by `conf` and `envi`.
     package var dataDirectory = ""
     /// Shown by `conf`.
@@ -49,19 +47,8 @@ package struct ServerConfiguration: Sendable, Equatable {
     package var serverNumber = 0
     /// Where probes, monitoring and browsers are answered over HTTP; nil: nowhere.
     package var administration: HTTPPlace?
-    /// Where the metrics are found, too; nil: only with the administration.
-    package var metrics: HTTPPlace?
-
-    package struct HTTPPlace: Sendable, Equatable {
-        /// Nil: that of the clients.
-        package var address: String?
-        package var port: Int
-
-        package init(address: String?, port: Int) {
-            self.address = address
-            self.port = port
-        }
-    }
+    /// Ports that serve only `/metrics`.
+    package var metrics: [HTTPPlace] = []
 
     /// Whether the administration gives snapshots to those to whom the root's access list gives everything.
     package var givesSnapshots = true

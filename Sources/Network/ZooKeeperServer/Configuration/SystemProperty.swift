@@ -23,7 +23,8 @@ package struct SystemProperty: Equatable, Sendable {
         let others = [
             "zookeeper.log.", "zookeeper.root.", "zookeeper.console.", "zookeeper.tracelog.", "zookeeper.jmx.",
         ]
-        return name == "jute.maxbuffer" || name == SecurityJudge.jaasKey
+        let unprefixed = ["jute.maxbuffer", SecurityJudge.jaasKey, "readonlymode.enabled"]
+        return unprefixed.contains(name) || name.hasPrefix("znode.container.")
             || name.hasPrefix("zookeeper.") && !others.contains { name.hasPrefix($0) }
     }
 

@@ -292,12 +292,11 @@ extension ClientConnection {
         return .body
     }
 
-    /// What was proven, the address first; of a digest only the user's name.
+    /// The connection's identities; of a digest only the user's name.
     private func whoAmI(into bytes: ByteBuilder) -> LocalAnswer {
-        bytes.append(juteVectorCount: identities.proven.count + 1)
-        bytes.append(juteString: "ip")
-        bytes.append(juteString: address?.ipAddress ?? "")
-        for identity in identities.proven {
+        let listed = identities.listed(addressText: address?.ipAddress ?? "")
+        bytes.append(juteVectorCount: listed.count)
+        for identity in listed {
             bytes.append(juteBytes: identity.scheme)
             bytes.append(juteBytes: identity.name)
         }

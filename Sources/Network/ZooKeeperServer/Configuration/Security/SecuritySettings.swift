@@ -16,9 +16,12 @@ package struct SecuritySettings: Equatable, Sendable {
     package var dialsPeersWithTLS = false
     /// `portUnification`.
     var unifiesPeerPort = false
+    /// `quorum.auth.serverRequireSasl`: even servers on loopback need a secret or certificates.
+    package var requiresPeerAuthentication = false
 
     /// What of a certificate is its holder's `x509` identity.
     var certificateField = ShownCertificate.Field.subject
+    var digest = DigestSettings()
     var jaasPath: String?
     var jaasSection = "Server"
     var kerberosNaming = Kerberos.Naming()

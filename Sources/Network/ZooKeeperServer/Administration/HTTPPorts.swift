@@ -1,0 +1,67 @@
+import CoreTypes
+import HTTPPort
+import Logging
+import NIOCore
+internal import TLS
+
+/// The admin port and the metrics ports, and the tasks that reload their certificates.
+struct HTTPPorts: Sendable {
+    private var listeners: [HTTPListener] = []
+    private var reloading: [RepeatedTask] = []
+
+    /// Listens on every configured port. A port that is in use is logged and skipped, so that clients are still served.
+    init(
+        _ opening: NIOLoopBound<ServerOpening>, _ configuration: ServerConfiguration, _ protection: Protection,
+        logger: Logger
+    ) async throws {
+        let eventLoop = opening.eventLoop
+        reloading = try await eventLoop.submit {
+            [protection.adminKeys, protection.metricsKeys].compactMap {
+                $0?.watch(on: eventLoop, logger: logger) { _ in }
+            }
+        }.get()
+        func listen(at place: HTTPPlace, keys: WatchedFiles<TLSKeys>?, answer: @escaping HTTPListener.Answer) async
+            -> HTTPListener?
+        {
+            let address = place.address ?? configuration.clientAddress
+            do {
+                return try await HTTPListener.start(
+                    host: address, port: place.port, encryption: Self.encryption(of: place, keys, opening),
+                    on: eventLoop, answer: answer)
+            } catch {
+                logger.notice("nothing is answered over HTTP on \(address):\(place.port): \(error)")
+                return nil
+            }
+        }
+        if let place = configuration.administration {
+            let listener = await listen(at: place, keys: protection.adminKeys) {
+                opening.value.respond(to: $0, on: eventLoop)
+            }
+            if let listener { listeners.append(listener) }
+        }
+        for place in configuration.metrics {
+            let listener = await listen(at: place, keys: protection.metricsKeys) { question in
+                question.path == "/metrics"
+                    ? opening.value.respond(to: question, on: eventLoop)
+                    : eventLoop.makeSucceededFuture(.text("here is /metrics alone\n", status: 404))
+            }
+            if let listener { listeners.append(listener) }
+        }
+    }
+
+    func stop() async {
+        for task in reloading { task.cancel() }
+        for listener in listeners { await listener.stop() }
+    }
+
+    private static func encryption(
+        of place: HTTPPlace, _ keys: WatchedFiles<TLSKeys>?, _ opening: NIOLoopBound<ServerOpening>
+    ) -> HTTPListener.Encryption? {
+        guard place.tls != nil else { return nil }
+        guard let keys else { invariantBroken("the keys of HTTPS port \(place.port) were not loaded", #fileID, #line) }
+        return HTTPListener.Encryption(keys: keys, allowsPlain: place.allowsPlain) { reason, client in
+            opening.value.server?.endings.note(
+                "HTTPS client refused", reason, client: client?.endpoint ?? "unknown", level: .warning)
+        }
+    }
+}

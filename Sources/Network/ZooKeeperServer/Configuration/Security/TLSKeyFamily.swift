@@ -1,0 +1,57 @@
+internal import TLS
+
+/// The keys with one prefix, such as `ssl.quorum.`, that name the stores and protocols of a port.
+struct TLSKeyFamily {
+    private let prefix: String
+    private let values: SettingValues
+
+    init(_ prefix: String, _ values: SettingValues) {
+        self.prefix = prefix
+        self.values = values
+    }
+
+    /// Nil without a key.
+    func settings() -> TLSSettings? {
+        let folder = values.text("aviary.tlsDirectory")
+        guard let keys = store(prefix + "keyStore.", otherwise: folder.map { $0 + "/key.pem" }) else { return nil }
+        var tls = TLSSettings(
+            keys: keys, trust: store(prefix + "trustStore.", otherwise: folder.map { $0 + "/ca.pem" }),
+            revocationPath: values.text(prefix + "crl.location") ?? folder.map { $0 + "/revoked.pem" })
+        tls.checksHost = values.text(prefix + "hostnameVerification")?.lowercased() != "false"
+        if values.flag(prefix + "crl"), tls.revocationPath == nil {
+            values.refuse(
+                prefix + "crl",
+                "is true, and nothing is fetched here: name a file with revocation lists by \(prefix)crl.location")
+        }
+        judgeProtocols(&tls)
+        return tls
+    }
+
+    private func store(_ prefix: String, otherwise: String?) -> TLSSettings.Store? {
+        // What is in the file says it.
+        _ = values.text(prefix + "type")
+        guard let path = values.text(prefix + "location") ?? otherwise else { return nil }
+        return TLSSettings.Store(
+            path, password: values.text(prefix + "password"), passwordPath: values.text(prefix + "passwordPath"))
+    }
+
+    private func judgeProtocols(_ tls: inout TLSSettings) {
+        let (suitesKey, versionsKey) = (prefix + "ciphersuites", prefix + "enabledProtocols")
+        let suitesOf13 = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"]
+        let suites = values.list(suitesKey, outOf: TLSSettings.knownCiphers + suitesOf13)
+        if let suites {
+            tls.ciphers = suites.filter(TLSSettings.knownCiphers.contains)
+            tls.allowsVersion13 = suites.contains(where: suitesOf13.contains)
+        }
+        let both = ["TLSv1.2", "TLSv1.3"]
+        let usual = values.text(prefix + "protocol") == "TLSv1.3" ? ["TLSv1.3"] : both
+        let versions = values.list(versionsKey, outOf: both) ?? usual
+        if !versions.contains("TLSv1.2") { tls.ciphers = [] }
+        if !versions.contains("TLSv1.3") { tls.allowsVersion13 = false }
+        if tls.ciphers.isEmpty, !tls.allowsVersion13 {
+            values.refuse(
+                suites == nil || versions.isEmpty ? versionsKey : suitesKey,
+                "leaves nothing of TLSv1.2 or TLSv1.3: remove the line")
+        }
+    }
+}

@@ -1,0 +1,98 @@
+/// The final value of each key, for the settings that depend on each other, and the notes about them.
+final class SettingValues {
+    /// A value, and where it was given.
+    struct Entry: Equatable, Sendable {
+        var value: String
+        var file: String
+        var line: Int
+    }
+
+    private let entries: [String: Entry]
+    private var unread: Set<String>
+    private(set) var warnings: [ConfigurationNote] = []
+    private(set) var problems: [ConfigurationNote] = []
+    /// Problems on a new data directory, and warnings on an existing one.
+    private(set) var unsupported: [ConfigurationNote] = []
+
+    /// - Parameter entries: by name, without the prefix `zookeeper.`.
+    init(_ entries: [String: Entry]) {
+        self.entries = entries
+        unread = Set(entries.keys.filter { if case .deferred = ConfigurationKey($0) { true } else { false } })
+    }
+
+    var keys: [String] { entries.keys.sorted() }
+
+    /// Notes the unsupported settings, and the keys that nothing has read. Call it last.
+    func finish() {
+        for key in keys {
+            guard case .unsupported(let setting) = ConfigurationKey(key), let value = text(key),
+                setting.trigger.matches(value)
+            else { continue }
+            let isActive = setting.onlyWith.contains { !["false", "-1"].contains(text($0)?.lowercased() ?? "false") }
+            if !isActive, !setting.onlyWith.isEmpty {
+                warn(key, "has no effect without \(setting.onlyWith.joined(separator: " or ")); the line is ignored")
+            } else if setting.isProtection {
+                problems.append(note(key, "\(key)=\(value) \(setting.message)"))
+            } else {
+                noteUnsupported(key, setting.message)
+            }
+        }
+        for key in unread.sorted() { warn(key, "has no effect with this configuration; the line is ignored") }
+    }
+
+    // MARK: Values
+
+    /// Nil for an empty value too.
+    func text(_ key: String) -> String? {
+        unread.remove(key)
+        return entries[key].flatMap { $0.value.isEmpty ? nil : $0.value }
+    }
+
+    /// In ZooKeeper's keys every value other than `true` is false, as in ZooKeeper.
+    func flag(_ key: String, default usual: Bool = false) -> Bool {
+        guard let value = text(key)?.lowercased() else { return usual && entries[key] == nil }
+        if value != "true", value != "false" {
+            if key.hasPrefix("aviary.") { refuse(key, "is true or false, not \(value)") }
+            warn(key, "is neither true nor false, and taken for false as in ZooKeeper")
+        }
+        return value == "true"
+    }
+
+    func number(_ key: String, _ range: ClosedRange<Int>) -> Int? {
+        guard let word = text(key) else { return nil }
+        let number = word.lowercased().hasPrefix("0x") ? Int(word.dropFirst(2), radix: 16) : Int(word)
+        if let number, range.contains(number) { return number }
+        refuse(key, "is a number from \(range.lowerBound) to \(range.upperBound), not \(word)")
+        return nil
+    }
+
+    func list(_ key: String, outOf known: [String]) -> [String]? {
+        guard let words = text(key)?.split(whereSeparator: { $0 == "," || $0.isWhitespace }).map(String.init) else {
+            return nil
+        }
+        let others = words.filter { !known.contains($0) }
+        if !others.isEmpty { warn(key, "names what is not served, and left out: \(others.joined(separator: ", "))") }
+        return words.filter(known.contains)
+    }
+
+    // MARK: Notes
+
+    /// Two ports may read the same key, so a repeated note is dropped.
+    func warn(_ key: String, _ text: String) {
+        let note = note(key, "\(key) \(text)")
+        if !warnings.contains(note) { warnings.append(note) }
+    }
+
+    func refuse(_ key: String, _ text: String) {
+        let note = note(key, "\(key) \(text)")
+        if !problems.contains(note) { problems.append(note) }
+    }
+
+    func noteUnsupported(_ key: String, _ text: String) {
+        unsupported.append(note(key, "\(key)=\(entries[key]?.value ?? "") \(text)"))
+    }
+
+    private func note(_ key: String, _ text: String) -> ConfigurationNote {
+        ConfigurationNote(file: entries[key]?.file ?? "", line: entries[key]?.line ?? 0, text: text)
+    }
+}
