@@ -1,5 +1,7 @@
 """The container's entry script and the Debian package: run here without a container engine, and without installing."""
 
+import contextlib
+import http.client
 import os
 import pathlib
 import shutil
@@ -186,8 +188,21 @@ def test_clients_outside_are_served_unless_an_address_is_named(container, lines,
     container.variables["PATH"] = f"{stand_in.parent}:{os.environ['PATH']}"
     given = container.run("entrypoint", "--log-format", "json").stdout.splitlines()
     address = ["--client-address", "0.0.0.0"] if is_open else []
-    assert given == ["--config", str(container.configuration), *address, "--log-format", "json"]
+    assert given == ["--config", str(container.configuration), *address, "--admin-on-client-address", "--log-format", "json"]
     assert container.configuration.read_text() == f"{lines}\n"
+
+
+@pytest.mark.parametrize(("line", "address"), [("", "127.0.0.2"), ("admin.serverAddress=127.0.0.3", "127.0.0.3")])
+def test_the_admin_port_is_on_the_client_address_unless_one_is_named(container, line, address):
+    (port,) = free_ports(1)
+    container.variables |= {
+        "ZOO_ADMINSERVER_ENABLED": "true",
+        "ZOO_CFG_EXTRA": f"clientPortAddress=127.0.0.2 clientPort={container.port} admin.serverPort={port} {line}",
+    }
+    container.launch().wait_for_output("serving ")
+    with contextlib.closing(http.client.HTTPConnection(address, port, timeout=10)) as connection:
+        connection.request("GET", "/commands/ruok")
+        assert connection.getresponse().status == 200
 
 
 def test_another_command(container):
