@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct ArticleRuleTests {
     private func findings(_ comment: String) -> [Finding] {
-        let articles = ["Sources/A/A.docc/Design.md", "Sources/A/A.docc/Decisions/0005-Threads.md"]
+        let articles = ["Sources/A/A.docc/Design.md", "docs/decisions/0005-threads.md", "docs/reference/exit-codes.md"]
         return ArticleRule.check(
             Repository(files: articles.map { SourceFile($0, "") } + [SourceFile("a.swift", comment)], topLevel: []))
     }
@@ -13,7 +13,7 @@ import Testing
         "an article that exists may be cited, by name or number, also across lines",
         arguments: [
             "See the article *Design*.", "(article *0005*)", "/// the article\n    /// *Design* has it",
-            "an article of its own",
+            "an article of its own", "the article *Exit codes*",
         ])
     func exists(comment: String) {
         #expect(findings(comment) == [])
@@ -23,5 +23,6 @@ import Testing
     func missing() {
         #expect(findings("let a = 1\n/// See the article\n/// *Protocol*.").map(\.line) == [3])
         #expect(findings("(article *0006*)").map(\.rule) == ["article"])
+        #expect(findings("(article\n*Exit*)").map(\.rule) == ["article"])
     }
 }

@@ -11,7 +11,7 @@ import Testing
         SourceFile("Tests/ConformanceTests/test_kazoo.py", "def test_create(server):\n    pass\n"),
         SourceFile("Tests/TestSupport/Support.swift", ""),
     ]
-    private let names = [".ci", "Benchmarks", "Package.swift", "README.md", "Sources", "Tests", "Tools"]
+    private let names = [".ci", "Benchmarks", "Package.swift", "README.md", "Sources", "Tests", "Tools", "docs"]
 
     private func rules(_ files: [SourceFile], _ topLevel: [String]? = nil) -> [String] {
         LayoutRule.check(Repository(files: files, topLevel: topLevel ?? names)).map(\.rule)

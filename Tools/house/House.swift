@@ -39,6 +39,7 @@ struct House {
         findings += LayoutRule.check(repository)
         findings += ExampleRule.check(repository)
         findings += ArticleRule.check(repository)
+        findings += LinkRule.check(repository)
         return findings.sorted()
     }
 }

@@ -1,6 +1,8 @@
 import Foundation
 
-/// An article that a comment or a document cites exists. Its name stands between asterisks: that of its file, or its number.
+/// Checks that every article that a comment or a document cites exists.
+///
+/// The citation is between asterisks. It is a decision's number, or a file name in any case and with spaces for hyphens.
 enum ArticleRule {
     private static let word = Data("article".utf8)
     /// What may stand between the word and the name: a space, or the end of a line and the begin of the next comment.
@@ -9,10 +11,12 @@ enum ArticleRule {
 
     static func check(_ repository: Repository) -> [Finding] {
         let articles = repository.files.filter(\.isMarkdown)
-            .compactMap { $0.path.split(separator: "/").last?.dropLast(".md".count) }
+            .compactMap { $0.path.split(separator: "/").last?.dropLast(".md".count).lowercased() }
         return repository.files.flatMap { file in
             citations(in: Data(file.bytes)).compactMap { line, name in
-                guard !articles.contains(where: { $0 == name || $0.hasPrefix("\(name)-") }) else { return nil }
+                let cited = String(name.lowercased().map { $0 == " " ? "-" : $0 })
+                let isNumber = name.allSatisfy(\.isNumber)
+                if articles.contains(where: { $0 == cited || isNumber && $0.hasPrefix("\(cited)-") }) { return nil }
                 let advice = "write the article \(name), or cite one that exists"
                 return Finding(path: file.path, line: line, rule: "article", advice: advice)
             }

@@ -1,6 +1,8 @@
 /// Where things are: the top level, a DocC catalog for every module, tests for every module and in every test folder.
 enum LayoutRule {
-    static let topLevel: Set<String> = ["Package.swift", "Sources", "Tests", "Benchmarks", "Tools", "README.md"]
+    static let topLevel: Set<String> = [
+        "Package.swift", "Sources", "Tests", "Benchmarks", "Tools", "docs", "README.md",
+    ]
 
     static func check(_ repository: Repository) -> [Finding] {
         checkTopLevel(repository) + checkModules(repository) + checkTests(repository)
