@@ -19,7 +19,7 @@ struct ManualExamples {
             try await store.create("/jobs")
             let (path, _) = try await store.create("/jobs/job-", Array("resize".utf8), mode: .persistentSequential)
             let stat = try await store.set(path, Array("resizing".utf8))
-            // Only if nobody else has changed it since.
+            // Fails if another writer has changed the znode since.
             try await store.set(path, Array("resized".utf8), version: stat.version)
             // write: end
 

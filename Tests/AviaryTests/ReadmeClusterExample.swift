@@ -2,7 +2,7 @@ import Aviary
 import TestSupport
 import Testing
 
-/// The README's example of a cluster, word for word: the house lint compares the two.
+/// The cluster example in docs/getting-started/embedding.md. The lint checks that the two are identical.
 @Suite("README, cluster", .timeLimit(.minutes(5)))
 struct ReadmeClusterExample {
     private func example(
@@ -13,10 +13,10 @@ struct ReadmeClusterExample {
         let cluster = ClusterConfiguration(replica: number, members: members, secret: secret)
         let store = try await MetadataStore.open(directory, cluster: cluster)
 
-        // It is there as long as this program is, for all to see.
+        // Every replica sees this znode for as long as this program runs.
         try await store.create("/program-\(number)", mode: .ephemeral)
 
-        // A write may be made anywhere. A read is of this replica; behind a sync it sees whatever was written before.
+        // Any replica accepts writes. Reads are local; after a sync they see every acknowledged write.
         try await store.sync()
         print("programs: \(try store.children(of: "/").names)")
         // README: end
@@ -42,7 +42,7 @@ struct ReadmeClusterExample {
         }
     }
 
-    @Test("the README's example of a cluster runs and prints what it should")
+    @Test("the embedded cluster example prints the expected output")
     func runs() async throws {
         try await withScratchDirectory { directory in
             let lines = try await FreePorts.run(3) { ports in

@@ -3,21 +3,21 @@ import Synchronization
 import TestSupport
 import Testing
 
-/// The README's example, word for word: the house lint compares the two.
+/// The example in docs/getting-started/embedding.md. The lint checks that the two are identical.
 @Suite("README")
 struct ReadmeExample {
     private func example(in directory: String, print: @escaping @Sendable (String) -> Void) async throws {
         // README: begin
         let store = try await MetadataStore.open(directory)
 
-        // A watch tells of every change from here on, in order.
+        // The watch reports every later change, in order.
         let changes = try await store.watch("/config", .subtree)
         try await store.put("/config/db", "10.0.0.7")
 
-        // Nobody's change is lost, whoever else makes one.
+        // An update retries if another writer changes the znode first.
         try await store.update("/config/db") { address in address += Array(":5432".utf8) }
 
-        // All or nothing.
+        // A transaction is atomic.
         let node = try store.get("/config/db")
         try await store.transaction { transaction in
             transaction.check("/config/db", version: node.stat.version)
@@ -29,7 +29,7 @@ struct ReadmeExample {
             if change.path.hasPrefix("/config/log-") { break }
         }
 
-        // One program at a time, in a cluster too.
+        // The lock excludes other programs, also across a cluster.
         try await ZnodeLock(store, "/locks/report").withLock { _ in
             print("children: \(try store.children(of: "/config").names)")
         }
@@ -37,7 +37,7 @@ struct ReadmeExample {
         // README: end
     }
 
-    @Test("the README's example prints what it should, each time that it runs")
+    @Test("the embedding example prints the expected output on every run")
     func runs() async throws {
         try await withScratchDirectory { directory in
             for run in 0..<3 {

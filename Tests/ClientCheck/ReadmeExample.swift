@@ -1,6 +1,6 @@
 import AviaryClient
 
-/// The README's example of a client, word for word: the house lint compares the two.
+/// The client example in docs/getting-started/embedding.md. The lint checks that the two are identical.
 func readmeExample(_ servers: String) async throws {
     // README: begin
     let store = try await ZooKeeperClient.connect(servers)

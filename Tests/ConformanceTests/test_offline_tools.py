@@ -1,4 +1,4 @@
-"""What aviaryctl tells of a directory that no server has open; the recipes of the article *AtNight* are run as they stand."""
+"""What aviaryctl tells of a directory that no server has open; the manual's offline examples are run as written."""
 
 import json
 import pathlib
@@ -116,17 +116,17 @@ def test_by_time(server, tmp_path):
 
 
 def test_the_article_is_true(server, tmp_path):
-    """Each command of the article ends as it says, on a directory as it has it."""
-    article = pathlib.Path(__file__).parents[2] / "Sources/Aviary/Aviary.docc/AtNight.md"
-    commands = re.findall(r"^aviaryctl (.+?)(?: +#.*)?$", article.read_text(), re.MULTILINE)
-    assert len(commands) > 12
+    """Runs every block of the manual that is marked as tested on a stopped server."""
+    manual = "".join(page.read_text() for page in sorted((pathlib.Path(__file__).parents[2] / "docs").rglob("*.md")))
+    blocks = re.findall(r"^<!-- tested on a stopped server -->\n```sh\n(.*?)```", manual, re.MULTILINE | re.DOTALL)
+    assert len(blocks) == manual.count("<!-- tested on")
+    commands = re.findall(r"^aviaryctl (.+?)(?: +#.*)?$", "".join(blocks), re.MULTILINE)
+    assert len(commands) >= 22
     with Aviary(tmp_path / "other") as other:
         other.start()
         places = {"/var/lib/aviary": server.data, "/backup": tmp_path, "/var/lib/other": other.data, "SESSION": "0x1"}
         for command in commands:
             words = command.split()
-            if "recover-quorum" in words or "/backup/left" in words:
-                continue  # `test_lost_quorum.py` has the servers for it.
             for name, place in places.items():
                 words = [word.replace(name, str(place)) for word in words]
             status = DIFFERENT if "diff" in words else 0
