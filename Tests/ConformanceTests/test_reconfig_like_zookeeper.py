@@ -120,7 +120,7 @@ def answers(side) -> dict[str, object]:
 def on_both(folder, settings, questions):
     found = []
     for kind in (Theirs, Ours):
-        with Side(folder, kind, settings | {"initLimit": 10, "syncLimit": 5, "admin.enableServer": "false"}) as side:
+        with Side(folder, kind, settings | {"initLimit": 12, "syncLimit": 6, "admin.enableServer": "false"}) as side:
             for replica in side.replicas[:RUNNING]:
                 replica.launch()
             side.leader(seconds=90)

@@ -35,7 +35,7 @@ def observations(side):
     leader = side.leader()
     wait_until(lambda: leader.figure("synced_followers") == 2, 30, "both followers are connected")
     found = {"pending syncs": leader.figure("pending_syncs")}
-    keys = ("electionPort=", "quorumPort=", "peerType=", "membership:", "server.")
+    keys = ("initLimit=", "syncLimit=", "electionPort=", "quorumPort=", "peerType=", "membership:", "server.")
     found["conf"] = [side.with_names(line) for line in side[1].word(b"conf").splitlines() if line.startswith(keys)]
     with kazoo(leader, auth_data=[SUPER]) as admin, kazoo(leader) as anybody, Wire(leader.port) as wire:
         wire.connect()

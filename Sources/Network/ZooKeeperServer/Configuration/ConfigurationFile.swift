@@ -164,6 +164,8 @@ package struct ConfigurationFile: Equatable, Sendable {
                 ? entry.key : "\(entry.key) \(entry.value)"
             return refuse(entry.line, "\(line) is not key=value; begin the line with # if it is a comment")
         }
+        if entry.key == "initLimit", let ticks = Int(entry.value) { server.initLimit = ticks }
+        if entry.key == "syncLimit", let ticks = Int(entry.value) { server.syncLimit = ticks }
         switch key {
         case .dataDirectory: dataDirectory = text(entry, "the directory for the store, for example /var/lib/aviary")
         case .logDirectory: logDirectory = text(entry, "the directory for the log")

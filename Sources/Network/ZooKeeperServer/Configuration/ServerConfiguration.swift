@@ -43,6 +43,9 @@ package struct ServerConfiguration: Sendable, Equatable {
     package var dataDirectory = ""
     /// Shown by `conf`.
     package var logDirectory = ""
+    /// `initLimit` and `syncLimit`, in ticks. They are only shown by `conf`.
+    package var initLimit = 10
+    package var syncLimit = 5
     /// N of `server.N`; 0 alone. Shown by `conf`.
     package var serverNumber = 0
     /// Where probes, monitoring and browsers are answered over HTTP; nil: nowhere.

@@ -45,6 +45,8 @@ extension ZooKeeperServer {
             return ""
         }
         return """
+            initLimit=\(configuration.initLimit)
+            syncLimit=\(configuration.syncLimit)
             electionPort=\(own.electionPort ?? own.member.peerPort)
             quorumPort=\(own.member.peerPort)
             peerType=\((engine.servers?[replica] ?? own).member.isObserver ? 1 : 0)
