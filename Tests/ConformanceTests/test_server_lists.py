@@ -159,6 +159,7 @@ def without_options(server):
 @pytest.mark.parametrize("has_plain_port", [False, True])
 def test_a_tls_port_after_the_second_semicolon(server, keys, has_plain_port):
     keys.secure(server)
+    del server.settings["secureClientPort"]
     server.settings["server.1"] = f"127.0.0.1:1:2;{server.hosts if has_plain_port else ''};{server.secure_hosts}"
     places = f"{server.hosts} and {server.secure_hosts}" if has_plain_port else server.secure_hosts
     without_options(server).launch().wait_for_output(rf" on {places} \(TLS\)", seconds=30)

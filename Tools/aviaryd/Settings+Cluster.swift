@@ -9,7 +9,7 @@ import ZooKeeperServer
 extension Settings {
     /// Reads and checks it; the client port may be that of this server's own entry.
     mutating func readCluster(
-        _ options: ClusterOptions, clients: ClientOptions, file: ConfigurationFile?
+        _ options: ClusterOptions, place: PlaceOptions, clients: ClientOptions, file: ConfigurationFile?
     ) throws(StartFailure) {
         var sources = ClusterSources()
         sources.servers = try servers(options, file)
@@ -42,6 +42,16 @@ extension Settings {
             server.serverNumber = Int(cluster.ownReplica.rawValue)
         }
         let own = sources.ownEntry(in: cluster)
+        var file = file
+        if let port = own?.secureClientPort, server.security.securePort == nil {
+            // The ssl.* keys only count if there is a TLS port, so they are read again with this one.
+            let property = SystemProperty("zookeeper.secureClientPort=\(port)", source: "-D")
+            file = try Settings.read(place.config, properties: place.systemProperties + [property])
+            if let file {
+                server.security = file.server.security
+                warnings += file.warnings.filter { !warnings.contains($0) }
+            }
+        }
         if let own {
             try takeSecurePlace(own)
             try takeClientPlace(own, clients, file)
@@ -162,8 +172,8 @@ extension Settings {
         }
         guard let configured = server.security.securePort else {
             throw failure(
-                "\(own.name) has the TLS port \(port), but TLS for clients is not configured: set secureClientPort=\(port), "
-                    + "and ssl.keyStore.location or aviary.tlsDirectory")
+                "\(own.name) has the TLS port \(port), but TLS for clients is not configured: set "
+                    + "ssl.keyStore.location or aviary.tlsDirectory")
         }
         guard configured == port else {
             throw failure("secureClientPort is \(configured), but \(own.name) has \(port): make them the same")

@@ -45,7 +45,7 @@ struct Settings {
         self.isUnsafe = isUnsafe
         warnings = file?.warnings ?? []
         try Settings.apply(clients, to: &server)
-        try readCluster(options, clients: clients, file: file)
+        try readCluster(options, place: place, clients: clients, file: file)
         try check(place: place, clients: clients, file: file)
         engine.logDirectory = place.logDir ?? file?.logDirectory
         if let count = file?.snapshotCountKept { engine.snapshotCountKept = count }
@@ -129,7 +129,7 @@ struct Settings {
     }
 
     /// Nil if there is neither a file nor anything beside it.
-    private static func read(
+    static func read(
         _ path: String?, properties: [SystemProperty], forcesAdminPort: Bool = false
     ) throws(StartFailure) -> ConfigurationFile? {
         guard path != nil || !properties.isEmpty else { return nil }
