@@ -80,7 +80,7 @@ public struct ClusterConfiguration: Sendable {
     public var members: [Member]
     /// The same for all. Needed without `tls`, unless every member is on this machine (127.0.0.1 or ::1).
     public var secret: Secret?
-    /// With these the replicas are known by their certificates, and what they send is encrypted: see <doc:Security>.
+    /// With these the replicas are known by their certificates, and what they send is encrypted: see `docs/operating/tls.md`.
     public var tls: TLSFiles?
     /// How far `tls` is used.
     public var tlsUse = TLSUse.required

@@ -34,7 +34,7 @@ public struct StoreOptions: Sendable {
 
     /// Is told what opening found, and of whatever goes wrong later; nil for nobody.
     public var logger: Logger?
-    /// Gets the figures of the article *Operations*, as gauges named `aviary_` and their key; nil for nobody.
+    /// Gets the figures of the article *Metrics*, as gauges named `aviary_` and their key; nil for nobody.
     public var metrics: (any MetricsFactory)?
 
     /// The defaults.

@@ -1,4 +1,4 @@
-"""Backup and restore as Operations.md has the steps: one file of a running server, and directories made of it."""
+"""Backup and restore as the article *Backup and restore* has the steps: one file of a running server, and directories made of it."""
 
 import concurrent.futures
 import pathlib

@@ -19,7 +19,7 @@ from support.disk import SmallDisk
 from support.server import Aviary, ZooKeeper, four_letter_word
 
 NOBODY = 65534
-#: Exit statuses, after sysexits.h, as the article *Operations* lists them.
+#: Exit statuses, after sysexits.h, as the article *Exit codes* lists them.
 DAMAGED_OR_NEWER, CANNOT_CREATE = 65, 73
 
 

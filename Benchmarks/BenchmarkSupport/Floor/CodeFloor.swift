@@ -5,7 +5,7 @@ internal import CBenchmark
 /// The processor's caches for instructions, their addresses and their branches hold only so much. The lines lie as those of an
 /// embedded write do: in runs of two or three, seven to a page.
 package enum CodeFloor {
-    /// About the lines that the tree, LMDB and the log run for a set, and all that an embedded set runs (article *Performance*).
+    /// About the lines that the tree, LMDB and the log run for a set, and all that an embedded set runs (article *Benchmarks*).
     package static let lineCounts = [600, 100 * Int(BENCHMARK_EMPTY_BLOCK_COUNT)]
 
     /// - Returns: for each of `lineCounts`, the median time of a write with its pass beside that of a write alone.

@@ -10,7 +10,7 @@ internal import ZnodeTree
 ///
 /// The thread that holds `driverLock` is the driver, for one *turn* at a time. Two threads can be it:
 /// - A writer that is alone, on a fast disk. It writes the log itself and so needs no hop to another thread and back;
-///   each hop costs about a quarter of such a disk's sync (`Decisions/0003`).
+///   each hop costs about a quarter of such a disk's sync (article *0003*).
 /// - Otherwise the store's own thread. On a fast disk it writes the log too, and what arrives meanwhile belongs to the next
 ///   turn. On a slow disk the log's thread writes, and waits for more writers where that pays (`GroupCommitController`).
 ///

@@ -27,7 +27,7 @@ struct GivenLease: Hashable, Sendable {
     var isLagging = false
 }
 
-/// Linearizable reads without a question to the leader. `Decisions/0013` has the argument.
+/// Linearizable reads without a question to the leader. The article *0013* has the argument.
 ///
 /// Invariant: while `leasedSlot` names a slot, nobody's chosen prefix reaches beyond it. So the leader that gave a lease passes
 /// no slot that the holder has not heard of, and the leader of a higher ballot passes none at all, until the lease has run out.

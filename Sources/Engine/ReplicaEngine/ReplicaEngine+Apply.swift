@@ -82,7 +82,7 @@ extension ReplicaEngine {
     }
 
     /// A leader tells the replicas that have clients what is chosen before its own clients get their answers: one of them may
-    /// ask there, or have somebody ask there, at once (`Decisions/0009`). What waits for a slot goes along.
+    /// ask there, or have somebody ask there, at once (article *0009*). What waits for a slot goes along.
     private func tellOthersFirst() {
         guard isClustered, isProposing, sessions.mayOthersHaveClients(self) else { return }
         closeCurrent()

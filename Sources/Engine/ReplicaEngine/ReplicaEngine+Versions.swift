@@ -2,7 +2,7 @@ internal import Consensus
 package import CoreTypes
 internal import ZnodeTree
 
-/// Which version of commands is in force: one that each member executes. `Decisions/0010` has the argument.
+/// Which version of commands is in force: one that each member executes. The article *0010* has the argument.
 ///
 /// Invariants:
 /// - a leader names a higher version than the one in force only while every member is connected and has told that its

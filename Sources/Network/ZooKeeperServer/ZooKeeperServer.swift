@@ -201,7 +201,7 @@ package final class ZooKeeperServer {
 
     /// Whether the loop may wait for the disk: it is fast, and nobody has need of the loop meanwhile but who waits for the
     /// disk, too. A leader goes on as soon as two others have it on disk, and does not wait for its own
-    /// (`Decisions/0007`).
+    /// (article *0007*).
     private var mayWriteLog: Bool {
         guard traffic.isQuiet(at: now, outstandingCount: outstandingCount), engine.mode != .leader else { return false }
         let expected = engine.syncNanoseconds

@@ -3,7 +3,7 @@ internal import PeerWire
 internal import PosixIO
 internal import Synchronization
 
-/// The threads for work that can wait, one for each kind, so that a checkpoint never waits for a snapshot (`Decisions/0005`).
+/// The threads for work that can wait, one for each kind, so that a checkpoint never waits for a snapshot (article *0005*).
 struct Maintenance: Sendable {
     let checkpoints: MaintenanceThread
     let snapshots: MaintenanceThread

@@ -6,7 +6,7 @@ internal import ZnodeTree
 internal import ZooKeeperWire
 
 /// The list of servers: whoever is asked works out the next one, and the tree takes it if the former one still stands. The leader
-/// then brings the membership there (`Admission`). `Decisions/0012` has the argument.
+/// then brings the membership there (`Admission`). The article *0012* has the argument.
 extension ReplicaEngine {
     /// The cluster's own list; nil as long as it was never changed.
     package var listedServers: ServerList? { membership.listed }

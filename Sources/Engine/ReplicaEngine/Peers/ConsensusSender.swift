@@ -89,7 +89,7 @@ final class ConsensusSender {
     }
 
     /// Whether a peer can be left out of the only command in flight: a quorum is faster, and the peer has no client that
-    /// could notice the delay (`Decisions/0008`).
+    /// could notice the delay (article *0008*).
     private func isSpared(_ replica: ReplicaID, _ engine: ReplicaEngine) -> Bool {
         engine.isProposing && engine.pending.slotCount <= 1 && engine.pending.commandCount <= 1
             && awaited[Int(replica.rawValue)] == .none && quickest.areQuicker(than: replica)

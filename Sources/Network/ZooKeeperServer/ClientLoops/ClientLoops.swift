@@ -3,7 +3,7 @@ import NIOPosix
 import PosixIO
 import Synchronization
 
-/// Event loops that take the clients' sockets and their TLS off the engine's loop (`Decisions/0015`).
+/// Event loops that take the clients' sockets and their TLS off the engine's loop (article *0015*).
 ///
 /// A connection has two ends then: a `SocketEnd` on one of these loops, and a `RelayedChannel` on the engine's. They share nothing,
 /// and tell each other everything in order, by the `Relay` of each direction.
