@@ -102,7 +102,7 @@ struct WorldTests {
 
     @Test("a standalone server that was restored at slot 2^40 grows into a cluster")
     func growth() throws {
-        let worlds = (1...100).lazy.map { seed in
+        let worlds = (UInt64(1)...100).lazy.map { seed in
             var options = self.options(seed, steps: 2_000)
             options.isGrowing = true
             return World(options)

@@ -32,6 +32,13 @@ extension ConsensusReplica {
         effects.send.append(Envelope(to: receiver, .fetch(first: slots.first, last: slots.last)))
     }
 
+    /// The log has room again after values were dropped for lack of it, so the fetch in flight will not complete.
+    package mutating func repeatFetch(into effects: inout Effects) {
+        guard catchUp.asked != nil else { return }
+        catchUp.asked = nil
+        requestMissing(preferring: catchUp.askedPeer, into: &effects)
+    }
+
     /// The first run of slots that are chosen and not here, damaged ones first.
     private var missingSlots: SlotRange? {
         let limit = UInt64(configuration.fetchSlotCountMax) - 1

@@ -47,7 +47,10 @@ extension ReplicaEngine {
     /// Tells consensus what the log has made durable since the last call.
     func takeDurable() {
         let durable = log.durableSequence
-        if records.isDiskBehind { noteBacklog() }
+        if records.isDiskBehind {
+            noteBacklog()
+            if !records.isDiskBehind { step { $0.repeatFetch(into: &$1) } }
+        }
         guard let token = records.takeDurable(through: durable) else { return }
         step { $0.persisted(through: token, into: &$1) }
         sender.releaseDeferred(self)

@@ -170,6 +170,9 @@ extension World {
             replica.clock.setDrift(partsPerMillion: 0, at: now)
             resume(replica)
             if !replica.isRunning { start(replica) }
+            // A write that is under way on a slow disk ends at the normal speed.
+            replica.isWriteDue = false
+            dueWrite(replica)
         }
         network.heal(at: now)
     }
