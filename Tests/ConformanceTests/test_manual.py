@@ -87,26 +87,24 @@ def test_documented_members_of_key_families_are_read(server, keys, tmp_path):
     exact, _ = known_keys(server)
     jaas = tmp_path / "jaas.conf"
     jaas.write_text('Server { DigestLoginModule required user_app="secret"; };\n')
-    members = documented_keys() - exact
-    # An empty value selects the default. The TLS and SASL keys are read only when those are enabled.
+    # These two rows are patterns, not keys that a file could contain.
+    members = documented_keys() - exact - {"server.N", "aviary.group.NAME"}
+    # An empty value selects the default. The TLS, HTTPS and SASL keys are read only when those are enabled.
     server.settings |= dict.fromkeys(members, "") | {
         "sslQuorum": "true",
         "java.security.auth.login.config": jaas,
         "superUser.N": "app",
         "authProvider.N": "org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
-        "admin.enableServer": "false",
-        "admin.serverAddress": "127.0.0.1",
-        "admin.serverPort": 0,
-        "admin.snapshot.enabled": "true",
         "metricsProvider.className": "PrometheusMetricsProvider",
         "metricsProvider.httpHost": "127.0.0.1",
-        "metricsProvider.httpPort": 0,
+        "metricsProvider.httpsPort": 0,
         "ssl.noSuchKey": "",
     }
     before = len(server.output)
     keys.secure(server).start()
-    warned = set(re.findall(r"[\w.]*\w", " ".join(re.findall(r" warning .*", server.output[before:]))))
-    assert warned & (members | {"ssl.noSuchKey"}) == {"ssl.noSuchKey"}
+    output = re.sub(r"known keys: .+", "", server.output[before:])
+    warned = set(re.findall(r"[\w.]*\w", " ".join(re.findall(r" warning .*", output))))
+    assert warned & (members | {"authProvider.N", "ssl.noSuchKey"}) == {"ssl.noSuchKey"}
 
 
 def test_configuration_defaults(server):
