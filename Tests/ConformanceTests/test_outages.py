@@ -272,6 +272,7 @@ int fdatasync(int descriptor) {
 """
 
 
+@pytest.mark.slow
 def test_a_store_whose_writes_fail_with_eio_is_rebuilt(tmp_path):
     library, fault = tmp_path / "failing-sync.so", tmp_path / "fault"
     subprocess.run(["gcc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=FAILING_SYNC, text=True, check=True)

@@ -79,6 +79,20 @@ import Testing
         #expect(counts.keys.sorted() == ["free", "propose 1", "propose 2", "wait"])
     }
 
+    @Test("of two voters, one informative answer decides; of four, two do")
+    func evenVoters() throws {
+        func decide(_ answers: Answer...) throws -> RecoveryDecision {
+            let replies = answers.enumerated().compactMap { $1.reply(UInt8($0 + 1), isForgetful: true) }
+            return .make(slot: 5, replies: replies, membership: try #require(Membership.voters(answers.count)))
+        }
+        #expect(try decide(.oldWhole, .unknown) == .propose(.number(1), holder: identity(1)))
+        #expect(try decide(.no, .unknown) == .free)
+        #expect(try decide(.unknownWithOld, .unknown) == .wait)
+        #expect(try decide(.newFaulty, .unknownWithOld) == .wait)
+        #expect(try decide(.no, .newWhole, .unknown, .silent) == .propose(.number(2), holder: identity(2)))
+        #expect(try decide(.no, .unknown, .unknown, .silent) == .wait)
+    }
+
     @Test("who says that it has the bytes and gives none counts as one that lost them")
     func silentHolder() throws {
         let membership = try #require(Membership.voters(3))

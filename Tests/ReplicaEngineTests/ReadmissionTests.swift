@@ -278,7 +278,7 @@ struct ReadmissionTests {
         cluster.wait("the readmission", milliseconds: 10_000) { wiped.engine?.isVoting == true }
         for replica in cluster.replicas {
             let engine = try #require(replica.engine)
-            #expect(engine.membership.isRecorded && engine.isAppliedDurable)
+            #expect(engine.membership.unrecorded == nil && engine.isAppliedDurable)
             engine.membership.unrecorded = ([1], isSoleVoter: false)
             #expect(!engine.isAppliedDurable)
             let expected = newest(replica)

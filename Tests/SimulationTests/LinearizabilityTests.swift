@@ -38,6 +38,18 @@ struct LinearizabilityTests {
         }
     }
 
+    @Test(
+        "a sequential ephemeral znode whose create was never answered is deleted with its session",
+        arguments: [true, false])
+    func unnamedEphemeral(hasEnded: Bool) {
+        var script = HistoryScript()
+        script.lose(1, [Action(.create, script.path("/n-"), content: 7, isEphemeral: true, isSequential: true)])
+        script.get(2, "/n-0000000001", zxid: 1, shows: HistoryScript.shown(7, owner: 1), isSynced: true)
+        if hasEnded { script.endSession(1, zxid: 2) }
+        script.get(2, "/n-0000000001", zxid: 2, shows: HistoryScript.absent, isSynced: true)
+        #expect(verdict(script) == (hasEnded ? nil : .linearizable))
+    }
+
     @Test("a read that goes back while the write it saw is still under way")
     func goesBack() {
         var script = HistoryScript()

@@ -13,7 +13,8 @@ enum RecoveryDecision: Hashable, Sendable {
     /// that lost bytes or records:
     ///
     /// 1. An answer is informative for a slot unless it says "unknown", or knows the slot to be chosen and therefore
-    ///    reports nothing about it. A quorum must have answered informatively.
+    ///    reports nothing about it. Every quorum must contain an informative answer. With an even number of voters,
+    ///    half of them suffice (*Flexible Paxos*, 2016), so one of two voters may lose a record.
     /// 2. The value of the highest ballot reported is proposed if anyone has its bytes: the textbook's rule. (What
     ///    stands beside an "unknown" was accepted too, and counts as a report; it is not a full answer.)
     /// 3. If all who report that ballot lost the bytes, it matters whether the value can have been chosen. Everybody
@@ -48,14 +49,14 @@ enum RecoveryDecision: Hashable, Sendable {
                 reports.append(Report(voter: 1 << UInt64(voter), identity: reply.identity, entry: entry))
             }
         }
-        guard membership.isQuorum(informative) else { return .wait }
+        if membership.isQuorum(~informative) { return .wait }
         reports.sort { $0.entry.ballot > $1.entry.ballot }
         let decision = make(reports, informative, membership)
         guard decision == .wait, discardsTorn, informative == membership.voterMask else { return decision }
         return make(reports.filter { $0.entry.value != .torn }, informative, membership)
     }
 
-    /// The highest ballot under which a value can have been chosen in a slot; nil unless a quorum has answered informatively.
+    /// The highest ballot under which a value can have been chosen in a slot; nil unless rule 1 holds.
     ///
     /// Any value proposed under that ballot or a higher one is safe to propose (P2c), even if only an observer has it.
     static func highestBallot(slot: Slot, replies: [PromiseReply], membership: Membership) -> Ballot? {
@@ -65,7 +66,7 @@ enum RecoveryDecision: Hashable, Sendable {
             informative |= 1 << UInt64(voter)
             for entry in reply.promise.entries(at: slot) { highest = max(highest ?? .none, entry.ballot) }
         }
-        return membership.isQuorum(informative) ? highest : nil
+        return membership.isQuorum(~informative) ? nil : highest
     }
 
     /// Rules 2 to 4, for reports sorted by falling ballot.

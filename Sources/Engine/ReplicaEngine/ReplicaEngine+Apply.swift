@@ -42,7 +42,9 @@ extension ReplicaEngine {
     var isAppliedDurable: Bool { isAppliedRecorded && appliedSequence <= log.durableSequence }
 
     /// Whether the log holds all applied slots, at or before `appliedSequence`.
-    var isAppliedRecorded: Bool { membership.isRecorded && !records.lacksValue(through: appliedSlot) }
+    var isAppliedRecorded: Bool {
+        membership.isRecorded(chosenSlot: chosenSlot) && !records.lacksValue(through: appliedSlot)
+    }
 
     /// Tells consensus what the log has made durable since the last call.
     func takeDurable() {

@@ -34,7 +34,10 @@ final class Installation {
     let beginTick: Tick
     /// The present store is damaged, or another one than the other replicas have: nothing is applied to it any more, and
     /// a snapshot of the very slot it stands at serves, too.
-    let isRepair: Bool
+    var isRepair: Bool { repairReason != nil }
+    let repairReason: String?
+    /// When a donor last sent a piece, or reported work on one.
+    var lastProgress: Tick
 
     /// How long a piece is waited for.
     static let pieceMilliseconds: UInt64 = 1_000
@@ -44,10 +47,13 @@ final class Installation {
     static let repetitionCountMax = 3
     /// How long after a failure, of the disk for example, it is begun anew.
     static let retryMilliseconds: UInt64 = 2_000
+    /// A repair without a donor gives up after this time. The peers' stores may all have failed too.
+    static let repairMillisecondsMax: UInt64 = 60_000
 
-    init(from donor: ReplicaID, isRepair: Bool, now: Tick) {
+    init(from donor: ReplicaID, repairReason: String?, now: Tick) {
         self.donor = donor
-        self.isRepair = isRepair
+        self.repairReason = repairReason
+        lastProgress = now
         deadline = now
         beginTick = now
     }

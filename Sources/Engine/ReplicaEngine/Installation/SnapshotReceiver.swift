@@ -57,11 +57,10 @@ final class SnapshotReceiver {
         guard need.count >= Self.needCountMin else { return }
         // Prefer a follower, because the leader is busier.
         let follower = reported.peer == engine.forwarder.leader ? nextPeer(after: reported.peer, engine) : nil
-        begin(from: follower ?? reported.peer, isRepair: false, engine)
+        begin(from: follower ?? reported.peer, repairReason: nil, engine)
     }
 
-    /// Whether there is a peer that could replace a failed store.
-    /// A sole voter must not depend on its observers, which may be down or may need a snapshot from it.
+    /// Whether a peer could replace a failed store. A sole voter must not depend on its observers, which may be down or may need a snapshot from it.
     func canRepair(_ engine: ReplicaEngine) -> Bool { engine.voters != [engine.options.replica] }
 
     /// See `ReplicaEngine.storeFailed`.
@@ -71,12 +70,12 @@ final class SnapshotReceiver {
         guard !isRepairing else { return }
         engine.counters.maintenanceTrouble = "\(reason); it is replaced by a snapshot of another replica"
         engine.counters.storeRepairs += 1
-        begin(from: leader == .none || engine.isLeading ? other : leader, isRepair: true, engine)
+        begin(from: leader == .none || engine.isLeading ? other : leader, repairReason: reason, engine)
     }
 
-    private func begin(from donor: ReplicaID, isRepair: Bool, _ engine: ReplicaEngine) {
+    private func begin(from donor: ReplicaID, repairReason: String?, _ engine: ReplicaEngine) {
         invariant(donor != engine.options.replica, "a replica requests its own snapshot")
-        let installation = Installation(from: donor, isRepair: isRepair, now: engine.now)
+        let installation = Installation(from: donor, repairReason: repairReason, now: engine.now)
         self.installation = installation
         engine.checkpointer.cancelScrub()
         for gateway in engine.gateways.all { gateway.servingChanged(false) }
@@ -107,6 +106,11 @@ final class SnapshotReceiver {
         // The values have come from a peer's log after all.
         if !installation.isRepair, engine.appliedSlot != need.slot { return end(engine) }
         guard engine.now >= installation.deadline, !installation.isWriting else { return }
+        if let reason = installation.repairReason,
+            engine.now >= installation.lastProgress.adding(milliseconds: Installation.repairMillisecondsMax)
+        {
+            return engine.stop("\(reason); no other server has supplied a snapshot for a minute; restart this server")
+        }
         installation.repetitionCount += 1
         if installation.repetitionCount > Installation.repetitionCountMax { restart(installation, after: 0, engine) }
         request(installation, engine)
@@ -131,6 +135,7 @@ final class SnapshotReceiver {
         guard name != .none else {
             return installation.deadline = engine.now.adding(milliseconds: Installation.refusalMilliseconds)
         }
+        installation.lastProgress = engine.now
         guard bytes.byteCount > 0 else {
             // The donor is preparing the snapshot, so no other peer is asked.
             installation.repetitionCount = 0

@@ -23,8 +23,10 @@ final class MembershipRecord {
 
     init(chosenSlot: Slot) { recordedChosenSlot = chosenSlot }
 
-    /// No checkpoint begins while this is false.
-    var isRecorded: Bool { unrecorded == nil }
+    /// No checkpoint begins while this is false. A record that `append` holds back does not count: it may wait for a quorum.
+    func isRecorded(chosenSlot: Slot) -> Bool {
+        unrecorded.map { $0.isSoleVoter && chosenSlot.next < firstSlot } ?? true
+    }
 
     // MARK: Following the tree
 
@@ -43,8 +45,9 @@ final class MembershipRecord {
         }
         if let recovered {
             let isCurrent = row.newest == recovered.membership && !recovered.isMembershipUncertain
-            // A tree that lags behind the log may have an older membership than the log.
-            if isCurrent || tree.appliedSlot < recovered.chosenThrough { return }
+            // A tree that lags behind the log may have an older membership than the log, but only one that is active.
+            let mayBeOlder = tree.appliedSlot < recovered.chosenThrough && firstSlot <= recovered.chosenThrough
+            if isCurrent || mayBeOlder { return }
         }
         unrecorded = (row.newest, engine.identity.isOnlyVoter(of: newest))
         record(engine)

@@ -14,8 +14,11 @@ package final class DiskStore: EngineStore {
     private let path: FilePath
     private let options: ZnodeStoreOptions
     private let deaths: StoreDeaths
-    /// Whether the last checkpoint failed with an I/O error.
-    private let hadIOError = Atomic(false)
+    /// Checkpoints in a row that failed with an I/O error.
+    private let ioErrorCount = Atomic(0)
+
+    /// About 20 seconds of retries, which outlast a brief outage of network storage.
+    private static let ioErrorCountMax = 10
 
     /// Opens the store of a data directory, or makes an empty one.
     ///
@@ -60,11 +63,11 @@ package final class DiskStore: EngineStore {
         do throws(StoreError) {
             try store.writeCheckpoint(delta)
             deaths.checkpointWasWritten()
-            hadIOError.store(false, ordering: .relaxed)
+            ioErrorCount.store(0, ordering: .relaxed)
         } catch {
-            // A single I/O error may be a short write on a disk that had free space again when it was checked.
-            let isIOError = error.kind == .ioError
-            let isRepeated = hadIOError.exchange(isIOError, ordering: .relaxed) && isIOError
+            let count = error.kind == .ioError ? ioErrorCount.load(ordering: .relaxed) + 1 : 0
+            ioErrorCount.store(count, ordering: .relaxed)
+            let isRepeated = count >= Self.ioErrorCountMax
             var failure = MaintenanceFailure(error)
             failure.isPermanent = error.provesDamage || error.kind == .fenced || isRepeated
             if isRepeated { deaths.recordIOError() } else if failure.isPermanent { deaths.damageWasFound() }
@@ -145,7 +148,7 @@ package final class DiskStore: EngineStore {
             // The deaths were those of another file.
             deaths.pagesAreInOrder()
             deaths.lifeBegins()
-            hadIOError.store(false, ordering: .relaxed)
+            ioErrorCount.store(0, ordering: .relaxed)
             let made = try ZnodeStore.open(path, options: options)
             opened.withLock { $0 = made }
         } catch {

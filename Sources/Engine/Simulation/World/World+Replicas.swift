@@ -44,7 +44,9 @@ extension World {
 
     /// A connection that does not stand is made again after a while.
     func dueReconnect(_ place: Int, _ other: Int) {
-        schedule(.reconnect(place, other), after: 1_000 + generator.next() % 200_000)
+        // A hardship is the only fault of its run, so no server may be missing when a sole voter picks the next voters.
+        let isInitial = origin.kind == .given && now == .zero
+        schedule(.reconnect(place, other), after: isInitial ? 0 : 1_000 + generator.next() % 200_000)
     }
 
     func reconnect(_ place: Int, _ other: Int) {

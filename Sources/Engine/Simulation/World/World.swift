@@ -309,10 +309,11 @@ package final class World {
     private func checkHistory() -> Int {
         var undecidedCount = 0
         counters.unanswered = history.operations.count { $0.outcome == .unknown }
+        var members = agreement
         if let newest = mostAdvancedEngine {
-            for replica in replicas where wasRemoved(replica, by: newest) { agreement.stopped(replica.id) }
+            for replica in replicas where wasRemoved(replica, by: newest) { members.stopped(replica.id) }
         }
-        expect { () throws(Violation) in try agreement.finish() }
+        expect { () throws(Violation) in try members.finish() }
         expect { () throws(Violation) in try ZxidOrder.check(history) }
         expect { () throws(Violation) in try SessionOrder.check(history) }
         let settled = mostAdvancedEngine?.appliedZxid ?? .zero

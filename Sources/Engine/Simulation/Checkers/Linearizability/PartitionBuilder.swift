@@ -124,13 +124,18 @@ struct PartitionBuilder {
                 append([(action.path, searched(place, operation))], operation, index)
                 continue
             }
-            let prefix = history.paths.text(of: action.path)
-            for number in 0..<history.paths.count {
-                let path = PathID(rawValue: UInt32(number))
-                let text = history.paths.text(of: path)
-                guard text.utf8.count == prefix.utf8.count + 10, text.hasPrefix(prefix) else { continue }
+            for path in possibleNames(of: action) {
                 append([(path, searched(place, operation))], operation, index, isLikely: !returnedNames.contains(path))
             }
+        }
+    }
+
+    /// The known paths that a sequential create may have made.
+    private func possibleNames(of action: Action) -> [PathID] {
+        let prefix = history.paths.text(of: action.path)
+        return (0..<history.paths.count).map { PathID(rawValue: UInt32($0)) }.filter { path in
+            let text = history.paths.text(of: path)
+            return text.utf8.count == prefix.utf8.count + 10 && text.hasPrefix(prefix)
         }
     }
 
@@ -139,7 +144,10 @@ struct PartitionBuilder {
         var paths: [PathID] = []
         for operation in history.operations where operation.session == end.session && operation.isWrite {
             for place in operation.actions where history.actions[place].isEphemeral {
-                if let path = target(of: place, operation), path != .none, !paths.contains(path) { paths.append(path) }
+                let action = history.actions[place]
+                let isUnnamed = action.isSequential && operation.outcome == .unknown
+                for path in isUnnamed ? possibleNames(of: action) : [target(of: place, operation) ?? .none]
+                where path != .none && !paths.contains(path) { paths.append(path) }
             }
         }
         for path in paths {
