@@ -63,6 +63,20 @@ def test_a_sole_voter_does_not_need_its_observer(tmp_path):
         change(voter, "remove", 2)
 
 
+def test_a_sole_voter_with_an_empty_disk_serves_no_second_tree(tmp_path):
+    with Cluster(tmp_path, 1, observers=1) as pair:
+        voter, observer = pair.start()
+        write(observer, "/before")
+        voter.kill()
+        for name in set(os.listdir(voter.data)) - {"myid"}:
+            (shutil.rmtree if (voter.data / name).is_dir() else os.remove)(voter.data / name)
+        assert voter.launch().process.wait(30) != 0
+        assert "it would serve a second tree" in voter.output
+        observer.kill()
+        pair.start(voter)
+        assert write(voter, "/new") == {"new"}
+
+
 def tear(server, value):
     """Leaves the log as if power had failed in the middle of the value."""
     for path in (server.data / "log").glob("log-*"):

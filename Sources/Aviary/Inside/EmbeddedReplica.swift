@@ -65,11 +65,15 @@ final class EmbeddedReplica {
     func form(until deadline: Tick, orUntil isGivenUp: () -> Bool) throws(AviaryError) -> ReplicaEngine {
         do throws(AviaryError) {
             try begin()
+            let waitMilliseconds = min(
+                ClusterMember.observerWaitMilliseconds, UInt64(clamping: configuration.openTimeoutMilliseconds) / 2)
+            let observerDeadline = MonotonicClock.tick.adding(milliseconds: waitMilliseconds)
             while opened == nil {
                 let now = MonotonicClock.tick
                 guard now < deadline, !isGivenUp() else { throw Self.notReady(configuration, member, nil) }
                 _ = wake.wait(nanoseconds: min(deadline.rawValue - now.rawValue, Self.sleepMilliseconds) * 1_000_000)
                 queues.deliver(to: member)
+                if now >= observerDeadline { member.stopWaitingForObservers() }
             }
             return try openedEngine()
         } catch {

@@ -133,6 +133,15 @@ package final class ClusterMember {
         sayWhoIsMissing()
     }
 
+    /// How long after `begin` to call `stopWaitingForObservers`. Peers redial within two seconds.
+    package static let observerWaitMilliseconds: UInt64 = 3_000
+
+    /// See `Formation.stopWaitingForObservers`.
+    package func stopWaitingForObservers() {
+        guard onOpened != nil else { return }
+        perform { formation, effects in formation.stopWaitingForObservers(into: &effects) }
+    }
+
     /// Peers can never be reached.
     package func fail(_ error: any Error) {
         guard let onOpened else { return logger.error("\(error)") }

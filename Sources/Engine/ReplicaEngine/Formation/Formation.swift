@@ -61,6 +61,8 @@ package struct Formation: Hashable, Sendable {
     /// is there.
     private let isInitializing: Bool
     private var phase: Phase
+    /// A sole voter with an empty directory may have lost its disk, and only its observers can tell.
+    private var awaitsObservers: Bool
     /// The peers that are connected now, by rising number, none twice.
     private var peers: [Peer] = []
 
@@ -84,6 +86,7 @@ package struct Formation: Hashable, Sendable {
         self.drawn = drawn
         self.isInitializing = isInitializing
         phase = founding.map { .founded($0) } ?? alone.map { .alone($0) } ?? .waiting
+        awaitsObservers = phase == .waiting && configured.voters == [own.replica] && base == nil && !isInitializing
     }
 
     // MARK: State
@@ -137,6 +140,12 @@ package struct Formation: Hashable, Sendable {
         peers.append(Peer(identity: peer))
         peers.sort { $0.identity.replica < $1.identity.replica }
         if let facts { effects.append(.send(facts, to: peer.replica)) }
+    }
+
+    /// The observers have had time to connect, so a sole voter bootstraps without those that have not.
+    package mutating func stopWaitingForObservers(into effects: inout [FormationEffect]) {
+        awaitsObservers = false
+        foundIfReady(&effects)
     }
 
     /// The connection to a peer is over.
@@ -202,6 +211,7 @@ package struct Formation: Hashable, Sendable {
             }
         case .waiting, .alone:
             if let record = facts.founding {
+                if awaitsObservers { return stop(.soleVoterIsEmpty(peer: peer, cluster: record.cluster), &effects) }
                 guard configured.voters.contains(peer) else { break }
                 take(record, toldWith: facts.configuredVoters, &effects)
             } else if facts.configuredVoters != configured.voters {
@@ -251,7 +261,10 @@ package struct Formation: Hashable, Sendable {
         case .alone(let known): (cluster, wasAlone, isFounder) = (known, true, true)
         case .persisting, .founded, .refused: return
         }
-        guard configured.voters.contains(own.replica) else { return }
+        guard configured.voters.contains(own.replica), !awaitsObservers || configured.observers.allSatisfy(isReady)
+        else {
+            return
+        }
         let readyCount = configured.voters.count { $0 == own.replica || isReady($0) }
         let isEverybody = readyCount == configured.voters.count
         let isQuorum = readyCount > configured.voters.count / 2

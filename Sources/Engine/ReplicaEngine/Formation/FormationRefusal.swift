@@ -16,6 +16,8 @@ package enum FormationRefusal: Error, Hashable, Sendable, CustomStringConvertibl
     case allServedAlone(peer: ReplicaID)
     /// This directory served alone, and the others have a cluster without it.
     case servedApart(cluster: ClusterID)
+    /// This directory is empty and is configured as the only voter, but an observer already belongs to a cluster.
+    case soleVoterIsEmpty(peer: ReplicaID, cluster: ClusterID)
     /// A peer says that it is this very replica.
     case sameReplica(ReplicaID)
     /// The configuration does not name this peer.
@@ -25,7 +27,7 @@ package enum FormationRefusal: Error, Hashable, Sendable, CustomStringConvertibl
     /// and made again later.
     package var isFatal: Bool {
         switch self {
-        case .configuredOtherwise, .restoredApart, .servedApart, .allServedAlone: true
+        case .configuredOtherwise, .restoredApart, .servedApart, .allServedAlone, .soleVoterIsEmpty: true
         case .peerConfiguredOtherwise, .otherCluster, .otherBase, .sameReplica, .notConfigured: false
         }
     }
@@ -33,7 +35,7 @@ package enum FormationRefusal: Error, Hashable, Sendable, CustomStringConvertibl
     /// The peer that does not fit; nil when it is this replica itself.
     package var peer: ReplicaID? {
         switch self {
-        case .configuredOtherwise, .restoredApart, .servedApart, .allServedAlone: nil
+        case .configuredOtherwise, .restoredApart, .servedApart, .allServedAlone, .soleVoterIsEmpty: nil
         case .peerConfiguredOtherwise(let peer, _, _), .otherCluster(let peer, _, _), .otherBase(let peer, _, _),
             .sameReplica(let peer), .notConfigured(let peer):
             peer
@@ -64,6 +66,10 @@ package enum FormationRefusal: Error, Hashable, Sendable, CustomStringConvertibl
         case .allServedAlone(let peer):
             "this directory served alone, and so did that of replica \(peer.rawValue): a cluster can begin with what one of "
                 + "them holds; start the others with empty directories"
+        case .soleVoterIsEmpty(let peer, let cluster):
+            "this server is the only voter and its data directory is empty, but server \(peer.rawValue) already belongs to "
+                + "cluster \(cluster.value), so it would serve a second tree; put this server's directory back, or restore a "
+                + "snapshot of server \(peer.rawValue) here and empty the observers' directories"
         case .sameReplica(let replica):
             "a peer says that it is replica \(replica.rawValue), as this one is: give each its own number"
         case .notConfigured(let peer):

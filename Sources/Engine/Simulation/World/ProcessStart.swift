@@ -39,7 +39,10 @@ final class ProcessStart {
     private func join() throws {
         let state = try directoryState()
         replica.identity = state.identity
-        if case .unfounded = state, let listed = world.knownServers { replica.configuredServers = listed }
+        // In a partition, an empty directory that is configured as the only voter starts a second tree, as the manual says.
+        if case .unfounded = state, let listed = world.knownServers, listed.voters != [replica.id] {
+            replica.configuredServers = listed
+        }
         let servers = configuredServers
         guard let members = servers.members else { invariantBroken("a configuration without voters", #fileID, #line) }
         var terms = ClusterMember.Terms(servers: world.options.isChanging ? servers : nil)
@@ -57,6 +60,8 @@ final class ProcessStart {
         }
         guard isToConnect else { return }
         member.begin()
+        world.schedule(
+            .observerWaitEnds(replica.place, life: replica.life), after: ClusterMember.observerWaitMilliseconds * 1_000)
         for other in world.processes where other !== replica && other.transport != nil {
             world.dueReconnect(replica.place, other.place)
         }

@@ -35,7 +35,7 @@ extension World {
         case .exit(let place, let life): if replicas[place].life == life { exit(replicas[place]) }
         case .directoryReturns(let place): returnDirectory(of: replicas[place])
         case .directoryLeaves(let place): removeReturned(from: replicas[place])
-        case .tick, .turnEnd, .logWrite, .completions, .maintenance: break
+        case .tick, .turnEnd, .logWrite, .completions, .maintenance, .observerWaitEnds: break
         }
     }
 
@@ -47,6 +47,8 @@ extension World {
         case .logWrite(_, let life) where life == replica.life: writeLog(replica)
         case .completions(_, let life) where life == replica.life: complete(replica)
         case .maintenance(_, let life) where life == replica.life: maintain(replica)
+        case .observerWaitEnds(_, let life) where life == replica.life:
+            replica.transport?.member.stopWaitingForObservers()
         default: break
         }
     }

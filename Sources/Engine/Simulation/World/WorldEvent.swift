@@ -18,6 +18,7 @@ enum WorldEvent {
     case change
     /// The standalone server becomes the first member of a cluster.
     case grow
+    case observerWaitEnds(Int, life: Int)
     case duplicateStops
     case tenantActs
     case resume(Int, pause: Int)
@@ -34,7 +35,7 @@ enum WorldEvent {
     var replica: Int? {
         switch self {
         case .tick(let place, _), .turnEnd(let place, _), .logWrite(let place, _), .completions(let place, _),
-            .maintenance(let place, _):
+            .maintenance(let place, _), .observerWaitEnds(let place, _):
             place
         default: nil
         }

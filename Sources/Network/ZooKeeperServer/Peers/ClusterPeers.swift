@@ -19,6 +19,7 @@ final class ClusterPeers {
     private let tls: PeerTLS?
     private let member: ClusterMember
     private var transport: PeerTransport?
+    private var observerWait: Scheduled<Void>?
     /// Called when messages were taken in: the turn must end.
     private var onInput: () -> Void = {}
     private let opened: EventLoopPromise<NIOLoopBound<ReplicaEngine>>
@@ -65,6 +66,11 @@ final class ClusterPeers {
         let transport = makeTransport()
         self.transport = transport
         if !member.addresses.isEmpty { transport.follow(member.addresses) }
+        observerWait = eventLoop.assumeIsolated().scheduleTask(
+            in: .milliseconds(Int64(ClusterMember.observerWaitMilliseconds))
+        ) {
+            self.member.stopWaitingForObservers()
+        }
         transport.start().assumeIsolated().whenComplete { result in
             switch result {
             case .success: self.member.begin()
@@ -78,7 +84,10 @@ final class ClusterPeers {
     var isForming: Bool { member.cluster == nil }
 
     /// Nobody waits for the engine any more.
-    func giveUp() { opened.fail(CancellationError()) }
+    func giveUp() {
+        observerWait?.cancel()
+        opened.fail(CancellationError())
+    }
 
     /// From now on `onInput` is called when messages were taken in.
     func connect(onInput: @escaping () -> Void) { self.onInput = onInput }
