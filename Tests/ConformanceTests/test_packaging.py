@@ -12,6 +12,7 @@ import pytest
 
 from support.clients import kazoo
 from support.cluster import free_ports
+from support.network import Network
 from support.server import CHECKOUT, Aviary, wait_until
 
 PACKAGE = CHECKOUT / "Tools" / "package"
@@ -188,21 +189,43 @@ def test_clients_outside_are_served_unless_an_address_is_named(container, lines,
     container.variables["PATH"] = f"{stand_in.parent}:{os.environ['PATH']}"
     given = container.run("entrypoint", "--log-format", "json").stdout.splitlines()
     address = ["--client-address", "0.0.0.0"] if is_open else []
-    assert given == ["--config", str(container.configuration), *address, "--admin-on-client-address", "--log-format", "json"]
+    assert given == ["--config", str(container.configuration), *address, "--remote-probes", "--log-format", "json"]
     assert container.configuration.read_text() == f"{lines}\n"
 
 
-@pytest.mark.parametrize(("line", "address"), [("", "127.0.0.2"), ("admin.serverAddress=127.0.0.3", "127.0.0.3")])
-def test_the_admin_port_is_on_the_client_address_unless_one_is_named(container, line, address):
-    (port,) = free_ports(1)
-    container.variables |= {
-        "ZOO_ADMINSERVER_ENABLED": "true",
-        "ZOO_CFG_EXTRA": f"clientPortAddress=127.0.0.2 clientPort={container.port} admin.serverPort={port} {line}",
-    }
-    container.launch().wait_for_output("serving ")
-    with contextlib.closing(http.client.HTTPConnection(address, port, timeout=10)) as connection:
-        connection.request("GET", "/commands/ruok")
-        assert connection.getresponse().status == 200
+def http_get(address, path, source=None, headers={}):
+    connection = http.client.HTTPConnection(address, 8080, timeout=10, source_address=source and (source, 0))
+    with contextlib.closing(connection):
+        connection.request("GET", path, headers=headers)
+        response = connection.getresponse()
+        return response.status, response.read().decode()
+
+
+@pytest.mark.parametrize("client_address", ["127.0.0.1", "10.0.0.1", "0.0.0.0"])
+def test_only_probes_are_answered_outside_loopback(container, client_address):
+    """10.0.0.1 is the test's own address in a private network namespace."""
+    container.variables |= {"ZOO_ADMINSERVER_ENABLED": "true", "ZOO_CFG_EXTRA": f"clientPortAddress={client_address}"}
+    with Network(0):
+        container.launch().wait_for_output("serving ")
+        for path in ("/livez", "/readyz", "/commands/ruok"):
+            assert http_get("10.0.0.1", path)[0] == 200
+        for path in ("/", "/tree", "/metrics", "/commands", "/commands/conf"):
+            assert http_get("127.0.0.1", path)[0] == 200
+            # A sidecar proxy forwards from a loopback address.
+            for source in (None, "127.0.0.6"):
+                status, body = http_get("10.0.0.1", path, source)
+                assert status == 403 and "admin.serverAddress" in body, (path, source)
+        assert http_get("10.0.0.1", "/commands/snapshot")[0] == 403
+        assert http_get("127.0.0.1", "/tree", headers={"Host": "other.example"})[0] == 403
+
+
+def test_a_named_admin_address_serves_every_page(container):
+    container.variables |= {"ZOO_ADMINSERVER_ENABLED": "true", "ZOO_CFG_EXTRA": "admin.serverAddress=10.0.0.1"}
+    with Network(0):
+        container.launch().wait_for_output("serving ")
+        assert http_get("10.0.0.1", "/metrics")[0] == 200
+        with pytest.raises(ConnectionRefusedError):
+            http_get("127.0.0.1", "/livez")
 
 
 def test_another_command(container):

@@ -168,6 +168,29 @@ def test_a_tls_port_after_the_second_semicolon(server, keys, has_plain_port):
     assert "WITHOUT TLS" not in server.output
 
 
+def test_tls_settings_apply_to_the_port_of_a_server_line(server, keys):
+    keys.secure(server, {"enforce.auth.enabled": "true", "enforce.auth.schemes": "x509", "ssl.clientAuth": "want"})
+    del server.settings["secureClientPort"]
+    server.settings["server.1"] = f"127.0.0.1:1:2;;{server.secure_hosts}"
+    without_options(server).launch().wait_for_output(r"serving .*\(TLS\)", seconds=30)
+    with Wire(server.secure_port, tls=keys.context(keys.app)) as wire:
+        wire.connect()
+        assert wire.create("/a").error == 0
+    assert "has no effect" not in server.output
+
+
+def test_only_the_own_line_enables_tls_settings(server, keys):
+    dynamic, ports = server.folder / "zoo.cfg.dynamic", free_ports(3)
+    dynamic.write_text(f"server.1=127.0.0.1:{ports[0]};{server.hosts}\nserver.2=127.0.0.1:{ports[1]};;127.0.0.1:{ports[2]}\n")
+    server.settings |= {"dynamicConfigFile": dynamic, "aviary.tlsDirectory": keys.server()}
+    server.settings |= {"ssl.clientHostnameVerification": "true", "ssl.allowReverseDnsLookup": "true"}
+    without_options(server).data.mkdir()
+    (server.data / "myid").write_text("2\n")
+    assert "ssl.allowReverseDnsLookup=true is not supported" in server.refuse(status=BAD_CONFIGURATION)
+    (server.data / "myid").write_text("1\n")
+    server.launch().wait_for_output("ssl.allowReverseDnsLookup has no effect", "waiting for the other servers")
+
+
 def test_a_tls_port_without_a_key_is_refused(server):
     server.settings["server.1"] = f"127.0.0.1:1:2;;{server.hosts}"
     assert "TLS for clients is not configured" in without_options(server).refuse(status=BAD_CONFIGURATION)

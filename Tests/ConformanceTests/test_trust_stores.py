@@ -69,6 +69,26 @@ def test_the_key_entry_of_a_jks_is_not_trusted(server, keys, tmp_path):
     assert [is_admitted(server, keys.context(key)) for key in (team.app, keys.app)] == [True, False]
 
 
+def test_a_jks_with_only_a_key_and_its_chain_trusts_the_leaf(server, keys, tmp_path):
+    own, store = keys.server() / "key.pem", tmp_path / "both.jks"
+    source = export(tmp_path / "both.p12", "-in", own, "-certfile", keys.trust)
+    target = ["-storetype", "JKS", "-storepass", "changeit", "-keystore", store]
+    run(*KEYTOOL, "-importkeystore", "-srckeystore", source, "-srcstorepass", "changeit", *target)
+    keys.secure(server, as_store("keyStore", store) | as_store("trustStore", store)).start()
+    assert [is_admitted(server, keys.context(key)) for key in (own, keys.app)] == [True, False]
+
+
+def test_ports_that_ask_for_no_certificate_ignore_the_trust_store(server, keys, tmp_path):
+    store = export(tmp_path / "both.p12", "-in", keys.server() / "key.pem", "-certfile", keys.trust)
+    admin = {"admin.enableServer": "true", "admin.serverPort": 0, "admin.forceHttps": "true"}
+    stores = as_store("trustStore", store) | as_store("quorum.trustStore", store)
+    keys.secure(server, stores | admin | {"ssl.clientAuth": "none"}).start()
+    assert is_admitted(server, keys.context())
+    server.stop()
+    server.settings["admin.needClientAuth"] = "true"
+    assert "cannot be used as a trust store" in server.refuse(status=CONFIGURATION_IS_WRONG)
+
+
 @pytest.mark.parametrize("has_key", [False, True])
 def test_an_openssl_store_without_a_chain_keeps_working(server, keys, tmp_path, has_key):
     options = ["-in", keys.folder / "authority.pem"] if has_key else ["-nokeys", "-in", keys.trust]

@@ -1,5 +1,7 @@
 """Settings of ZooKeeper that are honored or refused depending on the directory and the machine."""
 
+import base64
+import hashlib
 import socket
 
 import pytest
@@ -38,6 +40,35 @@ def test_a_missing_protection_stops_every_start(server, key):
     server.start().stop()
     server.settings |= {"admin.enableServer": "true", "admin.serverPort": free_ports(1)[0], key: "true"}
     assert key in server.refuse(status=CONFIGURATION_IS_WRONG)
+
+
+@pytest.mark.parametrize(
+    "key, switch",
+    [("ssl.quorum.ocsp", "admin.needClientAuth"), ("ssl.quorum.context.supplier.class", "admin.forceHttps")],
+)
+def test_unsupported_protections_of_the_https_admin_port(server, keys, key, switch):
+    server.settings |= {"aviary.tlsDirectory": keys.server(), "admin.serverPort": 0, "admin.forceHttps": "true"}
+    server.settings |= {key: "true", switch: "true"}
+    server.start().wait_for_output(f"{key} has no effect")
+    server.stop()
+    server.settings["admin.enableServer"] = "true"
+    assert f"{key}=true is not supported" in server.refuse(status=CONFIGURATION_IS_WRONG)
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_the_super_digest_of_the_file_wins_over_a_property(server, step):
+    def digest(user):
+        return f"{user}:{base64.b64encode(hashlib.sha1(f'{user}:secret'.encode()).digest()).decode()}"
+
+    in_file, as_property = ["superDigest", "DigestAuthenticationProvider.superDigest"][::step]
+    server.settings[in_file] = digest("file")
+    server.start([f"-Dzookeeper.{as_property}={digest('property')}"])
+    for user, error in (("file", 0), ("property", -102)):
+        with Wire(server.port) as wire:
+            wire.connect()
+            wire.create("/private", acl=[(31, "digest", "app:hash")])
+            wire.auth("digest", f"{user}:secret".encode())
+            assert wire.get("/private").error == error
 
 
 def test_the_data_directory_is_not_created_on_request(server):

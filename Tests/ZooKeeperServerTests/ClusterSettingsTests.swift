@@ -173,7 +173,7 @@ struct ClusterSettingsTests {
         let one = judge(alone)
         #expect(one.settings == nil && one.problems == [])
         #expect(one.warnings.count == 1 && one.warnings[0].hasPrefix("zoo.cfg:1: server.1 is the only server"))
-        #expect(alone.ownEntry(in: nil)?.clientPort == 2185)
+        #expect(alone.ownEntry?.clientPort == 2185)
         var without = ClusterSources()
         without.replicaOption = 2
         #expect(judge(without).problems.first?.hasPrefix("--replica: 2 is") == true)

@@ -92,9 +92,9 @@ struct ClientOptions: ParsableArguments {
 
     @Flag(
         help: ArgumentHelp(
-            "Serve the admin port on the address of the client port instead of 127.0.0.1, unless admin.serverAddress is "
-                + "set. The container does this."))
-    var adminOnClientAddress = false
+            "Answer /livez, /readyz and /commands/ruok of the admin port on all addresses. The other pages stay on "
+                + "loopback. Has no effect if admin.serverAddress is set. The container passes this option."))
+    var remoteProbes = false
 }
 
 /// The cluster that the server is a member of.

@@ -9,7 +9,7 @@ import ZooKeeperServer
 extension Settings {
     /// Reads and checks it; the client port may be that of this server's own entry.
     mutating func readCluster(
-        _ options: ClusterOptions, place: PlaceOptions, clients: ClientOptions, file: ConfigurationFile?
+        _ options: ClusterOptions, clients: ClientOptions, file: ConfigurationFile?
     ) throws(StartFailure) {
         var sources = ClusterSources()
         sources.servers = try servers(options, file)
@@ -19,7 +19,7 @@ extension Settings {
         if sources.servers.count == 1 { sources.isClusterOfOne = isClusterOfOne(sources.servers[0], options, file) }
         if sources.isCluster {
             sources.myidPath = "\(dataDirectory)/myid"
-            sources.myid = try myid(sources.myidPath)
+            sources.myid = try Self.myid(sources.myidPath)
             sources.secret = try secret(options, file)
         }
         if sources.servers.count == 1 {
@@ -41,17 +41,7 @@ extension Settings {
             engine.replica = cluster.ownReplica
             server.serverNumber = Int(cluster.ownReplica.rawValue)
         }
-        let own = sources.ownEntry(in: cluster)
-        var file = file
-        if let port = own?.secureClientPort, server.security.securePort == nil {
-            // The ssl.* keys only count if there is a TLS port, so they are read again with this one.
-            let property = SystemProperty("zookeeper.secureClientPort=\(port)", source: "-D")
-            file = try Settings.read(place.config, properties: place.systemProperties + [property])
-            if let file {
-                server.security = file.server.security
-                warnings += file.warnings.filter { !warnings.contains($0) }
-            }
-        }
+        let own = sources.ownEntry
         if let own {
             try takeSecurePlace(own)
             try takeClientPlace(own, clients, file)
@@ -65,6 +55,21 @@ extension Settings {
         {
             throw StartFailure(.configuration, clash)
         }
+    }
+
+    /// This server's line, which the validation of the TLS settings needs before the cluster can be validated.
+    ///
+    /// If the server's ID is unknown, the first line stands in, so that `readCluster` reports the real cause.
+    static func presumedOwnEntry(
+        _ options: ClusterOptions, place: PlaceOptions, file: ConfigurationFile
+    ) throws(StartFailure) -> ServerEntry? {
+        var sources = ClusterSources()
+        sources.servers = options.servers.isEmpty ? file.servers : try servers(ofCommandLine: options)
+        sources.replicaOption = options.replica
+        if sources.servers.count > 1, let directory = place.dataDir ?? file.dataDirectory {
+            sources.myid = try myid("\(directory)/myid")
+        }
+        return sources.ownEntry ?? sources.servers.first
     }
 
     /// Whether the only configured server is a cluster of one, which `reconfig` can grow, rather than a standalone server.
@@ -109,6 +114,10 @@ extension Settings {
                     file: first.file, line: first.line,
                     text: "the servers of the command line count, and not those here"))
         }
+        return try Self.servers(ofCommandLine: options)
+    }
+
+    private static func servers(ofCommandLine options: ClusterOptions) throws(StartFailure) -> [ServerEntry] {
         var servers: [ServerEntry] = []
         for option in options.servers {
             let parts = option.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
@@ -122,7 +131,7 @@ extension Settings {
         return servers
     }
 
-    private func myid(_ path: String) throws(StartFailure) -> String? {
+    private static func myid(_ path: String) throws(StartFailure) -> String? {
         guard access(path, F_OK) == 0 else { return nil }
         do throws(TextFileError) {
             return try TextFile.read(path)

@@ -24,8 +24,7 @@ struct Settings {
     init(
         place: PlaceOptions, clients: ClientOptions, cluster options: ClusterOptions, isUnsafe: Bool
     ) throws(StartFailure) {
-        let file = try Settings.read(
-            place.config, properties: place.systemProperties, forcesAdminPort: clients.adminPort != nil)
+        let file = try Settings.read(place, options, forcesAdminPort: clients.adminPort != nil)
         guard let directory = place.dataDir ?? file?.dataDirectory else {
             if let path = place.config {
                 throw StartFailure(
@@ -45,7 +44,7 @@ struct Settings {
         self.isUnsafe = isUnsafe
         warnings = file?.warnings ?? []
         try Settings.apply(clients, to: &server)
-        try readCluster(options, place: place, clients: clients, file: file)
+        try readCluster(options, clients: clients, file: file)
         try check(place: place, clients: clients, file: file)
         engine.logDirectory = place.logDir ?? file?.logDirectory
         if let count = file?.snapshotCountKept { engine.snapshotCountKept = count }
@@ -65,7 +64,10 @@ struct Settings {
         server.dataDirectory = dataDirectory
         server.logDirectory = engine.logDirectory ?? dataDirectory
         server.environment = ProcessEnvironment.entries
-        if clients.adminOnClientAddress, file?.namesAdminAddress != true { server.administration?.address = nil }
+        if clients.remoteProbes, file?.namesAdminAddress != true {
+            server.administration?.address = Settings.wildcardAddress
+            server.administration?.servesOnlyProbesRemotely = true
+        }
         try applyPeerSettings(file)
         if let file { try checkDirectories(against: file) }
         do {
@@ -119,30 +121,32 @@ struct Settings {
             let own = settings.members.firstIndex(where: { $0.replica == settings.ownReplica }),
             !settings.members[own].isOnLoopback
         else { return }
-        cluster?.members[own].host = Settings.isDualStack ? "::" : "0.0.0.0"
+        cluster?.members[own].host = Settings.wildcardAddress
     }
 
-    /// Whether a socket on `::` can be opened and accepts IPv4 as well.
-    private static var isDualStack: Bool {
+    /// All addresses: `::` if a socket on it can be opened and accepts IPv4 as well.
+    private static var wildcardAddress: String {
         let onlyIPv6 = try? TextFile.read("/proc/sys/net/ipv6/bindv6only")
-        return onlyIPv6?.hasPrefix("0") == true
+        return onlyIPv6?.hasPrefix("0") == true ? "::" : "0.0.0.0"
     }
 
     /// Nil if there is neither a file nor anything beside it.
-    static func read(
-        _ path: String?, properties: [SystemProperty], forcesAdminPort: Bool = false
+    private static func read(
+        _ place: PlaceOptions, _ cluster: ClusterOptions, forcesAdminPort: Bool
     ) throws(StartFailure) -> ConfigurationFile? {
+        let (path, properties) = (place.config, place.systemProperties)
         guard path != nil || !properties.isEmpty else { return nil }
         let text = try path.map { path throws(StartFailure) in try bytes(path) } ?? []
-        var file = try StartFailure.ofConfiguration { () throws(ConfigurationError) in
-            try ConfigurationFile(
-                parsing: text, file: path ?? "configuration", properties: properties, forcesAdminPort: forcesAdminPort)
-        }
-        if let servers = file.dynamicConfigurationFile {
+        var file = ConfigurationFile(unvalidated: text, file: path ?? "configuration", properties: properties)
+        if let servers = file.dynamicConfigurationFile, !file.hasProblems {
             let text = try bytes(servers)
             try StartFailure.ofConfiguration { () throws(ConfigurationError) in
                 try file.addServers(from: text, file: servers)
             }
+        }
+        let own = try presumedOwnEntry(cluster, place: place, file: file)
+        try StartFailure.ofConfiguration { () throws(ConfigurationError) in
+            try file.validate(forcesAdminPort: forcesAdminPort, ownEntry: own)
         }
         return file
     }

@@ -110,6 +110,7 @@ private final class HTTPConnection: ChannelInboundHandler {
             var question = HTTPQuestion(target: head.uri, authorization: head.headers.first(name: "authorization"))
         else { return end(context, with: .text("this is no path\n", status: 400)) }
         question.client = context.remoteAddress
+        question.isOverLoopback = Self.isLoopback(context.localAddress) && Self.isLoopback(context.remoteAddress)
         // However long the answer takes to be made.
         deadline?.cancel()
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
@@ -131,10 +132,16 @@ private final class HTTPConnection: ChannelInboundHandler {
 
     /// Whether a request that came over loopback is meant for this machine by name.
     private static func names(_ host: String?, _ address: SocketAddress?) -> Bool {
-        guard let own = address?.ipAddress, own.hasPrefix("127.") || own == "::1", let host else { return true }
+        guard isLoopback(address), let host else { return true }
         if host.hasPrefix("[") { return true }
         let name = host.prefix { $0 != ":" }.lowercased()
         return name == "localhost" || name.allSatisfy { $0.isASCII && $0.isNumber || $0 == "." }
+    }
+
+    /// A socket on `::` reports IPv4 addresses with the prefix `::ffff:`.
+    private static func isLoopback(_ address: SocketAddress?) -> Bool {
+        guard let text = address?.ipAddress else { return false }
+        return text == "::1" || text.hasPrefix("127.") || text.hasPrefix("::ffff:127.")
     }
 
     /// All of it must be over by then, however slowly somebody writes or reads; of a file each piece.

@@ -10,6 +10,8 @@ package struct HTTPQuestion: Sendable, Equatable {
     package var authorization: String?
     /// Who asks.
     package var client: SocketAddress?
+    /// Whether both ends have loopback addresses. The source alone proves nothing: sidecar proxies forward from one.
+    package var isOverLoopback = false
 
     /// - Parameter target: as it stands in the request's first line; nil if it is no path, or its escapes make no sense.
     package init?(target: String, authorization: String? = nil) {

@@ -63,7 +63,7 @@ private struct JavaKeyStore {
 
     init(password: String?) { self.password = (password ?? "").utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] } }
 
-    /// The first key and its certificates; or all entries, with an empty block for each key.
+    /// The first key and its certificates; or the first certificate of each entry, which leaves out the issuers of keys.
     func blocks(in bytes: [UInt8], wantsKey: Bool) throws(TLSError) -> [PEMBlock] {
         let body = Array(bytes.dropLast(Self.hashByteCount))
         let seal = Digest.sha1.hash(password + Array("Mighty Aphrodite".utf8) + body)
@@ -90,7 +90,7 @@ private struct JavaKeyStore {
                 chain.append(PEMBlock(label: label, bytes: try field(UInt32.self)))
             }
             if wantsKey, let key { return [PEMBlock(label: PEMBlock.key, bytes: try open(key))] + chain }
-            entries += (isKey ? [PEMBlock(label: PEMBlock.key, bytes: [])] : []) + chain
+            entries += chain.prefix(1)
         }
         return entries
     }

@@ -32,8 +32,8 @@ package final class TLSKeys: Sendable {
             }
         }
         self.settings = settings
-        let trusted = try settings.trust.map { try read($0, wantsKey: false).certificates } ?? []
-        if let store = settings.trust { try trust.add(trusted, of: store.path) }
+        let trusted = try settings.usedTrust.map { try read($0, wantsKey: false).certificates } ?? []
+        if let store = settings.usedTrust { try trust.add(trusted, of: store.path) }
         if let path = settings.revocationPath { try trust.revoke(files[path] ?? [], of: path) }
         let keys = try settings.keys.map { try read($0, wantsKey: true) }
         contexts = try TLSContexts(settings, keys)

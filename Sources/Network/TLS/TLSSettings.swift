@@ -51,8 +51,11 @@ package struct TLSSettings: Equatable, Sendable {
             revocationPath: revoked)
     }
 
+    /// Nil for a port that asks for no certificate, so that a store that it never consults cannot prevent its start.
+    var usedTrust: Store? { clientCertificate == .none ? nil : trust }
+
     var paths: [String] {
-        [keys?.path, keys?.passwordPath, trust?.path, trust?.passwordPath, revocationPath].compactMap { $0 }
+        [keys?.path, keys?.passwordPath, usedTrust?.path, usedTrust?.passwordPath, revocationPath].compactMap { $0 }
     }
 }
 

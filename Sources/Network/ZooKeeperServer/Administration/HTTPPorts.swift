@@ -6,6 +6,11 @@ internal import TLS
 
 /// The admin port and the metrics ports, and the tasks that reload their certificates.
 struct HTTPPorts: Sendable {
+    private static let probePaths = ["/livez", "/readyz", "/commands/ruok"]
+    private static let loopbackOnly =
+        "forbidden: only \(probePaths.joined(separator: ", ")) are served outside loopback; "
+        + "set admin.serverAddress to serve the other pages\n"
+
     private var listeners: [HTTPListener] = []
     private var reloading: [RepeatedTask] = []
 
@@ -34,8 +39,10 @@ struct HTTPPorts: Sendable {
             }
         }
         if let place = configuration.administration {
-            let listener = await listen(at: place, keys: protection.adminKeys) {
-                opening.value.respond(to: $0, on: eventLoop)
+            let listener = await listen(at: place, keys: protection.adminKeys) { question in
+                question.isOverLoopback || !place.servesOnlyProbesRemotely || Self.probePaths.contains(question.path)
+                    ? opening.value.respond(to: question, on: eventLoop)
+                    : eventLoop.makeSucceededFuture(.text(Self.loopbackOnly, status: 403))
             }
             if let listener { listeners.append(listener) }
         }

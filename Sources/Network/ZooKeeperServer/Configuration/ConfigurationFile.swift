@@ -64,27 +64,32 @@ package struct ConfigurationFile: Equatable, Sendable {
     private var entries: [String: SettingValues.Entry] = [:]
     private var lineOfKey: [String: Int] = [:]
 
+    /// Parses and validates a file on its own.
+    ///
     /// - Parameters:
     ///   - bytes: the whole file, in any encoding that editors save it in.
     ///   - file: its name, for messages.
-    ///   - properties: what was given beside it; the file wins, and of these the last.
-    ///   - forcesAdminPort: the command line enables the admin port.
-    package init(
-        parsing bytes: [UInt8], file: String, properties: [SystemProperty] = [], forcesAdminPort: Bool = false
-    ) throws(ConfigurationError) {
-        try self.init(
-            parsing: PropertiesText.characters(of: bytes), file: file, properties: properties,
-            forcesAdminPort: forcesAdminPort)
+    package init(parsing bytes: [UInt8], file: String) throws(ConfigurationError) {
+        try self.init(parsing: PropertiesText.characters(of: bytes), file: file)
     }
 
+    /// Parses and validates a file on its own.
+    ///
     /// - Parameters:
     ///   - text: the whole file.
     ///   - file: its name, for messages.
     ///   - properties: what was given beside it; the file wins, and of these the last.
-    ///   - forcesAdminPort: the command line enables the admin port.
-    package init(parsing text: String, file: String, properties: [SystemProperty] = [], forcesAdminPort: Bool = false)
-        throws(ConfigurationError)
-    {
+    package init(parsing text: String, file: String, properties: [SystemProperty] = []) throws(ConfigurationError) {
+        self.init(unvalidated: text, file: file, properties: properties)
+        try validate(forcesAdminPort: false, ownEntry: nil)
+    }
+
+    /// Parses a file far enough to find this server's `server.N` line. The caller must then call `validate`.
+    package init(unvalidated bytes: [UInt8], file: String, properties: [SystemProperty]) {
+        self.init(unvalidated: PropertiesText.characters(of: bytes), file: file, properties: properties)
+    }
+
+    private init(unvalidated text: String, file: String, properties: [SystemProperty]) {
         self.file = file
         source = file
         for property in properties where property.isOfServer || property.source == "-D" { take(property) }
@@ -97,6 +102,20 @@ package struct ConfigurationFile: Equatable, Sendable {
             take(entry)
         }
         checkTogether()
+    }
+
+    /// Whether `validate` is certain to fail.
+    package var hasProblems: Bool { !problems.isEmpty }
+
+    /// Reads the settings that depend on each other, and reports all problems. Call it once.
+    ///
+    /// - Parameters:
+    ///   - forcesAdminPort: the command line enables the admin port.
+    ///   - ownEntry: this server's line. Its TLS port is the default of `secureClientPort`.
+    package mutating func validate(forcesAdminPort: Bool, ownEntry: ServerEntry?) throws(ConfigurationError) {
+        if let ownEntry, let port = ownEntry.secureClientPort, entries["secureClientPort"]?.value.isEmpty != false {
+            entries["secureClientPort"] = .init(value: "\(port)", file: ownEntry.file, line: ownEntry.line)
+        }
         judgeDeferred(forcesAdminPort: forcesAdminPort)
         if !problems.isEmpty { throw ConfigurationError(problems: problems) }
         // Equal files are equal wherever their keys stood.
@@ -348,7 +367,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         values.finish()
         warnings = (warnings + values.warnings).sorted { $0.line < $1.line }
         problems = (problems + values.problems).sorted { $0.line < $1.line }
-        unsupported = values.unsupported.sorted { $0.line < $1.line }
+        unsupported = (unsupported + values.unsupported).sorted { $0.line < $1.line }
     }
 
     private mutating func checkTogether() {

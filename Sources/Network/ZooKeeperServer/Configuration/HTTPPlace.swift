@@ -9,6 +9,8 @@ package struct HTTPPlace: Sendable, Equatable {
     var tls: TLSSettings?
     /// Whether a port with TLS serves plain HTTP as well.
     var allowsPlain = false
+    /// Whether everything but the health probes is served only over loopback.
+    package var servesOnlyProbesRemotely = false
 
     package init(address: String?, port: Int) {
         self.address = address

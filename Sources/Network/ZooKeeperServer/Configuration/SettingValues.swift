@@ -22,13 +22,16 @@ final class SettingValues {
 
     var keys: [String] { entries.keys.sorted() }
 
+    /// 0 for a system property, and for a key that is not set.
+    func line(of key: String) -> Int { entries[key]?.line ?? 0 }
+
     /// Notes the unsupported settings, and the keys that nothing has read. Call it last.
     func finish() {
         for key in keys {
             guard case .unsupported(let setting) = ConfigurationKey(key), let value = text(key),
                 setting.trigger.matches(value)
             else { continue }
-            let isActive = setting.onlyWith.contains { !["false", "-1"].contains(text($0)?.lowercased() ?? "false") }
+            let isActive = setting.onlyWith.contains(where: isEnabled)
             if !isActive, !setting.onlyWith.isEmpty {
                 warn(key, "has no effect without \(setting.onlyWith.joined(separator: " or ")); the line is ignored")
             } else if setting.isProtection {
@@ -38,6 +41,11 @@ final class SettingValues {
             }
         }
         for key in unread.sorted() { warn(key, "has no effect with this configuration; the line is ignored") }
+    }
+
+    /// A key that nothing has read belongs to a port that is closed, so it enables nothing.
+    private func isEnabled(_ key: String) -> Bool {
+        !unread.contains(key) && !["false", "-1"].contains(text(key)?.lowercased() ?? "false")
     }
 
     // MARK: Values
@@ -93,6 +101,6 @@ final class SettingValues {
     }
 
     private func note(_ key: String, _ text: String) -> ConfigurationNote {
-        ConfigurationNote(file: entries[key]?.file ?? "", line: entries[key]?.line ?? 0, text: text)
+        ConfigurationNote(file: entries[key]?.file ?? "", line: line(of: key), text: text)
     }
 }

@@ -97,10 +97,10 @@ package struct ClusterSources: Equatable, Sendable {
     /// Whether there are other replicas, or may be.
     package var isCluster: Bool { servers.count > (isClusterOfOne ? 0 : 1) }
 
-    /// The entry of this server, once it is known which one that is: that of a server that stands alone is the only one.
-    package func ownEntry(in settings: ClusterSettings?) -> ServerEntry? {
-        guard let settings else { return servers.count == 1 ? servers.first : nil }
-        return servers.first { $0.member.replica == settings.ownReplica }
+    /// This server's entry: the only one, or the one that `--replica` or `myid` names. Nothing is validated.
+    package var ownEntry: ServerEntry? {
+        let number = replicaOption ?? myid.flatMap { Int($0.filter { !$0.isWhitespace }) }
+        return servers.first { servers.count == 1 || Int($0.member.replica.rawValue) == number }
     }
 }
 

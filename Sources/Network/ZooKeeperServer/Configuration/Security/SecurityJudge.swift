@@ -120,7 +120,9 @@ struct SecurityJudge {
                 "is used in addition to SHA-1, so that entries of earlier releases keep matching, and an auth ACL stores "
                     + "both; set aviary.acceptSha1Digests=false if no ACL needs its SHA-1 entry")
         }
-        for key in ["superDigest", "DigestAuthenticationProvider.superDigest"] { takeSuperDigest(key) }
+        // Two names of one setting: as for any key, the file wins over a property, and a later line over an earlier one.
+        let superKeys = ["superDigest", "DigestAuthenticationProvider.superDigest"]
+        for key in superKeys.sorted(by: { values.line(of: $0) < values.line(of: $1) }) { takeSuperDigest(key) }
     }
 
     private mutating func takeSuperDigest(_ key: String) {

@@ -76,7 +76,7 @@ enum HonoredSettings {
         row("admin.enableServer admin.serverPort admin.snapshot.enabled", .deferred),
         row(
             "admin.serverAddress", .deferred,
-            "The default is 127.0.0.1; in the container it is the address of the client port."),
+            "The default is 127.0.0.1. The container also answers health probes on all addresses."),
         row(
             "admin.forceHttps admin.portUnification", .deferred,
             "Uses the `ssl.quorum.*` key store and protocols, as in ZooKeeper, or `aviary.tlsDirectory`."),

@@ -94,7 +94,8 @@ enum UnsupportedSettings {
         row(
             "ssl.quorum.context.supplier.class",
             .init(
-                trigger: .anyValue, onlyWith: peerTLS, isProtection: true, cause: "Java classes cannot be loaded",
+                trigger: .anyValue, onlyWith: peerTLS + ["admin.forceHttps", "admin.portUnification"],
+                isProtection: true, cause: "Java classes cannot be loaded",
                 remedy: "configure a key store and a trust store, and remove the setting")),
         row(
             "ssl.ocsp",
@@ -105,7 +106,7 @@ enum UnsupportedSettings {
         row(
             "ssl.quorum.ocsp",
             .init(
-                trigger: .value("true"), onlyWith: peerTLS, isProtection: true,
+                trigger: .value("true"), onlyWith: peerTLS + ["admin.needClientAuth"], isProtection: true,
                 cause: "OCSP responders are never asked",
                 remedy: "list revoked certificates in ssl.quorum.crl.location, and remove the setting")),
     ]
