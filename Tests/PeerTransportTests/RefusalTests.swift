@@ -32,6 +32,7 @@ struct RefusalTests {
     @Test("garbage is cut off without an answer, and logged once")
     func garbage() async throws {
         try await withPair { first in
+            let start = ContinuousClock.now
             for index in 0..<20 {
                 let raw = try await RawPeer(port: first.port)
                 try await raw.send(index % 2 == 0 ? Array("GET / HTTP/1.1\r\n\r\n".utf8) : [0])
@@ -40,7 +41,9 @@ struct RefusalTests {
             }
             // More, if another test looks for its peer under the port that this one was given.
             try await first.wait("20 refusals") { $0.counters.refused >= 20 }
-            #expect(first.log.count(of: "first bytes") == 1)
+            // On a busy machine this can take longer than the minute for which the message is suppressed.
+            let minuteCount = Int(start.duration(to: .now).components.seconds / 60)
+            #expect((1...1 + minuteCount).contains(first.log.count(of: "first bytes")))
         }
     }
 

@@ -106,14 +106,20 @@ final class ProcessStart {
         defer { replica.disk.observe(nil) }
         let (face, replica, mutant) = (replica.face, replica, world.options.mutant)
         let findsCorruption = replica.base.isCorrupt && world.generator.oneIn(2)
+        // A rebuild after the moment of the power failure never happened.
+        var survivor: (base: ModelZnodeBase, isMissing: Bool)?
+        let closedStore = ClosedModelStore(replica: replica) {
+            if moment.image != nil { survivor = (replica.base, replica.isStoreMissing) }
+        }
         let engine = try ReplicaEngine.open(
             "/data", options: engineOptions(cluster), fileSystem: replica.disk,
             openStore: { _ throws(EngineError) in
                 if findsCorruption, replica.base.isCorrupt { throw EngineError(.damagedStore, "the store is corrupt") }
                 return SimulatedStore(replica.base, replica.disk, mutant: mutant)
-            }, closedStore: ClosedModelStore(replica: replica), observer: replayed, wallClock: { face.wall }, wake: {})
+            }, closedStore: closedStore, observer: replayed, wallClock: { face.wall }, wake: {})
         guard let image = moment.image else { return engine }
         engine.abandon()
+        if let survivor { (replica.base, replica.isStoreMissing) = survivor }
         throw PowerFailure(image: image)
     }
 

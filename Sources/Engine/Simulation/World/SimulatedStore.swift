@@ -77,6 +77,7 @@ package final class SimulatedStore: EngineStore {
 /// The model of a replica's store while it is closed, for the real `StoreRebuild`.
 struct ClosedModelStore: ClosedStore {
     unowned let replica: SimulatedReplica
+    let willReplace: () -> Void
 
     func exists(in directory: DataDirectory) -> Bool { !replica.isStoreMissing }
 
@@ -85,6 +86,7 @@ struct ClosedModelStore: ClosedStore {
     }
 
     func replace(in directory: DataDirectory, with snapshot: SnapshotReader?) throws(MaintenanceFailure) -> FilePath? {
+        willReplace()
         do {
             replica.base = try snapshot.map(ModelSnapshot.read) ?? ModelZnodeBase()
         } catch {
