@@ -47,6 +47,8 @@ final class DuplicateServer {
     }
 
     func end() {
+        // In the middle of a change as few as two servers may vote, and neither can be spared.
+        if world.options.isChanging, !world.isChangeComplete { return world.schedule(.duplicateStops, after: 100_000) }
         world.duplicate = nil
         world.endProcess(of: world.spare)
         guard wasAccepted else { return }

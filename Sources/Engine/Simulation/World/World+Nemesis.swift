@@ -160,7 +160,6 @@ extension World {
     // MARK: The end of all that
 
     func healAll() {
-        duplicate?.end()
         for replica in replicas {
             removeReturned(from: replica)
             replica.isDiskSlow = false

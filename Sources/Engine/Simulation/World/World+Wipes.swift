@@ -66,7 +66,11 @@ extension World {
         atlas.readmitted(replica.id)
     }
 
-    var areAllReadmitted: Bool { replicas.allSatisfy { !$0.isWiped } }
+    /// A replica that was removed in the meantime needs no vote.
+    var areAllReadmitted: Bool {
+        guard let newest = mostAdvancedEngine, duplicate == nil else { return false }
+        return replicas.allSatisfy { !$0.isWiped || wasRemoved($0, by: newest) }
+    }
 
     // MARK: Who sends
 
