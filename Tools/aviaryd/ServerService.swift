@@ -78,8 +78,9 @@ struct ServerService {
         let reason = try await waitForEnd(of: server)
         do {
             try await server.stop()
-        } catch let error as EngineError where reason == nil {
-            throw StartFailure(error)
+        } catch let error as EngineError {
+            // An engine that has stopped by itself repeats its reason here.
+            if reason == nil { throw StartFailure(error) }
         }
         if let reason { throw StartFailure(.disk, "the replica stopped: \(reason)") }
         logger.info("stopped cleanly")
