@@ -1,4 +1,6 @@
+import Consensus
 import CoreTypes
+import ReplicaEngine
 
 /// A second process that runs for a while with a voter's ID and an empty directory.
 ///
@@ -11,6 +13,7 @@ final class DuplicateServer {
     /// Some peer was not connected with the original.
     private var wasOriginalAway: Bool
     private var wasAccepted = false
+    private(set) var isStopped = false
 
     /// Nil if the cluster could not survive the loss of this vote now.
     init?(of original: SimulatedReplica) {
@@ -46,11 +49,18 @@ final class DuplicateServer {
         if !wasOriginalAway { world.fail(.safety, "\(peer) drops the healthy \(original) for a process with its ID") }
     }
 
+    /// In the middle of a change as few as two servers may vote. The operator then waits before destroying a vote.
     func end() {
-        // In the middle of a change as few as two servers may vote, and neither can be spared.
-        if world.options.isChanging, !world.isChangeComplete { return world.schedule(.duplicateStops, after: 100_000) }
+        let mustWait = world.options.isChanging && !world.isChangeComplete
+        let isVoter = world.mostAdvancedEngine?.activeMemberships.contains {
+            $0.voterIndex(of: world.spare.identity) != nil
+        }
+        if !mustWait || isVoter == false {
+            isStopped = true
+            world.endProcess(of: world.spare)
+        }
+        if mustWait { return world.schedule(.duplicateStops, after: 100_000) }
         world.duplicate = nil
-        world.endProcess(of: world.spare)
         guard wasAccepted else { return }
         world.counters.duplicatesAccepted += 1
         world.erase(original)

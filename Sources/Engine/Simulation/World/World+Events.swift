@@ -24,7 +24,7 @@ extension World {
         case .resume(let place, let pause): if replicas[place].pause == pause { resume(replicas[place]) }
         case .restart(let place):
             let process = processes[place]
-            if !process.isRunning, !process.isSpare || duplicate != nil { start(process) }
+            if !process.isRunning, !process.isSpare || duplicate?.isStopped == false { start(process) }
         case .grow: grow()
         case .duplicateStops: duplicate?.end()
         case .tenantActs: tenant?.act()
