@@ -151,16 +151,33 @@ def test_a_second_process_with_the_same_id_is_refused(cluster, tmp_path):
     assert write(three, "/after") == {"after"}
 
 
-def test_the_first_server_with_an_empty_disk_serves_no_second_tree(cluster):
+def test_a_duplicate_that_connects_first_does_not_shut_the_voter_out(tmp_path):
+    with Cluster(tmp_path, 2) as pair:
+        one, two = pair.start()
+        write(one, "/before")
+        two.kill()
+        twin = Replica(tmp_path / "twin", pair, 2, *free_ports(2), observes=False)
+        twin.named = [one, twin]
+        with twin:
+            twin.launch().wait_for_output("peer connected", seconds=30)
+            pair.start(two)
+            assert write(two, "/after") == {"before", "after"}
+            twin.wait_for_output("duplicate server ID 2", seconds=30)
+
+
+@pytest.mark.parametrize("mode", ["standalone", "leader"])
+def test_the_first_server_with_an_empty_disk_serves_no_second_tree(cluster, mode):
     first = grow(cluster)
     first.stop()
+    if mode == "leader":
+        first.settings |= {"standaloneEnabled": "false", "reconfigEnabled": "true"}
     shutil.rmtree(first.data)
     assert "it would serve a second tree" in first.refuse(status=78)
     # With the other servers unreachable it cannot know, until one of them connects.
     for other in cluster.running:
         other.pause()
     first.launch()
-    wait_until(lambda: first.mode == "standalone", 30, "it serves")
+    wait_until(lambda: first.mode == mode, 30, "it serves")
     cluster[2].resume()
     cluster[3].resume()
     assert first.process.wait(30) == 78

@@ -16,6 +16,7 @@ final class Endpoint: PeerTransportDelegate {
     }
 
     var facts: PeerFacts
+    var memberships: [ScheduledMembership] = []
     var events: [Event] = []
     var received: [UInt8: [[UInt8]]] = [:]
     var seen: [PeerFacts] = []

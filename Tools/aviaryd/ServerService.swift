@@ -36,9 +36,8 @@ struct ServerService {
         }
         do {
             if let reason = await watch.awaitContact() { throw StartFailure(.configuration, reason) }
-            // A cluster of one needs the port.
-            if settings.cluster != nil { await watch.stop() }
-            try await serve(on: eventLoop, watch: settings.cluster == nil ? watch : nil)
+            if settings.cluster != nil { await watch.releasePort() }
+            try await serve(on: eventLoop, watch: watch)
         } catch {
             await watch.stop()
             throw error
@@ -74,7 +73,7 @@ struct ServerService {
         } catch is CancellationError {
             return logger.info("stopped before the other servers were there")
         }
-        watch?.contact.whenSuccess { if $0 != nil { server.endWait() } }
+        if let watch { server.endWait(onContactWith: watch) }
         let reason = try await waitForEnd(of: server)
         do {
             try await server.stop()

@@ -96,6 +96,9 @@ package final class ClusterMember {
     /// The peers that are connected now, by rising number.
     package var connectedReplicas: [ReplicaID] { connected.map(\.replica) }
 
+    /// The memberships that govern the current and later slots; empty before bootstrap.
+    package var memberships: [ScheduledMembership] { engine?.scheduledMemberships ?? [] }
+
     /// Whether so many voters are connected, this one counted if it is one, that something can be decided.
     package var isQuorumConnected: Bool {
         let reached = configured.voters.count { voter in
@@ -385,13 +388,4 @@ package protocol PeerNetwork: PeerOutbox {
 
     /// Other servers belong to the cluster now, or are elsewhere.
     func follow(_ addresses: [ReplicaID: PeerAddress])
-}
-
-extension ReplicaIdentity {
-    /// Whether a new connection from this directory replaces an established one with the same server ID.
-    ///
-    /// A newer connection from the same data directory replaces the older one, whose end may not have been noticed. One from
-    /// another directory must wait for that end, which the kernel detects within seconds. Otherwise two processes with the same
-    /// server ID would keep disconnecting each other, and the leader would give the healthy one's vote away.
-    package func replacesConnection(of established: ReplicaIdentity) -> Bool { self == established }
 }

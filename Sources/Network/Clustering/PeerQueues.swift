@@ -14,6 +14,7 @@ import Synchronization
 package final class PeerQueues: PeerNetwork, @unchecked Sendable {
     // Safe: the inbox is under its lock, and what is not constant else is touched by the member's thread alone.
     private let inbox = Mutex(IncomingMessages())
+    private let sharedMemberships = Mutex<[ScheduledMembership]>([])
     private let endpoint: any PeerEndpoint
     private let wake: @Sendable () -> Void
     private var taken = IncomingMessages()
@@ -33,6 +34,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
     /// Looks for peers, for a member that was prepared. Blocks until they can reach this replica.
     package func start(for member: ClusterMember) throws {
         cluster = member.cluster
+        shareMemberships(of: member)
         try endpoint.start(self, as: member.identity, cluster: cluster)
         if !member.addresses.isEmpty { endpoint.follow(member.addresses) }
     }
@@ -59,6 +61,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
             }
         }
         member.followServers()
+        shareMemberships(of: member)
         let wasOverfull = messages.isOverfull
         messages.removeAll()
         swap(&messages, &taken)
@@ -67,6 +70,11 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
             cluster = founded
             endpoint.founded(founded)
         }
+    }
+
+    private func shareMemberships(of member: ClusterMember) {
+        let memberships = member.memberships
+        sharedMemberships.withLock { $0 = memberships }
     }
 
     private func receive(_ body: RawSpan, from peer: ReplicaIdentity, _ member: ClusterMember) {
@@ -104,6 +112,9 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
     package func stop() { endpoint.stop() }
 
     // MARK: The endpoint
+
+    /// `ClusterMember.memberships` as of the last delivery.
+    package var memberships: [ScheduledMembership] { sharedMemberships.withLock { $0 } }
 
     /// - Parameter version: the highest version of commands that the peer's program executes.
     package func connected(

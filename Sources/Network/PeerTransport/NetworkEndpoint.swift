@@ -171,6 +171,8 @@ final class EndpointTransport {
 extension EndpointTransport: PeerTransportDelegate {
     func ownFacts() -> PeerFacts { facts }
 
+    var memberships: [ScheduledMembership] { queues.memberships }
+
     func peerConnected(_ facts: PeerFacts) -> String? {
         connectionCount += 1
         connections[Int(facts.identity.replica.rawValue)] = connectionCount

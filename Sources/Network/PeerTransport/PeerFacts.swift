@@ -19,6 +19,11 @@ package struct PeerFacts: Hashable, Sendable {
         self.voters = voters
         self.versions = versions
     }
+
+    /// False while either replica has not bootstrapped.
+    func belongsToOtherCluster(than own: PeerFacts) -> Bool {
+        cluster != nil && own.cluster != nil && cluster != own.cluster
+    }
 }
 
 /// Little-endian:

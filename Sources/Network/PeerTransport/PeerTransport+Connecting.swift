@@ -187,7 +187,8 @@ extension PeerTransport {
         let facts = delegate.ownFacts()
         invariant(facts.identity.replica == ownReplica, "the facts are those of another replica")
         return Handshake.Terms(
-            facts: facts, secret: connection.certificate == nil ? secret : nil, nonce: nonce)
+            facts: facts, secret: connection.certificate == nil ? secret : nil, nonce: nonce,
+            authenticatesOtherClusters: onOtherCluster != nil)
     }
 
     /// Dials again.

@@ -25,6 +25,8 @@ package final class PeerTransport {
     let options: PeerTransportOptions
     let logger: Logger
     private(set) weak var delegate: (any PeerTransportDelegate)?
+    /// If set, a peer of another cluster that dials this replica is authenticated and reported here before it is refused.
+    package var onOtherCluster: ((PeerFacts) -> Void)?
 
     /// Whoever was named or came; at most one for each number.
     @exclusivity(unchecked) private(set) var peers: [PeerState]
@@ -137,6 +139,7 @@ package final class PeerTransport {
         eventLoop.preconditionInEventLoop()
         isStopped = true
         delegate = nil
+        onOtherCluster = nil
         names?.stop()
         reloading?.cancel()
         reloading = nil
@@ -275,10 +278,14 @@ package final class PeerTransport {
     func welcome(_ connection: PeerConnection, _ facts: PeerFacts) -> String? {
         unproven.removeAll { $0 === connection }
         guard let delegate else { return "the replica stops" }
+        if facts.belongsToOtherCluster(than: delegate.ownFacts()) {
+            onOtherCluster?(facts)
+            return "\(Refusal.otherCluster(facts.identity.replica))"
+        }
         let peer = peer(facts.identity.replica) ?? add(facts.identity.replica)
         if let older = peer.connection {
             if older.phase == .established, let holder = older.facts,
-                !facts.identity.replacesConnection(of: holder.identity)
+                !facts.identity.replacesConnection(of: holder.identity, in: delegate.memberships)
             {
                 return "duplicate server ID \(peer.replica.rawValue): it is in use by the server at \(older.endpoint); "
                     + "stop one of the two, or give it another myid"

@@ -11,6 +11,9 @@ package protocol PeerTransportDelegate: AnyObject {
     /// `PeerTransport/greetAgain()`.
     func ownFacts() -> PeerFacts
 
+    /// Decides which of two connections with the same server ID is kept; see `ReplicaIdentity.replacesConnection`.
+    var memberships: [ScheduledMembership] { get }
+
     /// A peer has proved who it is.
     ///
     /// The transport has checked that it is one of the configured replicas and, when both are founded, of the same

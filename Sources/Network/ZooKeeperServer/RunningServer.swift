@@ -196,6 +196,12 @@ package final class RunningServer: Sendable {
         try await eventLoop.flatSubmit { [server] in server.value.end.futureResult }.get()
     }
 
+    /// Ends the wait when a member of this server's former cluster connects.
+    package func endWait(onContactWith watch: FormerClusterWatch) {
+        watch.contact.whenSuccess { if $0 != nil { self.endWait() } }
+        eventLoop.execute { [opening] in opening.value.peers.map(watch.resume) }
+    }
+
     /// Lets `waitForEnd` return. From any thread.
     package func endWait() {
         eventLoop.execute { [server] in server.value.endWait(nil) }

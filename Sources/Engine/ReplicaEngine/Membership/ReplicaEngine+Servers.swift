@@ -38,6 +38,9 @@ extension ReplicaEngine {
     /// The memberships that govern a slot that is not applied yet, oldest first.
     package var activeMemberships: [Membership] { consensus.memberships.map(\.membership) }
 
+    /// The active memberships with their first slots. Unlike `activeMemberships`, this does not allocate.
+    package var scheduledMemberships: [ScheduledMembership] { consensus.memberships }
+
     /// All members of the newest membership.
     package var members: [Member] { newestMembership.members }
 

@@ -35,7 +35,7 @@ final class SimulatedTransport: PeerNetwork {
     func connected(_ peer: SimulatedReplica) {
         guard peer.transport != nil, peer.id != own.id else { return close(peer) }
         if let older = self[peer.id] {
-            guard peer.identity.replacesConnection(of: older.identity) else {
+            guard peer.identity.replacesConnection(of: older.identity, in: member.memberships) else {
                 world.counters.duplicatesRefused += 1
                 return close(peer)
             }

@@ -19,6 +19,9 @@ struct Handshake {
         var secret: [UInt8]?
         /// 32 random bytes, for one handshake.
         var nonce: [UInt8]
+        /// The acceptor greets a peer of another cluster without a cluster ID, so that the peer goes on to send its proof.
+        /// The owner must refuse that peer afterwards.
+        var authenticatesOtherClusters = false
 
         var ownReplica: ReplicaID { facts.identity.replica }
     }
@@ -39,7 +42,7 @@ struct Handshake {
         case ended
     }
 
-    private let terms: Terms
+    private var terms: Terms
     private let side: Proof.Side
     /// Whom the dialler dialled; none for the acceptor.
     private let target: ReplicaID
@@ -98,6 +101,10 @@ struct Handshake {
     }
 
     private mutating func received(_ greeting: Greeting, _ bytes: RawSpan) -> Outcome {
+        if side == .acceptor, terms.authenticatesOtherClusters, greeting.facts.belongsToOtherCluster(than: terms.facts)
+        {
+            terms.facts.cluster = nil
+        }
         if let refusal = check(greeting) { return refuse(refusal) }
         greetings += bytes.withUnsafeBytes { [UInt8]($0) }
         switch side {
@@ -127,9 +134,7 @@ struct Handshake {
         if replica == terms.ownReplica || !(1...Limits.replicaNumberMax).contains(Int(replica.rawValue)) {
             return .impossibleReplica(replica)
         }
-        if let theirs = greeting.facts.cluster, let own = terms.facts.cluster, theirs != own {
-            return .otherCluster(replica)
-        }
+        if greeting.facts.belongsToOtherCluster(than: terms.facts) { return .otherCluster(replica) }
         return nil
     }
 

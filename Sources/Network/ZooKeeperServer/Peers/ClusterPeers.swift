@@ -92,6 +92,13 @@ final class ClusterPeers {
     /// From now on `onInput` is called when messages were taken in.
     func connect(onInput: @escaping () -> Void) { self.onInput = onInput }
 
+    /// Reports the members of other clusters that dial this server while it is the only voter of its own.
+    func reportOtherClusters(to report: @escaping (PeerFacts) -> Void) {
+        transport?.onOtherCluster = { [member] facts in
+            if member.configured.voters == [member.identity.replica] { report(facts) }
+        }
+    }
+
     func stop() -> EventLoopFuture<Void> {
         giveUp()
         return transport?.stop() ?? eventLoop.makeSucceededVoidFuture()
@@ -146,6 +153,8 @@ extension ClusterPeers: PeerTransportDelegate {
             cluster: member.cluster?.value, identity: member.identity, voters: member.configured.voters,
             versions: .own(commands: ReplicaEngine.commandVersionMax))
     }
+
+    var memberships: [ScheduledMembership] { member.memberships }
 
     func peerConnected(_ facts: PeerFacts) -> String? {
         let refusal = member.peerConnected(

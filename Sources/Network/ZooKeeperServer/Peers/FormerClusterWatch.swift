@@ -54,12 +54,20 @@ package final class FormerClusterWatch: Sendable {
         return try? await result.futureResult.get()
     }
 
-    /// Releases the port.
-    package func stop() async {
+    /// Releases the peer port, which a cluster of one needs for itself.
+    package func releasePort() async {
         try? await contact.eventLoop.flatSubmit { [listener] in
-            listener.value.contact.succeed(nil)
-            return listener.value.transport?.stop() ?? listener.eventLoop.makeSucceededVoidFuture()
+            listener.value.transport?.stop() ?? listener.eventLoop.makeSucceededVoidFuture()
         }.get()
+    }
+
+    /// Continues to watch through the peer port of a cluster of one. Must be called on the event loop.
+    func resume(on peers: ClusterPeers) { peers.reportOtherClusters(to: listener.value.note) }
+
+    /// Ends the watch and releases the port.
+    package func stop() async {
+        await releasePort()
+        try? await contact.eventLoop.submit { [listener] in listener.value.contact.succeed(nil) }.get()
     }
 }
 
@@ -80,15 +88,20 @@ private final class Listener: PeerTransportDelegate {
             voters: [replica], versions: .own(commands: ReplicaEngine.commandVersionMax))
     }
 
+    let memberships: [ScheduledMembership] = []
+
     func peerConnected(_ facts: PeerFacts) -> String? {
-        let own = replica.rawValue
-        if let cluster = facts.cluster {
-            contact.succeed(
-                "the configuration names only server \(own), but server \(facts.identity.replica.rawValue) knows it as a member "
-                    + "of cluster \(cluster) with the voters \(facts.voters.listed), and it would serve a second tree; list all "
-                    + "servers of that cluster in the configuration, and move this data directory aside")
-        }
-        return "the configuration of server \(own) names no other servers"
+        note(facts)
+        return "the configuration of server \(replica.rawValue) names no other servers"
+    }
+
+    /// - Parameter facts: of an authenticated peer that dialled this server.
+    func note(_ facts: PeerFacts) {
+        guard let cluster = facts.cluster else { return }
+        contact.succeed(
+            "the configuration names only server \(replica.rawValue), but server \(facts.identity.replica.rawValue) knows it as a member "
+                + "of cluster \(cluster) with the voters \(facts.voters.listed), and it would serve a second tree; list all "
+                + "servers of that cluster in the configuration, and move this data directory aside")
     }
 
     // No peer is ever welcomed.
