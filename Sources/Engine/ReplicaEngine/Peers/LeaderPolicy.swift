@@ -17,6 +17,9 @@ final class LeaderPolicy {
         /// Other replicas may hold the value without knowing that it is chosen. One of them finds out by leading.
         case corruptValue
         case losesVote
+        /// A leader that is still recovering when its removal takes effect cannot finish: the members withhold later values
+        /// from it, and its heartbeats prevent an election.
+        case hasNoVote
         case preferred(ReplicaID)
 
         /// How long the reason must last, how long to wait between two attempts, and the text for the server log.
@@ -30,6 +33,7 @@ final class LeaderPolicy {
             case .checkpointBehind: (5_000, 5_000, "writes are waiting for a checkpoint")
             case .corruptValue: (5_000, 5_000, "a committed write is corrupt in the transaction log")
             case .losesVote: (0, 1_000, "this server is losing its vote")
+            case .hasNoVote: (500, 1_000, "this server no longer has a vote")
             // Writes pause during each attempt, and two configurations may each prefer the other server.
             case .preferred(let replica): (0, 10_000, "server \(replica.rawValue) is preferred")
             }
@@ -102,6 +106,7 @@ final class LeaderPolicy {
         }
         if engine.consensus.isDamaged(engine.appliedSlot.next) { return .corruptValue }
         if engine.admission.needsSuccessor { return .losesVote }
+        if !engine.consensus.mayVote { return .hasNoVote }
         return preferredLeader(engine).map(Reason.preferred)
     }
 
