@@ -15,7 +15,7 @@ extension ClientConnection {
         case .ahead, .connecting, .closing, .closed: return true
         case .served: break
         }
-        if isPaused || login.isBeingChecked { return true }
+        if lifecycle.isPaused || login.isBeingChecked { return true }
         let outstanding = inPlace(&machine) { $0.outstandingCount }
         if outstanding == 0 { return isBehindInReading }
         return outstanding >= server.configuration.outstandingRequestsPerConnectionMax || server.isCongested
@@ -47,7 +47,7 @@ extension ClientConnection {
 
     /// Takes the requests that waited unread.
     func consumeUnread() {
-        isPaused = false
+        lifecycle.handle(.inputResumed)
         // Taken out, so that nothing that happens on the way sees a buffer in use.
         var bytes = unread
         unread = ByteBuffer()
@@ -61,8 +61,8 @@ extension ClientConnection {
             }
             unread = bytes
         }
-        guard !isPaused else { return }
-        if hasInputEnded, machine.phase == .served { context?.close(promise: nil) }
+        guard !lifecycle.isPaused else { return }
+        if lifecycle.state == .halfClosed, machine.phase == .served { context?.close(promise: nil) }
         resumeReading()
     }
 
@@ -77,7 +77,7 @@ extension ClientConnection {
     private func takeFrames(_ bytes: RawSpan) -> Int {
         var offset = 0
         var hasTaken = false
-        if !isRecognised {
+        if lifecycle.state == .identifying {
             guard bytes.byteCount >= FrameLength.byteCount else { return 0 }
             switch recognise(bytes) {
             case .frames: break
@@ -96,7 +96,7 @@ extension ClientConnection {
                 let hasMuchToSend = isBehind || output.count >= Self.outputByteCountPause
                 let hasManyWaiting = kept.count >= Self.keptCountPause || kept.byteCount >= Self.keptByteCountPause
                 guard hasMuchToSend || hasManyWaiting || login.isBeingChecked else { break }
-                isPaused = true
+                lifecycle.handle(.inputPaused)
                 return offset
             case .ahead, .connecting: return offset
             case .closing, .closed: return bytes.byteCount

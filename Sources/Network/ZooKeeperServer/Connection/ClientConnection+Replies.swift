@@ -77,10 +77,7 @@ extension ClientConnection {
 
     /// All results and events of a slot are delivered: executes the reads that waited for that.
     func resume() {
-        if isToBegin {
-            isToBegin = false
-            consumeUnread()
-        }
+        if lifecycle.state == .starting { consumeUnread() }
         proceed()
     }
 
@@ -145,7 +142,7 @@ extension ClientConnection {
                 invariantBroken("a request that still waits was named ready", #fileID, #line)
             }
         }
-        if isPaused { server.noteInput(of: self) }
+        if lifecycle.isPaused { server.noteInput(of: self) }
         if isReadHeld { resumeReading() }
     }
 
@@ -157,7 +154,7 @@ extension ClientConnection {
             answer(
                 connect: machine.connected(
                     session: event.session, timeoutMilliseconds: event.timeoutMilliseconds))
-            isToBegin = true
+            lifecycle.handle(.sessionEstablished)
             server.resuming.append(self)
         case .refused:
             guard machine.phase == .connecting else { return }

@@ -32,6 +32,7 @@ final class ClientConnection: ChannelDuplexHandler {
     let encodedIdentities: ByteBuilder
     @exclusivity(unchecked) var login: LoginState
     @exclusivity(unchecked) var machine = ConnectionStateMachine()
+    @exclusivity(unchecked) var lifecycle = ConnectionLifecycle()
     /// The name under which this connection holds its session; none before the first frame.
     @exclusivity(unchecked) var attachment = AttachmentID.none
     @exclusivity(unchecked) var statistics = ConnectionStatistics()
@@ -61,8 +62,6 @@ final class ClientConnection: ChannelDuplexHandler {
     var pendingSyncCount = 0
     /// The engine's batch that took this connection's last command or barrier.
     @exclusivity(unchecked) var lastBatchNumber: UInt64 = 0
-    /// The session is there, and requests that came right behind the first frame have not been looked at yet.
-    var isToBegin = false
     /// The connection is in the server's list of those that have something to write, or are to end, at the end of the turn; or
     /// it is being read from, and sees to that itself.
     @exclusivity(unchecked) var isMarked = false
@@ -72,15 +71,6 @@ final class ClientConnection: ChannelDuplexHandler {
     @exclusivity(unchecked) var isReadHeld = false
     /// Of answers since the client had last taken everything, or nearly.
     @exclusivity(unchecked) var answerByteCount = 0
-    /// Whole requests wait in `unread`: for the client to take its answers, or for writes that others wait for already.
-    @exclusivity(unchecked) var isPaused = false
-    /// The client sends no more, and what it sent is not all taken yet.
-    var hasInputEnded = false
-    /// It was answered in text, and may have sent more than was read: a newline behind a four-letter word.
-    var isAnsweredInText = false
-    /// The answer was the last thing that it gets, and its own end is waited for.
-    private var isLingering = false
-    private var hasBegunToEnd = false
     private var endTimer: Scheduled<Void>?
     /// It asked what a server can do beyond ZooKeeper's protocol, and was told.
     var isOfKeeperClient = false
@@ -88,8 +78,6 @@ final class ClientConnection: ChannelDuplexHandler {
     @exclusivity(unchecked) var readsAreLinearizable = false
     /// Nothing leaves for now: an answer to `reconfig` is among it.
     @exclusivity(unchecked) var isOutputHeld = false
-    /// False until the first four bytes were looked at.
-    @exclusivity(unchecked) var isRecognised = false
 
     init(server: ZooKeeperServer, address: SocketAddress?, now: Int64) {
         self.server = server
@@ -153,14 +141,14 @@ final class ClientConnection: ChannelDuplexHandler {
 
     /// The channel wants to read on. It waits while as many requests are under way as may be.
     func read(context: ChannelHandlerContext) {
-        if mustWait, !isAnsweredInText { isReadHeld = true } else { context.read() }
+        if mustWait, !lifecycle.discardsInput { isReadHeld = true } else { context.read() }
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         guard context.channel.isWritable else { return }
         answerByteCount = output.count
         // Not here: the bytes that the channel is taking may still be in use.
-        if isPaused { server.noteInput(of: self) }
+        if lifecycle.isPaused { server.noteInput(of: self) }
         // Whoever takes its answers lives, though what it says may wait unread.
         server.heard(from: machine.session, attachment)
         resumeReading()
@@ -171,9 +159,9 @@ final class ClientConnection: ChannelDuplexHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if let event = event as? TLSEvent { return take(event) }
         guard case .inputClosed? = event as? ChannelEvent else { return context.fireUserInboundEventTriggered(event) }
-        if isPaused {
-            hasInputEnded = true
-        } else if machine.phase != .closing || isLingering {
+        if lifecycle.isPaused {
+            lifecycle.handle(.inputClosed)
+        } else if machine.phase != .closing || lifecycle.state == .lingering {
             context.close(promise: nil)
         }
     }
@@ -217,22 +205,20 @@ final class ClientConnection: ChannelDuplexHandler {
 
     /// Closes the channel behind the last reply.
     func endChannel(_ context: ChannelHandlerContext) {
-        if hasBegunToEnd { return }
-        hasBegunToEnd = true
+        guard lifecycle.handle(.lastResponseQueued) else { return }
         if login.isInHandshake { return context.close(promise: nil) }
         endTimer = context.eventLoop.assumeIsolated().scheduleTask(in: Self.patienceWithReader) {
             context.close(promise: nil)
         }
         // Behind all that was written before.
         context.writeAndFlush(wrapOutboundOut(ByteBuffer())).assumeIsolated().whenComplete { _ in
-            if self.isAnsweredInText { self.linger() } else { context.close(promise: nil) }
+            if self.lifecycle.handle(.lastResponseWritten) { self.linger() } else { context.close(promise: nil) }
         }
     }
 
     /// Bytes that nobody has read would make the system throw the answer away: so the client closes first, if it does soon.
     private func linger() {
         guard let context else { return }
-        isLingering = true
         context.close(mode: .output, promise: nil)
         // With TLS that is the end, if the client has said farewell already.
         guard self.context != nil else { return }
@@ -251,6 +237,7 @@ final class ClientConnection: ChannelDuplexHandler {
         endTimer?.cancel()
         // Requests that came together with the end still count: one of them may close the session.
         if hasInput { consumeUnread() }
+        lifecycle.handle(.channelClosed)
         machine.closed()
         kept.removeAll()
         unread = ByteBuffer()

@@ -70,14 +70,16 @@ extension ClientConnection {
         let word = bytes.integer(bigEndianAt: 0, UInt32.self)
         switch FirstBytes(word, frameByteCountMax: server.configuration.frameByteCountMax) {
         case .frame:
-            isRecognised = true
+            lifecycle.handle(.framesDetected)
             return .frames
         case .perhapsHTTP:
             guard bytes.byteCount >= 8 else { return .needsMore }
-            isRecognised = true
             let eight = bytes.integer(bigEndianAt: 0, UInt64.self)
             // Other letters are taken as the length of a frame, which is beyond any limit.
-            guard FirstBytes.isHTTP(eight) else { return .frames }
+            guard FirstBytes.isHTTP(eight) else {
+                lifecycle.handle(.framesDetected)
+                return .frames
+            }
             server.noteForeign(self, protocolName: "HTTP")
             answer(text: ClientConnection.answerToHTTP)
         case .word(let word):
@@ -89,7 +91,6 @@ extension ClientConnection {
             for byte in ClientConnection.answerToTLS { output.append(bigEndian: byte) }
             finish()
         }
-        isRecognised = true
         return .answered
     }
 
@@ -99,7 +100,7 @@ extension ClientConnection {
     }
 
     private func finish() {
-        isAnsweredInText = true
+        lifecycle.handle(.textAnswered)
         machine.close()
         server.mark(self)
     }
