@@ -21,9 +21,9 @@ def server(tmp_path):
 
 
 def test_an_unsupported_setting_stops_only_the_first_start(server):
-    unsupported = ["-Dzookeeper.skipACL=yes", "-Dreadonlymode.enabled=true"]
+    unsupported = ["-Dzookeeper.skipACL=yes", "-Dzookeeper.oraclePath=/oracle"]
     said = server.refuse(unsupported, status=CONFIGURATION_IS_WRONG)
-    assert "skipACL=yes is not supported" in said and "readonlymode.enabled=true is not supported" in said
+    assert "skipACL=yes is not supported" in said and "oraclePath=/oracle is not supported" in said
     assert not server.data.exists()
     with Wire(server.start().port) as wire:
         wire.connect()

@@ -53,7 +53,7 @@ struct ZooKeeperSettingTests {
     @Test(
         "an unsupported value is reported, in the file or as a property",
         arguments: [
-            "skipACL=yes", "readonlymode.enabled=True", "group.1=1:2", "weight.1=2", "oraclePath=/oracle",
+            "skipACL=yes", "group.1=1:2", "weight.1=2", "oraclePath=/oracle",
             "authProvider.2=com.example.TokenAuthenticationProvider", "admin.commandURL=/admin",
             "DigestAuthenticationProvider.digestAlg=RipeMD160",
         ])
@@ -78,8 +78,9 @@ struct ZooKeeperSettingTests {
     @Test("properties without ZooKeeper's prefix count, and the file overrides them")
     func properties() throws {
         let flags = "-Dreadonlymode.enabled=true -Dznode.container.maxNeverUsedIntervalMs=1"
-        #expect(try read("", flags: flags).unsupported.count == 2)
-        #expect(try read("readonlymode.enabled=false", flags: flags).unsupported.count == 1)
+        #expect(try read("", flags: flags).unsupported.count == 1)
+        #expect(try read("", flags: flags).server.allowsReadOnlyMode)
+        #expect(try read("readonlymode.enabled=false", flags: flags).server.allowsReadOnlyMode == false)
     }
 
     @Test("hierarchical quorums are found in the dynamic file")

@@ -53,6 +53,22 @@ struct ConnectionStateMachineTests {
         #expect(again.connected(session: session, timeoutMilliseconds: 5_000).password == known)
     }
 
+    @Test("a read-only session executes local reads, and refuses every request that needs a quorum")
+    func readOnlySession() {
+        var machine = ConnectionStateMachine()
+        _ = connect(&machine, ConnectRequest(timeoutMilliseconds: 5_000, isReadOnlyAllowed: true))
+        let response = machine.connected(session: session, timeoutMilliseconds: 5_000, isReadOnly: true)
+        #expect(response.isReadOnly == true)
+        #expect(request(&machine, 1, .getData) == .execute)
+        for operation in [OpCode.setData, .multi, .reconfig, .removeRecursive, .sync] {
+            #expect(request(&machine, 2, operation) == .fail(.notReadOnly))
+        }
+        machine.readsAreLinearizable = true
+        #expect(request(&machine, 3, .getData) == .fail(.notReadOnly))
+        #expect(request(&machine, 4, .closeSession) == .fail(.ok))
+        #expect(machine.isFinished)
+    }
+
     @Test("a client that has seen more than this replica gets no answer")
     func behind() {
         var machine = ConnectionStateMachine()

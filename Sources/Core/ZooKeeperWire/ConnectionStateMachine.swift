@@ -77,6 +77,8 @@ package struct ConnectionStateMachine {
     package private(set) var password = SessionPassword.zero
     /// Whether the client's first frame had the read-only flag, and so the answer must have it.
     private var hasReadOnlyFlag = false
+    /// Whether the session is served without a quorum. Requests that need one fail with `notReadOnly`.
+    package private(set) var isReadOnly = false
     /// Whether a read of znodes sees everything that was acknowledged anywhere before it came.
     package var readsAreLinearizable = false
     /// Whether everything that waits is such a read.
@@ -126,20 +128,23 @@ package struct ConnectionStateMachine {
     }
 
     /// The session was opened or attached at apply: from here on requests are taken.
-    package mutating func connected(session: SessionID, timeoutMilliseconds: UInt32) -> ConnectResponse {
+    package mutating func connected(
+        session: SessionID, timeoutMilliseconds: UInt32, isReadOnly: Bool = false
+    ) -> ConnectResponse {
         invariant(phase == .connecting, "a session in phase \(phase)")
         phase = .served
         self.session = session
+        self.isReadOnly = isReadOnly
         self.timeoutMilliseconds = timeoutMilliseconds
         return ConnectResponse(
             timeoutMilliseconds: Int32(clamping: timeoutMilliseconds), session: session, password: password,
-            isReadOnly: hasReadOnlyFlag ? false : nil)
+            isReadOnly: hasReadOnlyFlag ? isReadOnly : nil)
     }
 
     /// The session does not exist, or the password is not its own.
-    package mutating func refused() -> ConnectResponse {
+    package mutating func refused(isReadOnly: Bool = false) -> ConnectResponse {
         phase = .closing
-        return .refused(isReadOnly: hasReadOnlyFlag ? false : nil)
+        return .refused(isReadOnly: hasReadOnlyFlag ? isReadOnly : nil)
     }
 
     // MARK: Requests
@@ -152,6 +157,7 @@ package struct ConnectionStateMachine {
         guard phase == .served else { return .ignore }
         switch RequestKind(header.operation) {
         case .write:
+            if isReadOnly { return fail(header, with: .notReadOnly, at: now) }
             return submit(header, at: now)
         case .local:
             if readsAreLinearizable, header.operation.readsZnodes { return setBarrier(header, at: now) }
@@ -162,6 +168,7 @@ package struct ConnectionStateMachine {
             return setBarrier(header, at: now)
         case .closeSession:
             phase = .closing
+            if isReadOnly { return fail(header, with: .ok, at: now) }
             return submit(header, at: now)
         case .unknown, .auth:
             return refuse(header, with: .unimplemented, at: now)
@@ -258,6 +265,7 @@ package struct ConnectionStateMachine {
     /// A sync waits for everything that was submitted at this replica; a read for what is known to be chosen, and for what its
     /// own connection submitted.
     private mutating func setBarrier(_ header: RequestHeader, at now: Int64) -> RequestAction {
+        if isReadOnly { return fail(header, with: .notReadOnly, at: now) }
         var followsReads = queue.isEmpty
         if onlyReadsWait, case .barrier? = queue.last?.awaits { followsReads = true }
         onlyReadsWait = followsReads && header.operation != .sync

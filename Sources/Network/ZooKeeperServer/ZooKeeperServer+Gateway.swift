@@ -58,6 +58,7 @@ extension ZooKeeperServer: ClientGateway {
     package func batchEnded() {
         noteCongestion()
         judgeHeld()
+        readOnlyMode?.reviewSessions(self)
         writeOutput()
     }
 

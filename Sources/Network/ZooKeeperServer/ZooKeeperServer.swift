@@ -25,6 +25,8 @@ package final class ZooKeeperServer {
     var clientLoops: ClientLoops?
     let authenticator: Authenticator
     let doorkeeper: Doorkeeper
+    /// Nil on a standalone server, and without `readonlymode.enabled`.
+    let readOnlyMode: ReadOnlyMode?
     /// Nil unless the root is to be closed, and is not known to be.
     private(set) var rootClosing: RootClosing?
     let timeoutBounds: ClosedRange<Int>
@@ -106,6 +108,7 @@ package final class ZooKeeperServer {
         now = Int64(NIODeadline.now().uptimeNanoseconds)
         startedAt = now
         end = eventLoop.makePromise()
+        readOnlyMode = configuration.allowsReadOnlyMode && engine.isClustered ? ReadOnlyMode(engine) : nil
         doorkeeper = Doorkeeper(configuration.security, protection, eventLoop: eventLoop)
         doorkeeper.start(self)
         engine.register(self)
@@ -252,12 +255,14 @@ package final class ZooKeeperServer {
     func tick() {
         asOneTurn {
             engine.tick(now: Tick(rawValue: UInt64(now / 1_000_000)))
+            readOnlyMode?.update(self)
             guard now >= connectionCheckAt else { return }
             connectionCheckAt = now + Self.connectionCheckNanoseconds
             activity.note(statistics, at: now)
             doorkeeper.passTime(self)
             closeRoot()
             endLateConnections()
+            readOnlyMode?.reviewSessions(self)
             readiness.note(outage, at: now, to: logger)
             writeNotices()
         }
@@ -280,7 +285,7 @@ package final class ZooKeeperServer {
         sendAllAwayIfLeftOut()
         let unconfirmed = engine.unconfirmedMilliseconds ?? 0
         let refusal = sessionRefusal
-        for connection in connections.all {
+        for connection in connections.all where !connection.machine.isReadOnly {
             if connection.machine.session == .none {
                 if let refusal, connection.machine.phase == .connecting {
                     sendAway(connection, refusal)
@@ -351,7 +356,7 @@ package final class ZooKeeperServer {
         return false
     }
 
-    private func name(_ connection: ClientConnection) {
+    func name(_ connection: ClientConnection) {
         connection.attachment = engine.makeAttachment(for: self)
         connectionByAttachment[connection.attachment] = connection
     }

@@ -50,12 +50,16 @@ final class Sessions {
 
     // MARK: Opening and attaching
 
+    func takeID() -> SessionID {
+        defer { nextNumber += 1 }
+        return SessionID(rawValue: nextNumber)
+    }
+
     func open(
         _ attachment: AttachmentID, timeoutMilliseconds timeout: UInt32, password: SessionPassword, isHidden: Bool,
         _ engine: ReplicaEngine
     ) -> SubmitResult {
-        let session = SessionID(rawValue: nextNumber)
-        nextNumber += 1
+        let session = takeID()
         let body = OpenSessionBody(
             replica: engine.options.replica, timeoutMilliseconds: timeout, password: password, isHidden: isHidden)
         let result = engine.submitInternal(.openSession, session: session, attachment: attachment) {

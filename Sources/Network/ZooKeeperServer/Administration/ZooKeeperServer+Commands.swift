@@ -21,7 +21,7 @@ extension ZooKeeperServer {
         case .monitor:
             return figures().map { ($0.key, Self.value($0.value)) }
                 + quotaFigures().map { ("\($0.namespace)_\($0.key)", .signed($0.value)) }
-        case .isReadOnly: return [("read_only", .flag(false))]
+        case .isReadOnly: return [("read_only", .flag(isReadOnly))]
         case .dirs:
             let replica = replicaSummary()
             return [
@@ -123,14 +123,14 @@ extension ZooKeeperServer {
         let replica = replicaSummary()
         let latency = statistics.latency
         return [
-            ("version", .text(ServerConfiguration.versionLine)), ("read_only", .flag(false)),
+            ("version", .text(ServerConfiguration.versionLine)), ("read_only", .flag(isReadOnly)),
             (
                 "server_stats",
                 .object([
                     ("packets_sent", .number(statistics.sent)), ("packets_received", .number(statistics.received)),
                     ("data_dir_size", .signed(Int64(replica.storeByteCount))),
                     ("log_dir_size", .signed(Int64(replica.logByteCount))),
-                    ("server_state", .text(mode.rawValue)), ("last_processed_zxid", .number(replica.zxid)),
+                    ("server_state", .text(serverState)), ("last_processed_zxid", .number(replica.zxid)),
                     ("outstanding_requests", .signed(Int64(outstandingCount))),
                     ("avg_latency", Self.value(latency.meanMilliseconds)),
                     ("max_latency", .signed(latency.maxMilliseconds)),

@@ -31,7 +31,7 @@ extension ZooKeeperServer {
     private var title: String {
         guard engine.isClustered else { return "Aviary, a server that stands alone" }
         let place = "Aviary, server \(configuration.serverNumber) of \(engine.members.count)"
-        return mode == .leader ? "\(place), which leads" : "\(place), \(mode.rawValue)"
+        return mode == .leader ? "\(place), which leads" : "\(place), \(serverState)"
     }
 
     private func addServers(to page: inout Page) {

@@ -362,6 +362,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         if server.security.auditPath != nil { server.isAudited = true }
         server.administration = HTTPJudge(values: values).adminPort(isForced: forcesAdminPort)
         server.metrics = HTTPJudge(values: values).metricsPorts()
+        server.allowsReadOnlyMode = values.flag("readonlymode.enabled")
         server.givesSnapshots = values.flag("admin.snapshot.enabled", default: true)
         namesAdminAddress = values.text("admin.serverAddress") != nil
         values.finish()

@@ -57,6 +57,8 @@ package struct ServerConfiguration: Sendable, Equatable {
     package var givesSnapshots = true
     /// Whether a read sees everything that was acknowledged anywhere before; a session may say otherwise.
     package var readsAreLinearizable = false
+    /// `readonlymode.enabled`: whether a server without a quorum serves read-only clients.
+    package var allowsReadOnlyMode = false
     /// Whether `reconfig` is answered.
     package var isReconfigurable = false
     /// How many voters `reconfig` must leave.

@@ -125,7 +125,10 @@ extension ClientConnection {
             offset = start + count
             take(frame: bytes.extracting(start..<offset))
         }
-        if hasTaken { server.heard(from: machine.session, attachment) }
+        if hasTaken {
+            server.heard(from: machine.session, attachment)
+            lastContactAt = server.now
+        }
         return offset
     }
 
@@ -280,6 +283,8 @@ extension ClientConnection {
             connect: request, newPassword: SessionPassword(using: &random), appliedZxid: engine.appliedWireZxid,
             isClustered: engine.isClustered, timeoutBounds: server.timeoutBounds)
         switch action {
+        case .open(let timeout) where server.isReadOnly, .attach(_, _, let timeout) where server.isReadOnly:
+            server.connectReadOnly(self, request, timeoutMilliseconds: timeout)
         case .open(let timeout):
             server.open(self, password: machine.password, timeoutMilliseconds: timeout)
         case .attach(let session, let password, let timeout):

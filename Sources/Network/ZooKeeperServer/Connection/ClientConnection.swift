@@ -40,6 +40,8 @@ final class ClientConnection: ChannelDuplexHandler {
     var listIndex = 0
     /// When it was accepted, in nanoseconds of the monotonic clock.
     let acceptedAt: Int64
+    /// When the client last sent a request or read its responses, on the same clock. Read-only sessions expire by it.
+    @exclusivity(unchecked) var lastContactAt: Int64 = 0
 
     var context: ChannelHandlerContext?
     /// The channel was given something to write, and may still have it.
@@ -151,6 +153,7 @@ final class ClientConnection: ChannelDuplexHandler {
         if lifecycle.isPaused { server.noteInput(of: self) }
         // Whoever takes its answers lives, though what it says may wait unread.
         server.heard(from: machine.session, attachment)
+        lastContactAt = server.now
         resumeReading()
     }
 

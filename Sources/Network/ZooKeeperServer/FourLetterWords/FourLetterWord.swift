@@ -41,6 +41,9 @@ extension FourLetterWord {
 
     /// ZooKeeper's words for a word that needs a serving replica.
     static let notServing = "This ZooKeeper instance is not currently serving requests\n"
+
+    /// ZooKeeper's response to `isro` from a server that accepts no sessions.
+    static let neitherReadOnlyNorWritable = "null"
 }
 
 /// Which four-letter words are answered (`4lw.commands.whitelist`).

@@ -44,7 +44,8 @@ extension ZooKeeperServer {
         let replica = replicaSummary()
         var pairs: [(key: String, value: String)] = [
             ("version", ServerConfiguration.versionLine),
-            ("server_state", mode.rawValue),
+            ("server_state", serverState),
+            ("read_only", isReadOnly ? "1" : "0"),
             ("avg_latency", statistics.latency.meanMilliseconds),
             ("min_latency", "\(statistics.latency.minMilliseconds)"),
             ("max_latency", "\(statistics.latency.maxMilliseconds)"),
@@ -62,7 +63,7 @@ extension ZooKeeperServer {
             ("open_file_descriptor_count", "\(DescriptorLimit.openCount)"),
             ("max_file_descriptor_count", "\(DescriptorLimit.countMax)"),
             ("global_sessions", "\(replica.sessionCount)"),
-            ("local_sessions", "0"),
+            ("local_sessions", "\(readOnlySessionCount)"),
             ("uptime", "\((now - startedAt) / 1_000_000)"),
             ("bytes_received_count", "\(statistics.receivedByteCount)"),
             ("response_bytes", "\(statistics.sentByteCount)"),

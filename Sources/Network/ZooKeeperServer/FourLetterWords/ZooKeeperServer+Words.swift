@@ -12,13 +12,13 @@ extension ZooKeeperServer {
         switch word {
         case .ruok, .envi: return configuration.answerWithoutReplica(to: word)
         case .conf: return configuration.answerWithoutReplica(to: word) + ensembleConfiguration()
-        case .srvr: return "Zookeeper version: \(ServerConfiguration.versionLine)\n" + serverStatistics()
+        case .srvr: return heading + serverStatistics()
         case .stat: return stat()
         case .mntr: return monitor()
         case .cons:
             return connections.all.map { $0.longDescription(now: now, wallClock: WallClock.now.rawValue) + "\n" }
                 .joined() + "\n"
-        case .isro: return "rw"
+        case .isro: return readOnlyStatus
         case .dirs:
             let replica = replicaSummary()
             return "datadir_size: \(replica.storeByteCount)\nlogdir_size: \(replica.logByteCount)\n"
@@ -66,14 +66,16 @@ extension ZooKeeperServer {
             Connections: \(connections.count)
             Outstanding: \(outstandingCount)
             Zxid: \(hexadecimal(replica.zxid))
-            Mode: \(mode.rawValue)
+            Mode: \(serverState)
             Node count: \(replica.znodeCount)
 
             """
     }
 
+    private var heading: String { "Zookeeper version: \(ServerConfiguration.versionLine)\n\(readOnlyBanner)" }
+
     private func stat() -> String {
-        "Zookeeper version: \(ServerConfiguration.versionLine)\nClients:\n"
+        "\(heading)Clients:\n"
             + connections.all.map { " \($0.shortDescription)\n" }.joined() + "\n" + serverStatistics()
     }
 }
@@ -91,7 +93,8 @@ extension ServerConfiguration {
         case .ruok: return "imok"
         case .conf: return configurationText
         case .envi: return environmentText
-        case .srvr, .stat, .mntr, .cons, .isro, .dirs, .wchs, .wchc, .wchp, .dump, .crst, .srst:
+        case .isro: return FourLetterWord.neitherReadOnlyNorWritable
+        case .srvr, .stat, .mntr, .cons, .dirs, .wchs, .wchc, .wchp, .dump, .crst, .srst:
             return FourLetterWord.notServing
         }
     }

@@ -24,6 +24,7 @@ enum HonoredSettings {
         row("dynamicConfigFile", .dynamicConfiguration),
         row("reconfigEnabled", .reconfiguration),
         row("standaloneEnabled", .standalone),
+        row("readonlymode.enabled", .deferred, "Does not need `localSessionsEnabled`."),
         row(
             "quorumListenOnAllIPs", .peerWildcard,
             "A server whose own host is a loopback address keeps listening on that address."),

@@ -32,7 +32,8 @@ enum IgnoredSettings {
                 + "sslQuorum"),
         row(
             "localSessionsEnabled localSessionsUpgradingEnabled",
-            "every session is global, so it can do everything that a local session can"),
+            "read-only mode always uses local sessions; all other sessions are global, and can do everything that a "
+                + "local session can"),
         row(
             "db.autocreate",
             "a server with an empty data directory never votes in an existing cluster before it has caught up"),

@@ -9,12 +9,6 @@ enum UnsupportedSettings {
                     "remove the setting, and let clients that need full access, for example for reconfig, log in as "
                     + "the superuser of DigestAuthenticationProvider.superDigest")),
         row(
-            "readonlymode.enabled",
-            .init(
-                trigger: .value("true"),
-                cause: "there is no read-only mode, so clients cannot open a session on a server without a quorum",
-                remedy: "remove the setting")),
-        row(
             "group.* weight.*",
             .init(
                 trigger: .anyValue, cause: "a quorum is always a majority of the voters, each with one vote",

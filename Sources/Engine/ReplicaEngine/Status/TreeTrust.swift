@@ -1,0 +1,31 @@
+internal import Consensus
+internal import CoreTypes
+internal import DurableLog
+
+/// Decides whether clients may read this replica's tree while no quorum can confirm it.
+///
+/// Such a tree may be stale. It must be intact, and must not be a new or rebuilt copy that is still being filled, because
+/// clients would take the missing znodes for deleted.
+package struct TreeTrust {
+    /// The last slot that the transaction log showed to be chosen at startup. A rebuilt store can be older.
+    private let recoveredSlot: Slot
+
+    /// Call it before the engine has received any message.
+    package init(_ engine: ReplicaEngine) {
+        recoveredSlot = max(engine.chosenSlot.next, engine.log.firstRetainedSlot).previous
+    }
+
+    /// Why the tree must not be served; nil if it may be.
+    package func doubt(_ engine: ReplicaEngine) -> String? {
+        if engine.stopReason != nil { return "the replica has stopped" }
+        if engine.isLeftOut { return "this server is not a member of the cluster" }
+        if engine.isInstalling { return "the store must be replaced with another server's snapshot" }
+        if engine.digests.isDisputed { return "the tree differs from another voter's" }
+        // It has been up to date since the process started.
+        if engine.freshness.tick != nil { return nil }
+        if engine.appliedSlot == .none { return "the tree is empty" }
+        if engine.appliedSlot < recoveredSlot { return "the store lacks writes that only other servers can supply" }
+        // A directory gets its vote only after it has caught up. Nothing on disk proves that for an observer.
+        return engine.consensus.mayVote ? nil : "this server has no vote, and has not caught up since it started"
+    }
+}

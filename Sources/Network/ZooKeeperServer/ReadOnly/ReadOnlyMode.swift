@@ -1,0 +1,80 @@
+import CoreTypes
+import Logging
+import ReplicaEngine
+import ZooKeeperWire
+
+/// ZooKeeper's read-only mode: a server without a quorum serves its local tree to clients that accept stale data.
+///
+/// Invariant: while the mode is active, every session on this server is read-only; otherwise none is. Each change of the
+/// mode therefore disconnects all clients.
+///
+/// A read-only session is only state of its connection. Nothing is logged or replicated for it, and the limits on
+/// connections bound its resources.
+///
+/// Thread: the server's event loop.
+final class ReadOnlyMode {
+    private let trust: TreeTrust
+    private var isActive = false
+    /// When the server lost its quorum, in nanoseconds of the monotonic clock.
+    private var quorumLostAt: Int64?
+    /// The last logged reason for not serving during this loss of quorum.
+    private var loggedDoubt: String?
+
+    /// Longer than an election, so that a failover disconnects no client. Peers also compare their digests within this time.
+    private static let delayNanoseconds: Int64 = 2_000_000_000
+
+    init(_ engine: ReplicaEngine) { trust = TreeTrust(engine) }
+
+    /// The tree can lose the trust between two calls of `update`.
+    func isServing(_ engine: ReplicaEngine) -> Bool { isActive && trust.doubt(engine) == nil }
+
+    /// Enters or leaves the mode. Called on every tick.
+    func update(_ server: ZooKeeperServer) {
+        let shouldBeActive = hasLostQuorum(server) && isTreeServable(server)
+        guard shouldBeActive != isActive else { return }
+        isActive = shouldBeActive
+        let message = isActive ? "read-only mode started" : "read-only mode ended"
+        server.logger.notice("\(message)", metadata: ["zxid": "\(hexadecimal(UInt64(bitPattern: server.appliedZxid)))"])
+        for connection in server.connections.all where connection.machine.session != .none {
+            connection.cutOff(message)
+        }
+    }
+
+    /// Disconnects the read-only clients that have been silent for their session timeout, or own ephemeral znodes.
+    ///
+    /// A server without a quorum can still learn chosen slots from a peer, so a resumed session can gain an ephemeral.
+    func reviewSessions(_ server: ZooKeeperServer) {
+        guard isActive else { return }
+        for connection in server.connections.all where connection.machine.isReadOnly {
+            let timeout = connection.machine.timeoutMilliseconds
+            if server.now - connection.lastContactAt > Int64(timeout) * 1_000_000 {
+                connection.cutOff("the read-only session expired after \(timeout) ms of silence")
+            } else if server.ownsEphemerals(connection.machine.session) {
+                connection.cutOff(ZooKeeperServer.ephemeralsNeedQuorum)
+            }
+        }
+    }
+
+    /// A server that only lags behind a working leader has a quorum. Its clients are better served by another server.
+    private func hasLostQuorum(_ server: ZooKeeperServer) -> Bool {
+        let engine = server.engine
+        if engine.leader != .none, engine.health(of: engine.leader) == .current {
+            (quorumLostAt, loggedDoubt) = (nil, nil)
+            return false
+        }
+        let since = quorumLostAt ?? server.now
+        quorumLostAt = since
+        return server.now - since >= Self.delayNanoseconds && server.sessionRefusal != nil
+    }
+
+    private func isTreeServable(_ server: ZooKeeperServer) -> Bool {
+        let openRoot = server.rootClosing == nil ? nil : "aviary.closedRoot has not taken effect yet"
+        let doubt = trust.doubt(server.engine) ?? openRoot
+        if let doubt, doubt != loggedDoubt {
+            server.logger.warning(
+                "read-only mode is unavailable", metadata: ["reason": "\(doubt)", "remedy": "restore the quorum"])
+        }
+        loggedDoubt = doubt
+        return doubt == nil
+    }
+}
