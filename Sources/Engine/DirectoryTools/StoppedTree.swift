@@ -231,7 +231,9 @@ package final class StoppedTree {
         hasOwnSlots = header.commandCount > 1
         while tree.lastZxid < last, let command = try? reader.next() {
             proposal.removeAll()
-            ProposalHeader(commandCount: 1, time: header.time, version: header.version).append(to: proposal)
+            var single = header
+            single.commandCount = 1
+            single.append(to: proposal)
             CommandWriter.append(
                 command.header, identities: all.bytes.extracting(command.identities),
                 body: all.bytes.extracting(command.body), to: proposal)
