@@ -23,8 +23,8 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             finds that nothing changes any more. Sessions and ephemerals do not come along. Where standard input is at its \
             end from the beginning, the first time that nothing changes counts.
 
-            With --live, container and TTL znodes become permanent: ZooKeeper reports them to clients as ordinary znodes. An \
-            import of its files keeps their types.
+            With --live, container and TTL znodes become permanent unless you add --types-from, because ZooKeeper reports them \
+            to clients as ordinary znodes. An import of its files always keeps their types.
 
             Examples:
               aviaryctl import-zookeeper /var/lib/zookeeper /var/lib/aviary
@@ -41,6 +41,13 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             "With --live: a file with a line like digest:user:password for each identity to prove, such as the superuser."
     )
     var authFile: String?
+    @Option(
+        name: .customLong("types-from"),
+        help: """
+            With --live: keep container and TTL znodes, by reading their types at the cutover from the admin server of \
+            ZooKeeper 3.9 (http://HOST:8080), from ZooKeeper's dataDir, or from a snapshot file.
+            """)
+    var typeSource: String?
     @Argument(help: "The data directory to be made: empty, or not there yet.")
     var directory: String
     @Option(name: .customLong("zookeeper-log-dir"), help: "ZooKeeper's dataLogDir, if it has one.")
@@ -51,6 +58,12 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
     @OptionGroup var scratch: ScratchOptions
     @Flag(help: "Print one JSON object.")
     var json = false
+
+    func validate() throws {
+        if typeSource != nil, !live {
+            throw ValidationError("--types-from needs --live; an import of ZooKeeper's files always keeps the types")
+        }
+    }
 
     func run() async throws {
         if live { return try await copyLive() }
@@ -67,7 +80,7 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
 
     private static let liveWarning =
         "container and TTL znodes become permanent, because ZooKeeper reports them to clients as ordinary znodes; to keep "
-        + "their types, import ZooKeeper's files instead (without --live)"
+        + "their types, add --types-from, or import ZooKeeper's files instead (without --live)"
 
     private func copyLive() async throws {
         do throws(any Error) {
@@ -77,12 +90,17 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
                 in: try ScratchDirectory(FilePath(scratch.path).appending("aviaryctl-import")))
             var options = ZooKeeperClient.Options()
             options.credentials = try credentials()
+            let types = try typeSource.map {
+                try ZnodeTypeSource($0, logSource: logSource, scratch: scratch.path, credentials: options.credentials)
+            }
             let client = try await MetadataStore.withTimeout(.seconds(10)) {
                 try await ZooKeeperClient.connect(source, options: options)
             }
-            say("warning: \(Self.liveWarning)")
+            if types == nil { say("warning: \(Self.liveWarning)") }
             let last = try await LiveImport(client: client, mirror: mirror).follow()
             let zxid = Zxid(rawValue: UInt64(bitPattern: client.lastZxid)).beyondElections()
+            let restored = try types.map { try mirror.restore($0.read()) }
+            let warning = restored == nil ? Self.liveWarning : restored?.warning
             let base = try mirror.finish(new, lastZxid: zxid, lastTime: last.lastTime)
             try? await client.close()
             if json {
@@ -91,11 +109,16 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
                         ("znodes", .number(mirror.znodeCount)),
                         ("left_ephemerals", .number(UInt64(last.ephemeralCount))),
                         ("last_zxid", .number(zxid.rawValue)), ("base", .text(base.text)),
-                        ("warnings", .list([.text(Self.liveWarning)])),
+                        ("containers", .number(UInt64(restored?.containerCount ?? 0))),
+                        ("ttl_znodes", .number(UInt64(restored?.ttlCount ?? 0))),
+                        ("warnings", .list(warning.map { [.text($0)] } ?? [])),
                     ]))
             }
             print("\(mirror.znodeCount) znodes copied; nothing had changed at the end")
-            print("warning: \(Self.liveWarning)")
+            if let restored {
+                print("\(restored.containerCount) containers and \(restored.ttlCount) TTL znodes kept their types")
+            }
+            if let warning { print("warning: \(warning)") }
             print("\(directory): made; start it, and let the clients go there; base \(base.text)")
         } catch let error as EngineError {
             say("aviaryctl: \(error)")

@@ -65,6 +65,31 @@ package final class MirroredTree {
         (try tree.contents(of: path).data, try tree.accessList(of: path))
     }
 
+    /// Turns znodes into containers and TTL znodes. Call it after the last change.
+    package func restore(_ types: ZnodeTypes) throws(EngineError) -> ZnodeTypes.Report {
+        var report = ZnodeTypes.Report()
+        var reapables: [(path: [UInt8], owner: ZnodeOwner)] = []
+        var walk = try ZnodeWalk(tree, from: [UInt8(ascii: "/")])
+        while let place = try walk.next() {
+            // The root and the system's znodes have no creation zxid.
+            guard place.node.czxid > .zero else { continue }
+            if let owner = types.owner(of: .init(place.path, place.node.czxid, place.node.ctime)) {
+                if owner.isReapable { reapables.append((place.path, owner)) }
+            } else {
+                report.unknownCount += 1
+                if report.unknownExamples.count < 3 { report.unknownExamples.append(place.path) }
+            }
+        }
+        for (path, owner) in reapables {
+            try tree.changing { () throws(TreeFailure) in
+                unsafe try tree.tree.makeImportedReapable(path.span.bytes, owner: owner)
+            }
+            try tree.writeCheckpointIfLarge()
+            if owner.isContainer { report.containerCount += 1 } else { report.ttlCount += 1 }
+        }
+        return report
+    }
+
     /// Makes a directory of it. Durable on return; nothing may be called afterwards.
     ///
     /// - Parameter lastZxid: counts as the last one given out.

@@ -104,6 +104,16 @@ extension ZnodeTree {
         return true
     }
 
+    /// Turns a persistent znode into a container or a TTL znode. Does nothing if there is no such znode.
+    package mutating func makeImportedReapable(_ path: RawSpan, owner: ZnodeOwner) throws(TreeFailure) {
+        guard owner.isReapable, let index = try existing(path), active[index].node.owner == .none else { return }
+        willChange(index)
+        active[index].node.owner = owner
+        let node = active[index].node.id
+        ownerChanges.append(OwnerChange(node: node, owner: owner, path: [UInt8](copying: path), isAdded: true))
+        settleOwners()
+    }
+
     /// Deletes a znode with all below it.
     ///
     /// - Returns: false if there is none.

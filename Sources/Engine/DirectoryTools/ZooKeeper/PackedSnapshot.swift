@@ -15,7 +15,7 @@ struct PackedSnapshot {
     /// - Returns: where it is then; nil if it is not packed.
     func unpack(into scratch: ScratchDirectory) throws(EngineError) -> FilePath? {
         let target = scratch.path.appending("snapshot")
-        switch path.extension {
+        switch try compression() {
         case "gz":
             guard try file({ () throws(FileError) in try RealFileSystem().unpackGzip(path, to: target) }) else {
                 throw EngineError(.damaged, "\(path): gzip cannot unpack it")
@@ -24,6 +24,13 @@ struct PackedSnapshot {
         default: return nil
         }
         return target
+    }
+
+    /// As a file name's extension. A snapshot that was downloaded from the admin server has none, so its first bytes decide.
+    private func compression() throws(EngineError) -> String? {
+        let start = try ZooKeeperStream(path).look(from: 0, byteCountMax: Self.snappyMagic.count)
+        if start.starts(with: [0x1F, 0x8B]) { return "gz" }
+        return start == Self.snappyMagic ? "snappy" : path.extension
     }
 
     private func unpackSnappy(to target: FilePath) throws(EngineError) {

@@ -147,6 +147,16 @@ package struct ZooKeeperImport {
         }
     }
 
+    /// The newest intact snapshot, and the transaction logs that continue it.
+    func newestFiles(
+        unpackingInto scratch: ScratchDirectory, _ onStep: (String) -> Void
+    ) throws(EngineError) -> (snapshot: FilePath?, logs: [FilePath]) {
+        let snapshot = try newestSnapshot(scratch, onStep)
+        let files = try files("log.", in: logs)
+        let first = files.lastIndex { $0.zxid <= snapshot?.zxid ?? 0 } ?? files.startIndex
+        return (snapshot?.path, files[first...].map(\.path))
+    }
+
     private struct File {
         /// As it lies in ZooKeeper's directory.
         var name: FilePath

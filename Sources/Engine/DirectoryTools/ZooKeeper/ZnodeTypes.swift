@@ -1,0 +1,85 @@
+internal import CoreTypes
+internal import PosixIO
+package import ReplicaEngine
+internal import SystemPackage
+internal import ZnodeTree
+
+/// Which znodes are containers or have a TTL, according to ZooKeeper's files. The client protocol does not reveal that.
+///
+/// A znode keeps its type for life, so the files need not be current. They only lack the znodes that were created later.
+package struct ZnodeTypes {
+    /// Identifies one znode, unlike a path, which can be deleted and created again with another type.
+    struct Creation: Hashable {
+        var path: [UInt8]
+        var zxid: UInt64
+        var milliseconds: Int64
+
+        init(_ path: [UInt8], _ zxid: Zxid, _ time: WallClockTime) {
+            self.path = path
+            self.zxid = zxid.rawValue
+            milliseconds = time.rawValue
+        }
+    }
+
+    /// The result of giving a live copy its types.
+    package struct Report: Sendable {
+        package var containerCount = 0
+        package var ttlCount = 0
+        /// Znodes that the files do not contain. They stay persistent.
+        package var unknownCount = 0
+        package var unknownExamples: [[UInt8]] = []
+    }
+
+    private var reapables: [Creation: ZnodeOwner] = [:]
+    /// Hashes of the other znodes, which may be very many. A collision can only hide a warning.
+    private var others: Set<Int> = []
+
+    /// - Parameters:
+    ///   - source: a snapshot file, or ZooKeeper's `dataDir`. ZooKeeper may be running.
+    ///   - logSource: ZooKeeper's `dataLogDir`, if it has one.
+    package init(source: String, logSource: String?, scratch: String, onStep: (String) -> Void) throws(EngineError) {
+        let unpacked = try ScratchDirectory(FilePath(scratch).appending("aviaryctl-import"))
+        defer { extendLifetime(unpacked) }
+        guard (try? RealFileSystem().list(FilePath(source))) != nil else {
+            let path = FilePath(source)
+            try add(ZooKeeperSnapshot(path: try PackedSnapshot(path: path).unpack(into: unpacked) ?? path))
+            return
+        }
+        let files = try ZooKeeperImport(from: source, logSource: logSource, scratch: scratch)
+            .newestFiles(unpackingInto: unpacked, onStep)
+        if let snapshot = files.snapshot { try add(ZooKeeperSnapshot(path: snapshot)) }
+        for log in files.logs {
+            onStep("reading \(log)")
+            do throws(EngineError) {
+                try add(ZooKeeperLog(path: log))
+            } catch {
+                // A log that grows while it is read can look corrupt. The znodes in its rest are reported as unknown.
+                onStep("warning: skipping the rest of a transaction log: \(error)")
+            }
+        }
+    }
+
+    /// `ZnodeOwner.none` for a persistent znode; nil if the files do not contain the znode.
+    func owner(of creation: Creation) -> ZnodeOwner? {
+        reapables[creation] ?? (others.contains(creation.hashValue) ? ZnodeOwner.none : nil)
+    }
+
+    private mutating func add(_ snapshot: ZooKeeperSnapshot) throws(EngineError) {
+        _ = try snapshot.read(
+            onSession: { _, _ in }, onNode: { add(Creation($0.path, $0.stat.czxid, $0.stat.ctime), $0.stat.owner) })
+    }
+
+    private mutating func add(_ log: ZooKeeperLog) throws(EngineError) {
+        try log.read { transaction in
+            for case .create(let path, _, _, let owner, _) in transaction.changes {
+                add(Creation(path, transaction.zxid, transaction.time), owner)
+            }
+        }
+    }
+
+    private mutating func add(_ creation: Creation, _ owner: ZnodeOwner) {
+        // One multi can create a path, delete it and create it again. The last creation counts.
+        reapables[creation] = owner.isReapable ? owner : nil
+        if !owner.isReapable { others.insert(creation.hashValue) }
+    }
+}

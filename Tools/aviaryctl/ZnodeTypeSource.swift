@@ -1,0 +1,71 @@
+import Aviary
+import AviaryClient
+import DirectoryTools
+import Glibc
+import SystemPackage
+
+/// Where a live import learns which znodes are containers or have a TTL: the value of `--types-from`.
+struct ZnodeTypeSource {
+    private let source: String
+    private let logSource: String?
+    private let scratch: String
+    private var admin: (server: ZooKeeperAdminServer, authorization: String)?
+
+    /// Checks what it can now, so that a mistake does not surface only at the cutover. A snapshot file may appear later.
+    init(_ source: String, logSource: String?, scratch: String, credentials: [(scheme: String, secret: String)]) throws
+    {
+        self.source = source
+        self.logSource = logSource
+        self.scratch = scratch
+        guard source.contains("://") else {
+            if access(source, R_OK) != 0 { say("warning: \(source) is not readable yet; it is needed at the cutover") }
+            return
+        }
+        let server = try ZooKeeperAdminServer(url: source)
+        guard let login = credentials.first(where: { $0.scheme == "digest" }) else {
+            throw AviaryError(
+                .badArguments,
+                "--types-from: ZooKeeper's admin server needs a login; add --auth-file with a digest line")
+        }
+        try server.checkReachable()
+        admin = (server, "digest \(login.secret)")
+    }
+
+    /// Giving up discards the whole copy, so an operator at a terminal may try again.
+    func read() throws -> ZnodeTypes {
+        while true {
+            do {
+                return try readOnce()
+            } catch {
+                guard isatty(STDIN_FILENO) == 1 else { throw error }
+                tcflush(STDIN_FILENO, TCIFLUSH)
+                say("aviaryctl: \(error)\npress return to read the znode types again, or Ctrl-D to give up")
+                guard readLine() != nil else { throw error }
+            }
+        }
+    }
+
+    private func readOnce() throws -> ZnodeTypes {
+        say("reading the znode types from \(source)")
+        guard let admin else {
+            return try ZnodeTypes(source: source, logSource: logSource, scratch: scratch) { say($0) }
+        }
+        let directory = try ScratchDirectory(FilePath(scratch).appending("aviaryctl-import"))
+        defer { extendLifetime(directory) }
+        let file = directory.path.appending("downloaded-snapshot")
+        try admin.server.downloadSnapshot(to: file, authorization: admin.authorization)
+        return try ZnodeTypes(source: file.string, logSource: nil, scratch: scratch) { say($0) }
+    }
+}
+
+extension ZnodeTypes.Report {
+    /// Nil if the type of every znode is known.
+    var warning: String? {
+        guard unknownCount > 0 else { return nil }
+        let examples = unknownExamples.map { shown($0) }.joined(separator: ", ")
+        return
+            "\(unknownCount) znodes, such as \(examples), are not in the files of --types-from, so any container or TTL "
+            + "znode among them has become permanent; to keep their types, import again with a snapshot that is taken after "
+            + "the writers have stopped, or with ZooKeeper's dataDir and --zookeeper-log-dir"
+    }
+}

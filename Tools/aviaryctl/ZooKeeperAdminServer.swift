@@ -1,0 +1,124 @@
+import Aviary
+import AviaryClient
+import Glibc
+import SystemPackage
+
+/// A client of ZooKeeper's AdminServer. It speaks HTTP/1.0, so a response has no chunks and ends with the connection.
+struct ZooKeeperAdminServer {
+    private let url: String
+    private let address: ServerAddress
+    /// The server's `admin.commandURL`.
+    private let commandPath: String
+
+    /// ZooKeeper writes the whole snapshot before it responds.
+    private static let timeoutSeconds = 600
+    private static let headByteCountMax = 65_536
+
+    /// - Parameter url: `http://HOST:PORT`, followed by the `admin.commandURL` unless that is `/commands`.
+    init(url: String) throws(AviaryError) {
+        let parts = url.trimmingPrefix("http://").split(separator: "/")
+        guard url.hasPrefix("http://"), let host = parts.first, !url.contains(where: { $0.isWhitespace || $0 == "@" }),
+            let addresses = try? ServerAddress.parse(
+                host.last == "]" || !host.contains(":") ? "\(host):8080" : "\(host)"),
+            addresses.count == 1
+        else {
+            throw AviaryError(
+                .badArguments,
+                "--types-from: the URL must have the form http://HOST:PORT; for HTTPS, download /commands/snapshot with "
+                    + "curl and pass the file")
+        }
+        self.url = url
+        address = addresses[0]
+        commandPath = parts.count > 1 ? "/" + parts.dropFirst().joined(separator: "/") : "/commands"
+    }
+
+    /// Does not test the credentials: only a snapshot would, and ZooKeeper limits their rate.
+    func checkReachable() throws { try get("ruok", authorization: nil) { _ in } }
+
+    /// - Parameter authorization: a scheme, a space and the credentials.
+    func downloadSnapshot(to path: FilePath, authorization: String) throws {
+        let file = try FileDescriptor.open(
+            path, .writeOnly, options: [.create, .truncate], permissions: .ownerReadWrite)
+        defer { try? file.close() }
+        try get("snapshot?streaming=true", authorization: authorization) { try file.writeAll($0) }
+    }
+
+    private func get(_ command: String, authorization: String?, onBody: (ArraySlice<UInt8>) throws -> Void) throws {
+        let socket = try connect()
+        defer { try? socket.close() }
+        let header = authorization.map { "Authorization: \($0)\r\n" } ?? ""
+        let request = Array("GET \(commandPath)/\(command) HTTP/1.0\r\nHost: \(address)\r\n\(header)\r\n".utf8)
+        guard send(socket.rawValue, request, request.count, Int32(MSG_NOSIGNAL)) == request.count else {
+            throw unreachable("\(Errno(rawValue: errno))")
+        }
+        var head: [UInt8] = []
+        while head.count < Self.headByteCountMax {
+            let piece = try receive(socket)
+            if piece.isEmpty { break }
+            head += piece
+            guard let end = head.firstRange(of: "\r\n\r\n".utf8) else { continue }
+            let words = String(decoding: head.prefix(16), as: UTF8.self).split(separator: " ")
+            guard words.count > 1, words[0].hasPrefix("HTTP/"), let status = Int(words[1]) else { break }
+            guard status == 200 else { throw refusal(of: command, status: status) }
+            try onBody(head[end.upperBound...])
+            while case let piece = try receive(socket), !piece.isEmpty { try onBody(piece) }
+            return
+        }
+        throw unreachable("the response is not HTTP")
+    }
+
+    private func connect() throws(AviaryError) -> FileDescriptor {
+        var hints = addrinfo()
+        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
+        var first: UnsafeMutablePointer<addrinfo>?
+        let code = getaddrinfo(address.host, "\(address.port)", &hints, &first)
+        guard code == 0, let first else { throw unreachable(String(cString: gai_strerror(code))) }
+        defer { freeaddrinfo(first) }
+        var failure = Errno.hostIsDown
+        for candidate in sequence(first: first.pointee, next: { $0.ai_next?.pointee }) {
+            let descriptor = socket(candidate.ai_family, candidate.ai_socktype, candidate.ai_protocol)
+            // The send timeout also limits connect.
+            for (option, seconds) in [(SO_SNDTIMEO, 10), (SO_RCVTIMEO, Self.timeoutSeconds)] {
+                var timeout = timeval(tv_sec: seconds, tv_usec: 0)
+                setsockopt(descriptor, SOL_SOCKET, option, &timeout, socklen_t(MemoryLayout<timeval>.size))
+            }
+            if Glibc.connect(descriptor, candidate.ai_addr, candidate.ai_addrlen) == 0 {
+                return FileDescriptor(rawValue: descriptor)
+            }
+            failure = errno == EINPROGRESS ? .timedOut : Errno(rawValue: errno)
+            close(descriptor)
+        }
+        throw unreachable("\(failure)")
+    }
+
+    /// Empty at the end of the response.
+    private func receive(_ socket: FileDescriptor) throws(AviaryError) -> ArraySlice<UInt8> {
+        var piece = [UInt8](repeating: 0, count: 65_536)
+        do {
+            let count = try piece.withUnsafeMutableBytes { try socket.read(into: $0) }
+            return piece[..<count]
+        } catch {
+            throw unreachable("\(error as? Errno == .wouldBlock ? Errno.timedOut : error)")
+        }
+    }
+
+    private func unreachable(_ cause: String) -> AviaryError {
+        AviaryError(
+            .notReady,
+            "\(url): cannot read from ZooKeeper's admin server: \(cause); check the URL and admin.enableServer")
+    }
+
+    private func refusal(of command: String, status: Int) -> AviaryError {
+        let isDenied = status == 401 || status == 403
+        let advice =
+            switch status {
+            case _ where isDenied: "the first digest login in --auth-file needs all permissions on /"
+            case 429: "ZooKeeper limits the rate of snapshots; try again later"
+            default:
+                "snapshots need ZooKeeper 3.9 with admin.snapshot.enabled=true; otherwise pass its dataDir to --types-from"
+            }
+        return AviaryError(
+            isDenied ? .notAuthorized : .notReady,
+            "\(url): the command \(command.prefix { $0 != "?" }) failed with HTTP status \(status): \(advice)")
+    }
+}
