@@ -103,14 +103,6 @@ def test_a_login_file_without_users_is_reported_at_start_and_on_reload(server, t
     server.wait_for_output("warning .*users: no user can log in: the users file is empty")
 
 
-@pytest.mark.parametrize("settings, is_reported", [({}, True), ({"superUser": "super"}, False)])
-def test_user_super_is_reported_unless_it_is_a_superuser(server, tmp_path, settings, is_reported):
-    jaas = tmp_path / "jaas.conf"
-    jaas.write_text('Server { org.apache.zookeeper.server.auth.DigestLoginModule required user_super="secret"; };')
-    server.settings |= {JAAS: jaas} | settings
-    assert ("set superUser=super" in server.start().output) == is_reported
-
-
 def test_blanks_around_a_line_of_the_users_file(server, tmp_path):
     users = tmp_path / "users"
     aviaryctl("user", "add", users, "app", input="secret\n")

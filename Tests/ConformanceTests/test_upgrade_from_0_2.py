@@ -49,7 +49,41 @@ def test_ignored_settings_of_the_former_server_lock_no_client_out(former, server
             assert [owner.get(f"/{made}").error for made in range(step + 1)] == [0] * (step + 1)
             assert other.get("/0").error == -102
         assert server.stop() == 0
-    assert "skipACL=yes is not supported" in server.output
+
+
+def test_skip_acl_needs_the_opt_in_and_the_last_upgrade(former, tmp_path):
+    def upgrade(replica, settings):
+        assert replica.stop() == 0
+        replica.program = None
+        replica.settings |= settings
+        replica.cluster.start(replica)
+
+    def write_error(replica):
+        with Wire(replica.port) as wire:
+            wire.connect()
+            wire.create("/private", acl=[(31, "digest", "app:hash")])
+            return wire.set("/private", b"").error
+
+    with Cluster(tmp_path, 3) as cluster:
+        for replica in cluster:
+            replica.program = former
+        assert write_error(cluster.start()[1]) == -102
+        for replica in cluster:
+            upgrade(replica, {"skipACL": "yes"})
+        assert [write_error(replica) for replica in cluster] == [-102] * 3
+        cluster[1].wait_for_output("skipACL=yes is ignored")
+
+        # The rollback is still possible, and holds the opt-in back.
+        assert cluster[3].stop() == 0
+        cluster[3].program = former
+        cluster.start(cluster[3])
+        for number in (1, 2):
+            upgrade(cluster[number], {"aviary.allowSkipACL": "true"})
+        cluster[1].wait_for_output("skipACL=yes is not active")
+        assert [write_error(replica) for replica in cluster] == [-102] * 3
+        upgrade(cluster[3], {"aviary.allowSkipACL": "true"})
+        wait_until(lambda: [write_error(replica) for replica in cluster] == [0] * 3, 20, "ACL checks are skipped")
+        cluster.check_no_crash()
 
 
 def test_the_former_server_accepts_a_new_password_hash(former, server, tmp_path):

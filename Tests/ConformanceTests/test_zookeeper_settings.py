@@ -21,15 +21,15 @@ def server(tmp_path):
 
 
 def test_an_unsupported_setting_stops_only_the_first_start(server):
-    unsupported = ["-Dzookeeper.skipACL=yes", "-Dzookeeper.oraclePath=/oracle"]
+    unsupported = ["-Dzookeeper.oraclePath=/oracle", "-Dzookeeper.emulate353TTLNodes=true"]
     said = server.refuse(unsupported, status=CONFIGURATION_IS_WRONG)
-    assert "skipACL=yes is not supported" in said and "oraclePath=/oracle is not supported" in said
+    assert "oraclePath=/oracle is not supported" in said and "emulate353TTLNodes=true is not supported" in said
     assert not server.data.exists()
     with Wire(server.start().port) as wire:
         wire.connect()
         wire.create("/private", acl=[(31, "digest", "app:hash")])
     server.stop()
-    server.start(unsupported).wait_for_output("warning .*skipACL=yes is not supported.*new or restored data directory")
+    server.start(unsupported).wait_for_output("warning .*oraclePath=.* is not supported.*new or restored data directory")
     with Wire(server.port) as wire:
         wire.connect()
         assert wire.get("/private").error == -102

@@ -31,6 +31,7 @@ struct ZooKeeperSettingTests {
             "Port": "1", "limit": "1", "clientAuth": "need", "schemes": "sasl", "digestAlg": "SHA1",
             "superDigest": "super:D/InIHSb7yEEbrWz8b9l71RjZJU=", "className": "PrometheusMetricsProvider",
             "Protocols": "TLSv1.3", "ciphersuites": "TLS_AES_128_GCM_SHA256", "crl": "false", "SASLAuth": "false",
+            "skipACL": "yes",
         ]
         let lines = HonoredSettings.rows.flatMap(\.names).compactMap { name -> String? in
             guard case .deferred = ConfigurationKey(name) else { return nil }
@@ -53,7 +54,7 @@ struct ZooKeeperSettingTests {
     @Test(
         "an unsupported value is reported, in the file or as a property",
         arguments: [
-            "skipACL=yes", "group.1=1:2", "weight.1=2", "oraclePath=/oracle",
+            "group.1=1:2", "weight.1=2", "oraclePath=/oracle",
             "authProvider.2=com.example.TokenAuthenticationProvider", "admin.commandURL=/admin",
             "DigestAuthenticationProvider.digestAlg=RipeMD160",
         ])

@@ -60,6 +60,8 @@ struct Settings {
         engine.log.archive = (place.archiveDir ?? file?.archiveDirectory).map { FilePath($0) }
         engine.log.spareCountMaxWithRoom += engine.logByteCountPerSnapshot / engine.log.segmentByteCount
         engine.enforcesQuotas = file?.enforcesQuotas ?? false
+        engine.aclSetting = server.security.aclSetting
+        engine.isFirstStart = !hasServedBefore
         if isUnsafe { engine.log.syncMode = .unsafeNoSync }
         server.dataDirectory = dataDirectory
         server.logDirectory = engine.logDirectory ?? dataDirectory

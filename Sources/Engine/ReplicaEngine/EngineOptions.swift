@@ -2,6 +2,7 @@ package import Consensus
 package import CoreTypes
 package import DurableLog
 internal import PosixIO
+package import ZnodeTree
 
 /// How an engine is opened. The defaults are safe; what is unsafe says so in its name.
 package struct EngineOptions: Sendable {
@@ -52,6 +53,11 @@ package struct EngineOptions: Sendable {
 
     /// While this replica leads, commands are refused that go beyond the hard limit of a quota.
     package var enforcesQuotas = false
+
+    /// The cluster follows this setting while this replica leads.
+    package var aclSetting = ACLSetting.check
+    /// No server has run in the data directory before. Only then can an imported tree start without ACL checks.
+    package var isFirstStart = false
 
     /// The highest version of commands that is executed. Tests give a made-up next one, which is executed like the last.
     package var commandVersionMax = ReplicaEngine.commandVersionMax

@@ -230,11 +230,14 @@ extension ReplicaEngine {
         let path = output.path(of: event)
         watches.fire(event.type, path: path, into: &fired)
         guard !fired.isEmpty else { return }
+        // An empty ACL lets every watcher see the event.
+        let accessList = output.accessList(of: event)
+        let checkedByteCount = accessList.byteCount > 0 && skipsACLs ? 0 : accessList.byteCount
         for index in gateways.all.indices {
             let watchers = fired.watchers.filter { Int($0.rawValue & 3) == index }
             guard !watchers.isEmpty else { continue }
             gateways.all[index].watchFired(
-                event, path: path, accessList: output.accessList(of: event), watchers: watchers)
+                event, path: path, accessList: accessList.extracting(first: checkedByteCount), watchers: watchers)
         }
     }
 

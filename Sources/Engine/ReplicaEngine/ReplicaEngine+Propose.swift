@@ -16,8 +16,11 @@ extension ReplicaEngine {
     /// Gives the first waiting batch the next slot; false if the window is full.
     private func propose(_ batch: ProposalBatch) -> Bool {
         lastStamp = max(lastStamp, clusterTime())
+        requestVersionForSASLSuper(in: batch)
         let version = commandVersionToPropose
-        batch.stamp(lastStamp, commandVersion: version, enforcesQuotas: version > 1 && options.enforcesQuotas)
+        batch.stamp(
+            lastStamp, commandVersion: version, enforcesQuotas: version > 1 && options.enforcesQuotas,
+            aclSetting: version >= CommandVersion.fifth ? options.aclSetting : nil)
         effects.removeAll()
         let value = batch.descriptor
         guard let slot = consensus.propose(value, into: &effects) else {

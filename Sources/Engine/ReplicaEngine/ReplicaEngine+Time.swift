@@ -29,6 +29,7 @@ extension ReplicaEngine {
         if isProposing {
             sessions.expire(stepCount: stepCount, self)
             reaper.reap(stepCount: stepCount, self)
+            proposeACLSetting()
         }
         if isClustered { clusterTick() }
         checkpointer.tick(self)

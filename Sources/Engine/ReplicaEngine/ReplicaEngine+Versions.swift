@@ -7,6 +7,7 @@ internal import ZnodeTree
 /// Invariants:
 /// - a leader names a higher version than the one in force only while every member is connected and has told that its
 ///   program executes it; a replica that stands alone, only when it is given something to do that takes it;
+/// - as an exception, the first proposal of a tree that starts without ACL checks does not wait for absent members;
 /// - what a program does not know is neither applied nor accepted by it: it stops;
 /// - the directory's identity says which version it takes to open it before its log holds commands of that version.
 extension ReplicaEngine {
@@ -23,10 +24,16 @@ extension ReplicaEngine {
     /// What the next proposal names: the highest version that every member executes, and never less than the one in force.
     var commandVersionToPropose: UInt16 {
         guard options.commandVersionMax > commandVersion else { return commandVersion }
-        if !isClustered { return max(min(wantedCommandVersion, options.commandVersionMax), commandVersion) }
+        let wanted = needsVersionToSkipACLs ? CommandVersion.fifth : wantedCommandVersion
+        if !isClustered { return max(min(wanted, options.commandVersionMax), commandVersion) }
         var common = options.commandVersionMax
+        // Few clusters need version 5, and the others keep the option of a rollback to release 0.2.
+        if common == CommandVersion.fifth, wanted < common { common = CommandVersion.fourth }
+        guard common > commandVersion else { return commandVersion }
         for scheduled in consensus.memberships {
             for member in scheduled.membership.members where member.identity.replica != options.replica {
+                // The first proposal decides whether a new tree skips ACL checks, so it cannot wait for absent members.
+                if isProposing, startsWithoutACLChecks, links.versions[member.identity.replica] == nil { continue }
                 common = min(common, links.commandVersion(of: member.identity.replica))
             }
         }

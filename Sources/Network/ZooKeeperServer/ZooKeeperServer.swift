@@ -91,6 +91,7 @@ package final class ZooKeeperServer {
     var faultNote = RateLimitedNote()
     var reconfigNote = RateLimitedNote()
     private var readiness = ReadinessLog()
+    private var aclStatusLog = ACLStatusLog()
     /// The version of the list of servers, and when it was first seen here.
     var seenList = (version: UInt64(0), at: Int64(0))
 
@@ -264,6 +265,7 @@ package final class ZooKeeperServer {
             endLateConnections()
             readOnlyMode?.reviewSessions(self)
             readiness.note(outage, at: now, to: logger)
+            aclStatusLog.note(engine.aclStatus, isReady: outage == nil, at: now, to: logger)
             writeNotices()
         }
     }

@@ -10,7 +10,10 @@ package enum AccessCheck {
     /// - Parameters:
     ///   - list: the encoded `vector<ACL>`; empty for "anybody may do everything".
     ///   - identities: encoded as `Identities` says.
-    package static func allows(_ permission: Permissions, _ list: RawSpan, _ identities: RawSpan) -> Bool {
+    ///   - honorsSASLSuper: the SASL user `super` matches every `sasl` entry, and gets that entry's permissions.
+    package static func allows(
+        _ permission: Permissions, _ list: RawSpan, _ identities: RawSpan, honorsSASLSuper: Bool = true
+    ) -> Bool {
         if list.byteCount == 0 { return true }
         if isSuper(identities) { return true }
         do {
@@ -18,6 +21,7 @@ package enum AccessCheck {
             while let entry = try reader.next() {
                 guard !entry.permissions.isDisjoint(with: permission) else { continue }
                 if try matches(entry.scheme, entry.id, identities) { return true }
+                if honorsSASLSuper, entry.scheme.equals("sasl"), isSASLSuper(identities) { return true }
             }
         } catch {
             return false
@@ -51,6 +55,19 @@ package enum AccessCheck {
             var reader = try Identities.Reader(identities)
             while let identity = try reader.next() {
                 if identity.scheme.equals("super") { return true }
+            }
+        } catch {
+            return false
+        }
+        return false
+    }
+
+    /// Whether the connection has authenticated as the SASL user `super`. That user is not a superuser.
+    static func isSASLSuper(_ identities: RawSpan) -> Bool {
+        do {
+            var reader = try Identities.Reader(identities)
+            while let identity = try reader.next() {
+                if identity.scheme.equals("sasl"), identity.id.equals("super") { return true }
             }
         } catch {
             return false

@@ -10,6 +10,22 @@ package enum CommandVersion {
     package static let third: UInt16 = 3
     /// Access lists may name the schemes `x509`, `sasl` and `user`.
     package static let fourth: UInt16 = 4
+    /// ACL checks can be skipped, and the SASL user `super` matches every `sasl` entry.
+    package static let fifth: UInt16 = 5
+
+    /// Whether the result of a command may depend on the rule for the SASL user `super`.
+    ///
+    /// - Parameter proposal: its header need not be stamped yet.
+    package static func hasWriteBySASLSuper(_ proposal: RawSpan, commandCount: Int) -> Bool {
+        let start = ProposalHeader.encodedByteCount
+        guard var reader = try? CommandReader(proposal, from: start, count: UInt32(commandCount)) else { return false }
+        while let command = try? reader.next() {
+            guard command.header.kind != OpCode.closeSession.rawValue else { continue }
+            let identities = proposal.extracting(command.identities)
+            if AccessCheck.isSASLSuper(identities), !AccessCheck.isSuper(identities) { return true }
+        }
+        return false
+    }
 
     /// - Parameter kind: an op code of ZooKeeper's.
     package static func needed(by kind: Int32, _ body: RawSpan) -> UInt16 {

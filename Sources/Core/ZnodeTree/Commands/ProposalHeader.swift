@@ -5,6 +5,7 @@ package import CoreTypes
 /// ```
 /// 0  u16 state machine version   which semantics the commands are executed by
 /// 2  u16 flags                   1: what goes beyond a quota's hard limit is refused; else 0
+///                                bits 1 and 2: the `ACLSetting`, or 0 for none
 /// 4  u32 command count
 /// 8  i64 time                    the leader's stamp, milliseconds since 1970
 /// 16 commands
@@ -12,22 +13,28 @@ package import CoreTypes
 package struct ProposalHeader: Equatable, Sendable {
     package static let encodedByteCount = 16
     /// The newest version that this code executes.
-    package static let stateMachineVersion: UInt16 = 4
+    package static let stateMachineVersion: UInt16 = 5
 
     package var version: UInt16
     package var commandCount: UInt32
     package var time: WallClockTime
     /// The leader's setting: so all decide alike.
     package var enforcesQuotas: Bool
+    /// The leader's setting, from version 5 on. Nil leaves the tree's `ACLState` as it is.
+    package var aclSetting: ACLSetting?
 
-    package init(commandCount: UInt32, time: WallClockTime, version: UInt16 = 1, enforcesQuotas: Bool = false) {
+    package init(
+        commandCount: UInt32, time: WallClockTime, version: UInt16 = 1, enforcesQuotas: Bool = false,
+        aclSetting: ACLSetting? = nil
+    ) {
         self.version = version
         self.commandCount = commandCount
         self.time = time
         self.enforcesQuotas = enforcesQuotas
+        self.aclSetting = aclSetting
     }
 
-    private var flags: UInt16 { enforcesQuotas ? 1 : 0 }
+    private var flags: UInt16 { (enforcesQuotas ? 1 : 0) | (aclSetting?.rawValue ?? 0) << 1 }
 
     /// Appends it.
     package func append(to bytes: ByteBuilder) {
@@ -50,7 +57,9 @@ package struct ProposalHeader: Equatable, Sendable {
         var reader = ByteReader(proposal)
         do throws(ByteReader.EndOfBytes) {
             version = try reader.integer()
-            enforcesQuotas = try reader.integer(UInt16.self) & 1 != 0
+            let flags = try reader.integer(UInt16.self)
+            enforcesQuotas = flags & 1 != 0
+            aclSetting = ACLSetting(rawValue: flags >> 1 & 3)
             commandCount = try reader.integer()
             time = WallClockTime(rawValue: try reader.integer())
         } catch {

@@ -28,12 +28,14 @@ package struct MetaRow: Equatable, Sendable {
     package var hasMembership = false
     /// The highest version of the state machine that any proposal named. It is in force: 1 or more.
     package var commandVersion: UInt16 = 1
+    package var aclState = ACLState()
 
     package init() {}
 
     package func encode(into builder: ByteBuilder) {
         builder.append(littleEndian: MetaRow.formatVersion)
-        builder.append(littleEndian: UInt16(hasMembership ? 1 : 0))
+        let aclFlags: UInt16 = (aclState.isSkipping ? 2 : 0) | (aclState.startedSkipping ? 4 : 0)
+        builder.append(littleEndian: UInt16(hasMembership ? 1 : 0) | aclFlags)
         builder.append(littleEndian: commandVersion - 1)
         builder.append(littleEndian: appliedSlot.rawValue)
         builder.append(littleEndian: lastZxid.rawValue)
@@ -57,9 +59,11 @@ package struct MetaRow: Equatable, Sendable {
             guard version == MetaRow.formatVersion else {
                 throw RowError(.layout(UInt8(truncatingIfNeeded: version)))
             }
-            let membershipCount: UInt16 = try reader.integer()
-            guard membershipCount <= 1 else { throw RowError(.field(.init("hasMembership"))) }
-            hasMembership = membershipCount == 1
+            let flags: UInt16 = try reader.integer()
+            guard flags < 8 else { throw RowError(.field(.init("flags"))) }
+            hasMembership = flags & 1 != 0
+            aclState.isSkipping = flags & 2 != 0
+            aclState.startedSkipping = flags & 4 != 0
             let versionsSinceFirst: UInt16 = try reader.integer()
             guard versionsSinceFirst < .max else { throw RowError(.field(.init("commandVersion"))) }
             commandVersion = versionsSinceFirst + 1

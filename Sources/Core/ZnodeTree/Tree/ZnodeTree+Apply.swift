@@ -34,6 +34,9 @@ extension ZnodeTree {
         guard proposal.byteCount > 0 else { return }
         guard var reader = try? CommandReader(proposal) else { return }
         meta.lastTime = max(meta.lastTime, reader.header.time)
+        isApplying = true
+        defer { isApplying = false }
+        adoptACLSetting(of: reader.header)
         try enter(version: reader.header.version, output)
         let enforcesQuotas = reader.header.enforcesQuotas
         var commandIndex: Int32 = 0

@@ -88,7 +88,7 @@ extension ZnodeTree {
     ) throws(TreeFailure) {
         let list = active[index].accessList
         guard list.count > 0 else { return }
-        guard unsafe AccessCheck.allows(permission, RawSpan(list), context.identities) else { throw .refused(.noAuth) }
+        guard unsafe allows(permission, RawSpan(list), context.identities) else { throw .refused(.noAuth) }
     }
 
     func checkPath(_ path: RawSpan) throws(TreeFailure) {

@@ -21,7 +21,7 @@ extension ZnodeTree {
             let nameHash = hash64(parts.name)
             let index = active.find(parent: parent, keyName: parts.name, nameHash: nameHash)
             if !index.isNone, active[index].flags.isDisjoint(with: [.removed, .dataBelow]) {
-                return try Self.answer(
+                return try answer(
                     active[index].node, active[index].accessList, active[index].data, identities, into: bytes)
             }
             do throws(StorageFault) {
@@ -33,14 +33,14 @@ extension ZnodeTree {
             found = try find(path, wantsData: true)
         }
         guard let found else { throw .refused(.noNode) }
-        return try Self.answer(found.node, found.accessList, found.data, identities, into: bytes)
+        return try answer(found.node, found.accessList, found.data, identities, into: bytes)
     }
 
     @inline(__always)
-    private static func answer(
+    private func answer(
         _ node: Znode, _ accessList: ByteRun, _ data: ByteRun, _ identities: RawSpan, into bytes: ByteBuilder
     ) throws(TreeFailure) -> Int {
-        guard unsafe accessList.count == 0 || AccessCheck.allows(.read, RawSpan(accessList), identities) else {
+        guard unsafe accessList.count == 0 || allows(.read, RawSpan(accessList), identities) else {
             throw .refused(.noAuth)
         }
         if node.dataByteCount < 0 { bytes.appendJuteNull() } else { unsafe bytes.append(juteBuffer: RawSpan(data)) }
@@ -68,7 +68,7 @@ extension ZnodeTree {
     /// What a watch that is set again compares; nil if the znode is gone.
     package mutating func statForWatch(_ path: RawSpan, identities: RawSpan) throws(TreeFailure) -> Stat? {
         guard let found = try find(path) else { return nil }
-        guard unsafe AccessCheck.allows(.read, RawSpan(found.accessList), identities) else { throw .refused(.noAuth) }
+        guard unsafe allows(.read, RawSpan(found.accessList), identities) else { throw .refused(.noAuth) }
         return found.node.stat
     }
 
@@ -91,8 +91,8 @@ extension ZnodeTree {
             found.node.stat.encode(into: bytes)
             return
         }
-        let isAdmin = unsafe AccessCheck.allows(.admin, RawSpan(list), identities)
-        let mayRead = unsafe AccessCheck.allows(.read, RawSpan(list), identities)
+        let isAdmin = unsafe allows(.admin, RawSpan(list), identities)
+        let mayRead = unsafe allows(.read, RawSpan(list), identities)
         guard isAdmin || mayRead else { throw .refused(.noAuth) }
         if isAdmin {
             unsafe bytes.append(RawSpan(list))
@@ -154,7 +154,7 @@ extension ZnodeTree {
         -> FoundNode
     {
         guard let found = try find(path, wantsData: wantsData) else { throw .refused(.noNode) }
-        guard unsafe AccessCheck.allows(.read, RawSpan(found.accessList), identities) else { throw .refused(.noAuth) }
+        guard unsafe allows(.read, RawSpan(found.accessList), identities) else { throw .refused(.noAuth) }
         return found
     }
 

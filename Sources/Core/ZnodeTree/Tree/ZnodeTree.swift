@@ -57,6 +57,8 @@ package struct ZnodeTree: ~Copyable {
     var undo: UndoLog?
     /// Changes of owners by the command under way; they take effect when it succeeded.
     var ownerChanges: [OwnerChange] = []
+    /// True while the commands of a proposal are executed.
+    var isApplying = false
 
     let buffer = ZnodeBuffer()
     let longName = ByteBuilder(capacity: 1_024)

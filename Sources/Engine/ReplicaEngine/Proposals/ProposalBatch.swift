@@ -63,10 +63,13 @@ final class ProposalBatch {
     }
 
     /// Stamps the header.
-    func stamp(_ time: WallClockTime, commandVersion: UInt16 = 1, enforcesQuotas: Bool = false) {
+    func stamp(
+        _ time: WallClockTime, commandVersion: UInt16 = 1, enforcesQuotas: Bool = false, aclSetting: ACLSetting? = nil
+    ) {
         invariant(!isSealed, "a proposal is stamped twice")
         ProposalHeader(
-            commandCount: UInt32(commandCount), time: time, version: commandVersion, enforcesQuotas: enforcesQuotas
+            commandCount: UInt32(commandCount), time: time, version: commandVersion, enforcesQuotas: enforcesQuotas,
+            aclSetting: aclSetting
         ).overwrite(bytes)
     }
 

@@ -46,7 +46,7 @@ extension EngineStatus {
     package var trouble: String? {
         if let finding = counters.scrubFindings.first { return finding }
         if let failure = log.archiveFailure { return "the log grows, since it cannot be archived: \(failure)" }
-        return counters.maintenanceTrouble.isEmpty ? nil : counters.maintenanceTrouble
+        return counters.maintenanceTrouble.isEmpty ? acls.warning : counters.maintenanceTrouble
     }
 
     /// Keys and values for monitoring, most important first. Keys are lower case with underscores, units last.
@@ -97,6 +97,8 @@ extension EngineStatus {
             ("reaped_znodes", "\(counters.reapedNodes)"),
             ("log_mode", logMode),
             ("unsafe_no_sync", isUnsafeNoSync ? "1" : "0"),
+            ("skip_acl", acls.isSkipping ? "1" : "0"),
+            ("skip_acl_mismatch", acls.isMismatch ? "1" : "0"),
             ("log_group_count", "\(log.groupCount)"),
             ("log_written_bytes", "\(log.writtenByteCount)"),
             ("log_segments", "\(log.segmentCount)"),

@@ -38,12 +38,14 @@ package struct EngineStatus: Sendable {
     /// Whether it answers linearizable reads without asking.
     package var holdsLease: Bool
     package var stopReason: String?
+    package var acls: ACLStatus
 }
 
 extension ReplicaEngine {
     /// What it is doing now.
     package var status: EngineStatus {
         let checkpoints = checkpointer.schedule
+        let acls = aclStatus
         return shared.withLock { tree in
             EngineStatus(
                 identity: identity, dataDirectory: directory.path.string, log: log.status, counters: counters,
@@ -56,7 +58,7 @@ extension ReplicaEngine {
                 pendingByteCount: proposals.byteCount, isCongested: proposals.isCongested,
                 unconfirmedMilliseconds: unconfirmedMilliseconds ?? 0, isDiskBehind: records.isDiskBehind,
                 isVoting: isVoting, holdsLease: consensus.leasedSlot(at: now) != nil,
-                stopReason: stopReason)
+                stopReason: stopReason, acls: acls)
         }
     }
 }

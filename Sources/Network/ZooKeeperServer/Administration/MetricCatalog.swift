@@ -114,6 +114,8 @@ enum MetricCatalog {
         "voting": "1 if this server's votes count.",
         "lease_held": "1 if this server can answer linearizable reads without asking another.",
         "unsafe_no_sync": "1 if writes are acknowledged before they are synced.",
+        "skip_acl": "1 if ACLs are not checked.",
+        "skip_acl_mismatch": "1 if the cluster does not follow this server's skipACL setting.",
         "log_segments": "Transaction log segments on disk.",
         "log_waiting_bytes": "Bytes that wait to be written to the transaction log.",
         "disk_behind": "1 while the disk is too far behind to accept more from other servers.",

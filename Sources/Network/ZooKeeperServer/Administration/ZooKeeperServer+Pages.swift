@@ -72,6 +72,7 @@ extension ZooKeeperServer {
         do throws(any Error) {
             guard configuration.servesAnybody else { throw TreeFailure.refused(.noAuth) }
             let stat = try engine.shared.withLock { tree throws(TreeFailure) in
+                try tree.requireReadPermission(encodedPath.span.bytes, identities: anyone.bytes)
                 _ = try tree.getData(encodedPath.span.bytes, identities: anyone.bytes, into: bytes)
                 let stat = try tree.stat(encodedPath.span.bytes, identities: anyone.bytes)
                 if stat.numChildren <= 10 * Self.shownChildCountMax {

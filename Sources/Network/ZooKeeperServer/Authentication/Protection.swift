@@ -67,15 +67,7 @@ package struct Protection: Sendable {
                         + "keytab; add one, or remove \(SecurityJudge.jaasKey)"
                 ]
             }
-            // ZooKeeper's rule for this name would change how replicas apply commands. Making the user a superuser
-            // instead grants more than ZooKeeper does, so the operator must ask for it.
-            guard section.passwords["super"] != nil, settings.superPassword == nil,
-                !settings.superUsers.contains(.init("sasl", "super"))
-            else { return [] }
-            return [
-                "\(path): user_super is an ordinary user here, whereas in ZooKeeper it matches every sasl ACL entry; "
-                    + "set superUser=super to exempt it from all ACLs"
-            ]
+            return []
         }
     }
 }

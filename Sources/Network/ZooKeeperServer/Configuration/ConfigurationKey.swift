@@ -56,6 +56,7 @@ enum ConfigurationKey: Sendable {
         "aviary.x509Identity": .deferred,
         "aviary.usersFile": .deferred,
         "aviary.acceptSha1Digests": .deferred,
+        "aviary.allowSkipACL": .deferred,
         "aviary.closedRoot": .deferred,
         "aviary.showAllNames": .deferred,
         "aviary.maxStrangers": .deferred,

@@ -22,6 +22,7 @@ extension ZooKeeperServer {
     }
 
     private func mayReconfigure(_ identities: RawSpan) -> Bool {
+        if engine.skipsACLs { return true }
         let (path, owner, reply) = (Array("/zookeeper/config".utf8), Identities.owner, ByteBuilder())
         do throws(TreeFailure) {
             try engine.shared.withLock { tree throws(TreeFailure) in

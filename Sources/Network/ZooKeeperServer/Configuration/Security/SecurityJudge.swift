@@ -1,6 +1,7 @@
 internal import Cryptography
 internal import Login
 internal import TLS
+internal import ZnodeTree
 
 /// Makes `SecuritySettings` of the keys that concern them. What asks for a protection that it would not get is refused.
 struct SecurityJudge {
@@ -18,6 +19,7 @@ struct SecurityJudge {
         judgeEnforcement()
         settings.closesRoot = values.flag("aviary.closedRoot")
         judgeDigests()
+        readSkipACL()
         settings.requiresPeerAuthentication = values.flag("quorum.auth.serverRequireSasl")
         settings.showsAllNames = values.flag("aviary.showAllNames")
         settings.auditPath = values.text("aviary.auditFile")
@@ -91,6 +93,23 @@ struct SecurityJudge {
         }
         for key in values.keys where key.hasPrefix("superUser") {
             if let name = values.text(key) { settings.superUsers.append(.init("sasl", name)) }
+        }
+    }
+
+    private mutating func readSkipACL() {
+        let optInKey = "aviary.allowSkipACL"
+        let isAllowed = values.text(optInKey) == nil ? nil : values.flag(optInKey)
+        guard let value = values.text("skipACL"), value != "no" else { return }
+        guard value == "yes" else {
+            return values.warn("skipACL", "is neither yes nor no, so ACLs are checked, as in ZooKeeper")
+        }
+        if isAllowed == false {
+            values.warn("skipACL", "is ignored, because \(optInKey) is false")
+        } else if settings.closesRoot {
+            values.noteUnsupported(
+                "skipACL", "is not supported with aviary.closedRoot, which needs ACL checks; remove one of the two")
+        } else {
+            settings.aclSetting = isAllowed == true ? .skip : .skipIfStartedSo
         }
     }
 

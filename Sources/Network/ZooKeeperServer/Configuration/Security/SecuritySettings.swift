@@ -1,5 +1,6 @@
 internal import Login
 internal import TLS
+package import ZnodeTree
 
 /// Who gets in, and how, as a configuration says it. `Protection` has what the files hold.
 package struct SecuritySettings: Equatable, Sendable {
@@ -34,6 +35,7 @@ package struct SecuritySettings: Equatable, Sendable {
     var requiredSchemes: [String] = []
     var keepsFailedSASLClients = false
 
+    package var aclSetting = ACLSetting.check
     var closesRoot = false
     /// Whether monitoring names paths that not everybody may see.
     var showsAllNames = false

@@ -66,9 +66,10 @@ enum HonoredSettings {
             "SHA-1, SHA-2, SHA-3 or MD5. SHA-1 entries keep matching unless `aviary.acceptSha1Digests=false`."),
         row("X509AuthenticationProvider.superUser superUser*", .deferred),
         row(
-            "java.security.auth.login.config sasl.serverconfig", .deferred,
-            "`user_super` does not match other users' ACL entries; set `superUser=super` to exempt it from "
-                + "all ACLs."),
+            "skipACL", .deferred,
+            "The leader's setting applies to all servers. A tree that started with ACL checks also needs "
+                + "`aviary.allowSkipACL=true`."),
+        row("java.security.auth.login.config sasl.serverconfig", .deferred),
         row(
             "SASLAuthenticationProvider.superPassword", .deferred,
             "The user `super` is exempt from all ACLs, not only from `sasl` entries."),

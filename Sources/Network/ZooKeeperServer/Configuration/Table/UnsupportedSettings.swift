@@ -2,13 +2,6 @@
 enum UnsupportedSettings {
     static let rows: [ZooKeeperSetting] = [
         row(
-            "skipACL",
-            .init(
-                trigger: .value("yes"), cause: "ACLs are always checked",
-                remedy:
-                    "remove the setting, and let clients that need full access, for example for reconfig, log in as "
-                    + "the superuser of DigestAuthenticationProvider.superDigest")),
-        row(
             "group.* weight.*",
             .init(
                 trigger: .anyValue, cause: "a quorum is always a majority of the voters, each with one vote",

@@ -1,0 +1,87 @@
+internal import CoreTypes
+internal import ZnodeTree
+
+/// Whether the cluster checks ACLs, compared with this replica's configuration.
+package enum ACLStatus: Equatable, Sendable {
+    case checked
+    case skipped
+    /// This replica is configured to check ACLs.
+    case skippedByLeader
+    /// This replica is configured to skip the checks.
+    case checkedByLeader
+    /// This replica has `skipACL=yes`, but the tree started with ACL checks.
+    case checkedWithoutOptIn
+
+    package var isSkipping: Bool { self == .skipped || self == .skippedByLeader }
+
+    /// Whether the cluster does not do what this replica's configuration asks for.
+    package var isMismatch: Bool { self != .checked && self != .skipped }
+
+    /// The health warning; nil if there is none.
+    package var warning: String? {
+        switch self {
+        case .checked: nil
+        case .skipped:
+            "ACLs are not checked (skipACL=yes): every client has all permissions on every znode; to check them, remove "
+                + "skipACL from all servers"
+        case .skippedByLeader:
+            "ACLs are not checked, although this server is configured to check them: the leader has skipACL=yes; give all "
+                + "servers the same skipACL and aviary.allowSkipACL"
+        case .checkedByLeader:
+            "skipACL=yes is not active: the leader is configured to check ACLs, or a member is down or runs a release "
+                + "before 0.3; upgrade and start all servers, with the same skipACL and aviary.allowSkipACL"
+        case .checkedWithoutOptIn:
+            "skipACL=yes is ignored: this tree started with ACL checks, and clients may rely on them; set "
+                + "aviary.allowSkipACL=true on all servers to skip the checks, or remove skipACL"
+        }
+    }
+}
+
+/// `skipACL` and the SASL user `super`, the two features of command version 5.
+///
+/// A replica never acts on its own `ACLSetting`. The leader puts its setting into each proposal, and the tree decides.
+extension ReplicaEngine {
+    package var skipsACLs: Bool { aclState.isSkipping }
+
+    package var aclStatus: ACLStatus {
+        let state = aclState
+        let wantsSkipping = state.applying(options.aclSetting, isNewTree: startsWithoutACLChecks).isSkipping
+        if state.isSkipping { return wantsSkipping ? .skipped : .skippedByLeader }
+        if wantsSkipping { return .checkedByLeader }
+        return options.aclSetting == .check ? .checked : .checkedWithoutOptIn
+    }
+
+    private var aclState: ACLState {
+        commandVersion < CommandVersion.fifth ? ACLState() : shared.withLock { $0.aclState }
+    }
+
+    /// Whether this replica would start a new tree without ACL checks. An imported tree that an earlier process has served
+    /// is not new, even if no client came.
+    var startsWithoutACLChecks: Bool {
+        options.aclSetting != .check && commandVersion == 1 && appliedSlot.rawValue <= (options.isFirstStart ? 1 : 0)
+    }
+
+    var needsVersionToSkipACLs: Bool { options.aclSetting == .skip || startsWithoutACLChecks }
+
+    /// Leader only: proposes a no-op if that changes the ACL state, so that the change does not wait for a client's write.
+    func proposeACLSetting() {
+        guard pending.isEmpty, proposals.isEmpty, decisions.isEmpty else { return }
+        let status = aclStatus
+        guard status == .skippedByLeader || status == .checkedByLeader,
+            commandVersionToPropose >= CommandVersion.fifth
+        else { return }
+        _ = submitInternal(.noOp, session: .none, attachment: .none) { _ in }
+    }
+
+    /// Leader only: the first write of the SASL user `super` asks for version 5.
+    func requestVersionForSASLSuper(in batch: ProposalBatch) {
+        guard max(commandVersion, wantedCommandVersion) < CommandVersion.fifth else { return }
+        let bytes = batch.bytes
+        guard CommandVersion.hasWriteBySASLSuper(bytes.bytes, commandCount: batch.commandCount) else { return }
+        wantedCommandVersion = CommandVersion.fifth
+        guard commandVersionToPropose < CommandVersion.fifth else { return }
+        notices.append(
+            "writes of the SASL user super do not match other users' ACL entries yet: a member is down or runs a release "
+                + "before 0.3; upgrade and start all servers")
+    }
+}
