@@ -123,6 +123,7 @@ package final class ReplicaEngine {
     let notices = Notices()
     @safe @exclusivity(unchecked) var clocks = PeerClocks()
     var freshness = Freshness()
+    var nominees = Nominees()
     var electionTimeout: ElectionTimeout
 
     /// False for a standalone server. That is a cluster of one that can have no peers, so it skips the work that only peers

@@ -50,6 +50,9 @@ package final class ClusterMember {
     /// What last kept the replica from a peer, or from its cluster; nil if nothing did.
     package private(set) var trouble: String?
 
+    /// The host of a server that is not in the list, but that a client is trying to add.
+    package func nominatedHost(of replica: ReplicaID) -> String? { engine?.nominatedHost(of: replica) }
+
     /// - Parameters:
     ///   - configured: this replica is among them.
     ///   - state: what the data directory says; see `DataDirectory.prepareMember`.

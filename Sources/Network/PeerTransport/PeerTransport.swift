@@ -47,6 +47,8 @@ package final class PeerTransport {
     var names: NameLookup?
     private var reloading: RepeatedTask?
     private var notes = EndNotes()
+    /// A further host that a peer's certificate may name.
+    package var nominatedHost: (ReplicaID) -> String? = { _ in nil }
     @exclusivity(unchecked) package internal(set) var counters = PeerTransportCounters()
 
     /// - Parameters:
@@ -80,6 +82,11 @@ package final class PeerTransport {
 
     /// Whether bodies given to `send` go anywhere.
     package func isConnected(to replica: ReplicaID) -> Bool { peer(replica)?.connection?.phase == .established }
+
+    /// The hosts whose certificates may act as a replica.
+    func hosts(of replica: ReplicaID) -> [String] {
+        (peer(replica)?.hosts ?? []) + [nominatedHost(replica)].compactMap { $0 }
+    }
 
     func peer(_ replica: ReplicaID) -> PeerState? {
         let place = placeOfReplica[Int(replica.rawValue)]

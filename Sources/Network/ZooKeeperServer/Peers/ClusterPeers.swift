@@ -65,6 +65,7 @@ final class ClusterPeers {
         guard isToConnect else { return opened.futureResult }
         let transport = makeTransport()
         self.transport = transport
+        transport.nominatedHost = { [member] in member.nominatedHost(of: $0) }
         if !member.addresses.isEmpty { transport.follow(member.addresses) }
         observerWait = eventLoop.assumeIsolated().scheduleTask(
             in: .milliseconds(Int64(ClusterMember.observerWaitMilliseconds))

@@ -14,7 +14,7 @@ extension ZooKeeperServer {
     /// Some lists are invalid here but valid in ZooKeeper. So an unauthorized client is never told that its list is invalid.
     func reconfiguration(_ body: RawSpan, identities: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
         do throws(ServerChangeRefusal) {
-            return try command(forReconfig: body)
+            return try command(forReconfig: body, identities: identities)
         } catch {
             guard error.code == .badArguments, !mayReconfigure(identities) else { throw error }
             throw ServerChangeRefusal(.noAuth, "the client may not write /zookeeper/config; also, \(error.reason)")
@@ -34,7 +34,7 @@ extension ZooKeeperServer {
         return AccessCheck.allows(.write, reply.bytes.extracting(droppingLast: Stat.byteCount), identities)
     }
 
-    private func command(forReconfig body: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
+    private func command(forReconfig body: RawSpan, identities: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
         guard configuration.isReconfigurable else {
             throw ServerChangeRefusal(.reconfigDisabled, "the configuration lacks reconfigEnabled=true")
         }
@@ -56,7 +56,12 @@ extension ZooKeeperServer {
             change.fromVersion = ConfigZnode(of: engine)?.listVersion(of: UInt64(bitPattern: request.fromVersion))
         }
         change.voterCountMin = configuration.voterCountMin
-        return try engine.plan(change).command
+        do throws(ServerChangeRefusal) {
+            return try engine.plan(change).command
+        } catch {
+            if error.code == .newConfigNoQuorum, mayReconfigure(identities) { engine.nominate(change) }
+            throw error
+        }
     }
 
     private static func items(_ bytes: RawSpan?) -> [String] {
