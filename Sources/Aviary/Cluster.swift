@@ -64,7 +64,7 @@ public struct Cluster: Sendable {
     public func replicas() async throws(AviaryError) -> [Replica] {
         try requireReplica()
         return try await store.onEngine { engine, _ in engine.serverStates }.map { state in
-            let number = Int(state.replica.rawValue)
+            let number = state.id.rawValue
             let member = (state.entry?.member).map {
                 ClusterConfiguration.Member(
                     number: number, host: $0.host, peerPort: $0.peerPort, isObserver: $0.isObserver)
@@ -137,7 +137,10 @@ public struct Cluster: Sendable {
 extension ServerChange {
     fileprivate init(_ change: Cluster.Change, of present: ServerList?) throws(ServerChangeRefusal) {
         func text(_ numbers: [Int]) -> String { numbers.map { "\($0)" }.joined(separator: ":") }
-        for number in change.leaving where present?[ReplicaID(rawValue: UInt8(clamping: number))] == nil {
+        if let member = change.joining.first(where: { $0.number < 0 }) {
+            throw ServerChangeRefusal(.badArguments, "a member's number is 0 or more, not \(member.number)")
+        }
+        for number in change.leaving where present?.ids.contains(where: { $0.rawValue == number }) != true {
             throw ServerChangeRefusal(.badArguments, "\(number) is no member")
         }
         let isInProcess = present?.servers.first?.member.host == ClusterConfiguration.Member.hostInProcess

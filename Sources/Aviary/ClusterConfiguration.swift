@@ -1,6 +1,7 @@
 internal import Clustering
 internal import CoreTypes
 public import Logging
+internal import ReplicaEngine
 
 /// The cluster that a store is a replica of: who is in it, and which one this store is.
 ///
@@ -22,7 +23,8 @@ public import Logging
 public struct ClusterConfiguration: Sendable {
     /// One replica.
     public struct Member: Hashable, Sendable {
-        /// Its number, 1 to 254, which it keeps for ever.
+        /// Its server ID, which never changes: 0 or more. IDs from 1 to 254 can be combined freely; for others, see
+        /// `docs/reference/configuration.md`.
         public var number: Int
         /// The name or address that the others reach it by. Not used in a process.
         public var host: String
@@ -133,11 +135,11 @@ public final class InProcessNetwork: Sendable {
     ///
     /// - Parameter replica: its number; it need not be there yet.
     public func isolate(_ replica: Int) {
-        if let replica = UInt8(exactly: replica) { peers.isolate(ReplicaID(rawValue: replica)) }
+        if let id = ServerID(exactly: replica) { peers.isolate(id.replica) }
     }
 
     /// Connects a replica again that was cut off.
     public func rejoin(_ replica: Int) {
-        if let replica = UInt8(exactly: replica) { peers.rejoin(ReplicaID(rawValue: replica)) }
+        if let id = ServerID(exactly: replica) { peers.rejoin(id.replica) }
     }
 }

@@ -42,9 +42,9 @@ extension ClusterStatus {
             case .electing, .standalone: .electing
             }
         self.init(
-            replica: Int(engine.options.replica.rawValue), role: role,
-            leader: leader == .none ? nil : Int(leader.rawValue),
-            connectedReplicas: member.connectedReplicas.map { Int($0.rawValue) },
+            replica: engine.identity.serverID.rawValue, role: role,
+            leader: leader == .none ? nil : engine.serverID(of: leader).rawValue,
+            connectedReplicas: member.connectedReplicas.map { engine.serverID(of: $0).rawValue }.sorted(),
             unconfirmedMilliseconds: Int(clamping: engine.unconfirmedMilliseconds ?? 0))
     }
 }

@@ -26,6 +26,26 @@ struct ClusterChangeTests {
         try await store.cluster.replicas().filter(\.isVoting).map(\.number)
     }
 
+    @Test("members can have the ID 0 and IDs above 254")
+    func extendedServerIDs() async throws {
+        try await withScratchDirectory { scratch in
+            let network = InProcessNetwork()
+            let members = [0, 1_001, 70_000].map { ClusterConfiguration.Member(number: $0, host: "", peerPort: 0) }
+            @Sendable func open(_ number: Int, count: Int) async throws -> MetadataStore {
+                var cluster = ClusterConfiguration(replica: number, members: Array(members.prefix(count)))
+                cluster.transport = .inProcess(network)
+                return try await MetadataStore.open("\(scratch)/\(number)", cluster: cluster)
+            }
+            async let opening = open(1_001, count: 2)
+            let first = try await open(0, count: 2)
+            let (second, third) = (try await opening, try await open(70_000, count: 3))
+            try await apply(.init(joining: [members[2]]), at: first)
+            #expect(try await voters(first) == [0, 1_001, 70_000])
+            #expect(await code { try await first.cluster.remove(240) } == .badArguments)
+            for store in [first, second, third] { try await store.close() }
+        }
+    }
+
     @Test("a store that stood alone becomes three with its watches and ephemerals, and then another one alone")
     func thereAndBack() async throws {
         try await withScratchDirectory { scratch in

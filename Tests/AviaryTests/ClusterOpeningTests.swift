@@ -36,8 +36,11 @@ struct ClusterOpeningTests {
             (ClusterConfiguration(replica: 1, members: local(1)), "without a cluster first"),
             (ClusterConfiguration(replica: 4, members: local(1, 2, 3)), "1, 2, 3"),
             (ClusterConfiguration(replica: 1, members: local(1, 2, 2)), "number 2"),
-            (ClusterConfiguration(replica: 1, members: local(1, 2, 300)), "not 300"),
-            (ClusterConfiguration(replica: 1, members: local(1, 2, 0)), "not 0"),
+            (
+                ClusterConfiguration(replica: 1, members: local(1, 128, 0)),
+                "server ID 0 cannot be used together with server ID 128"
+            ),
+            (ClusterConfiguration(replica: 1, members: local(1, 2, -1)), "not -1"),
             (ClusterConfiguration(replica: 1, members: observers), "somebody must vote"),
             (local(and: "", 1), "no host"),
             (local(and: "::1", 65_536), "65536"),

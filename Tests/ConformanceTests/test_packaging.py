@@ -132,7 +132,7 @@ def test_three_servers(tmp_path):
         ({"ZOO_DATA_DIR": "/proc/none"}, "'/proc/none' cannot be written"),
         ({"ZOO_DATA_LOG_DIR": "/proc/none"}, "'/proc/none' cannot be written"),
         ({"ZOO_MY_ID": "first"}, "ZOO_MY_ID='first'"),
-        ({"ZOO_MY_ID": "255"}, "from 1 to 254"),
+        ({"ZOO_MY_ID": "-1"}, "non-negative number"),
         ({"ZOO_SERVERS": "zoo1:2888:3888"}, "'zoo1:2888:3888' is not server.N=host:port:port"),
         ({"ZOO_SERVERS": "server.1=a:1:1\ndataDir=/etc"}, "'dataDir=/etc' is not server.N"),
         ({"ZOO_SERVERS": "server.1=a:1 server.2=b:1"}, "ZOO_MY_ID=: give the N"),

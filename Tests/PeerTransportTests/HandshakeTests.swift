@@ -46,9 +46,9 @@ struct HandshakeTests {
             (terms(2, secret: otherSecret), 1, terms(1), .badProof),
             (terms(2, secret: nil), 1, terms(1), .secretOnOneSide(here: true)),
             (terms(2), 1, terms(1, secret: nil), .secretOnOneSide(here: false)),
-            (terms(2, cluster: 8), 1, terms(1), .otherCluster(number(2))),
+            (terms(2, cluster: 8), 1, terms(1), .otherCluster(facts(2).serverID)),
             (terms(3), 1, terms(2), .otherReceiver(number(1))),
-            (terms(1), 1, terms(1), .impossibleReplica(number(1))),
+            (terms(1), 1, terms(1), .impossibleReplica(facts(1).serverID, own: facts(1).serverID)),
         ]
         for (dialling, target, accepting, refusal) in rows {
             var dialler = Handshake(dialling: number(target), dialling)
@@ -67,9 +67,9 @@ struct HandshakeTests {
     @Test("what does not fit is refused by the dialler, before it proves anything")
     func refusedByDialler() {
         let rows: [(Handshake.Terms, [UInt8], Refusal)] = [
-            (terms(3), greeting(2, to: 3), .otherSender(number(2))),
+            (terms(3), greeting(2, to: 3), .otherSender(facts(2).serverID)),
             (terms(3), greeting(1, to: 2), .otherReceiver(number(2))),
-            (terms(3, cluster: 8), greeting(1, to: 3), .otherCluster(number(1))),
+            (terms(3, cluster: 8), greeting(1, to: 3), .otherCluster(facts(1).serverID)),
             (terms(3), greeting(1, to: 3, secret: false), .secretOnOneSide(here: true)),
             (terms(3), Array("HTTP/1.1 400 Bad Request".utf8), .foreign),
         ]

@@ -74,4 +74,22 @@ struct VersionTests {
         }
         #expect(read.facts == facts(2) && byteCount == bytes.count)
     }
+
+    @Test("an extended server ID follows the versions in the offer, and must fit the replica number")
+    func extendedServerID() {
+        func extended(_ replica: UInt8) -> [UInt8] {
+            var bytes = greeting(replica, to: 1)
+            bytes[14] += 8
+            bytes[bytes.count - 8] += 8
+            return bytes + [0xE9, 3, 0, 0, 0, 0, 0, 0]
+        }
+        #expect(outcome(of: extended(241), own: .own(commands: 1)) == .refused(.malformed))
+        guard case .whole(let read, _) = outcome(of: extended(240), own: .own(commands: 1)) else {
+            Issue.record("the greeting is refused")
+            return
+        }
+        let builder = ByteBuilder()
+        read.append(to: builder)
+        #expect("\(read.facts.serverID)" == "1001" && array(builder.bytes) == extended(240))
+    }
 }

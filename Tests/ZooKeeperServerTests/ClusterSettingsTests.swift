@@ -87,7 +87,7 @@ struct ClusterSettingsTests {
     @Test(
         "a line that makes no sense is refused with its place, itself and what would be right",
         arguments: [
-            "server.0=a:1:2", "server.255=a:1:2", "server.x=a:1:2", "server.=a:1:2", "server.-1=a:1:2", "server.1=",
+            "server.9223372036854775808=a:1:2", "server.x=a:1:2", "server.=a:1:2", "server.-1=a:1:2", "server.1=",
             "server.1=a", "server.1=a:0:2", "server.1=a:1:65536", "server.1=a:b:2", "server.1=a:1:2:3",
             "server.1=a:1:2:leader", "server.1=a:1:2;b", "server.1=a:1:2;b:c:3",
             "server.1=a:1:2;0", "server.1=a:1:2|b", "server.1=a:1:2:observer|b:1:2:participant", "server.1=a:1:2;;b",

@@ -60,7 +60,7 @@ struct ClusterCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Removes servers. When it has succeeded, they may be stopped and erased.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "Their numbers.") var numbers: [UInt8]
+        @Argument(help: "Their numbers.") var numbers: [UInt64]
 
         func run() async throws { try await change.make(leaving: numbers) }
     }
@@ -68,7 +68,7 @@ struct ClusterCommand: AsyncParsableCommand {
     struct Replace: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Gives the place of one server to a new one.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "The number of the one that leaves.") var number: UInt8
+        @Argument(help: "The number of the one that leaves.") var number: UInt64
         @Argument(help: serverHelp) var server: String
 
         func validate() throws {
@@ -83,7 +83,7 @@ struct ClusterCommand: AsyncParsableCommand {
     struct Promote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Gives observers a vote.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "Their numbers.") var numbers: [UInt8]
+        @Argument(help: "Their numbers.") var numbers: [UInt64]
 
         func run() async throws { try await change.make(numbers, observers: false) }
     }
@@ -91,7 +91,7 @@ struct ClusterCommand: AsyncParsableCommand {
     struct Demote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Makes observers of voters; their clients stay.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "Their numbers.") var numbers: [UInt8]
+        @Argument(help: "Their numbers.") var numbers: [UInt64]
 
         func run() async throws { try await change.make(numbers, observers: true) }
     }
@@ -124,7 +124,7 @@ struct ClusterCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Prints the number of the leader; asked of the leader with --to, it hands over.")
         @Argument(help: "The data directory of a server that runs.") var directory: String
-        @Option(help: "The number of the server that is to lead.") var to: UInt8?
+        @Option(help: "The number of the server that is to lead.") var to: UInt64?
 
         func run() async throws {
             let leader = try await ClusterView(directory).leader
@@ -151,13 +151,13 @@ struct ChangeOptions: ParsableArguments {
     @Option(help: "Seconds to wait for the change to be complete; 0 for not at all.") var wait: UInt32 = 600
     @Flag(help: "Print one JSON object: the steps, and the cluster afterwards.") var json = false
 
-    func make(_ numbers: [UInt8], observers: Bool) async throws {
+    func make(_ numbers: [UInt64], observers: Bool) async throws {
         var entries = try await ClusterView(directory).entries(numbers)
         for index in entries.indices { entries[index].member.isObserver = observers }
         try await make(joining: entries.map(\.text))
     }
 
-    func make(joining: [String] = [], leaving: [UInt8] = []) async throws {
+    func make(joining: [String] = [], leaving: [UInt64] = []) async throws {
         var view = try await ClusterView(directory)
         _ = try view.entries(leaving)
         var fields = [("command", "change-cluster")] + joining.map { ("joining", $0) }
@@ -218,17 +218,17 @@ private struct ClusterView {
         }
     }
 
-    var leader: UInt8? { answer["leader"].flatMap { UInt8($0) } }
+    var leader: UInt64? { answer["leader"].flatMap { UInt64($0) } }
     var outage: String? { answer["outage"] }
     var awaited: String? { answer["waiting"] }
     private var version: UInt64 { answer["version"].flatMap { UInt64($0) } ?? 0 }
 
     /// A number that is not listed is a slip.
-    func entries(_ numbers: [UInt8]) throws -> [ServerEntry] {
+    func entries(_ numbers: [UInt64]) throws -> [ServerEntry] {
         let listed = rows.compactMap { try? ServerEntry(number: $0[0], value: $0[3], file: "", line: 1) }
         return try numbers.map { number in
-            if let entry = listed.first(where: { $0.member.replica.rawValue == number }) { return entry }
-            say("aviaryctl: there is no server \(number): the servers are \(listed.map(\.member.replica).listed)")
+            if let entry = listed.first(where: { $0.member.id.rawValue == number }) { return entry }
+            say("aviaryctl: there is no server \(number): the servers are \(listed.map(\.member.id).listed)")
             throw ExitCode(1)
         }
     }
@@ -258,7 +258,7 @@ private struct ClusterView {
             ])
         }
         return [
-            ("version", .number(version)), ("leader", leader.map { .number(UInt64($0)) } ?? JSONValue.none),
+            ("version", .number(version)), ("leader", leader.map { .number($0) } ?? JSONValue.none),
             ("waiting", awaited.map { .text($0) } ?? JSONValue.none), ("servers", .list(servers)),
             ("outage", outage.map { .text($0) } ?? JSONValue.none),
             ("policy", .list(answer.values("policy").map { .text($0) })),

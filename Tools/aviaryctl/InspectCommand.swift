@@ -62,7 +62,7 @@ struct InspectCommand: ParsableCommand {
                     "slots",
                     "accepted up to \(found.highestSlot.rawValue), known chosen up to \(found.chosenThrough.rawValue)"
                 ))
-            rows.append(("promised", ballot(found.promised)))
+            rows.append(("promised", ballot(found.promised, summary.serverIDs)))
         }
         for snapshot in summary.snapshots {
             rows.append(
@@ -90,20 +90,22 @@ struct InspectCommand: ParsableCommand {
             let isAlone = identity.foundingMembers == nil
             var rows = [
                 ("cluster", "\(identity.cluster.value)\(isAlone ? ", a server that stands alone" : "")"),
-                ("replica", "\(identity.replica.rawValue), incarnation \(identity.incarnation.value)"),
+                ("replica", "\(identity.serverID), incarnation \(identity.incarnation.value)"),
             ]
             if !isAlone, let membership = summary.membership {
-                rows.append(("members", membership.members.map(name).joined(separator: ", ")))
+                rows.append(("members", membership.members.map { name($0, summary.serverIDs) }.joined(separator: ", ")))
             }
             return rows
         }
     }
 
-    private func name(_ member: Member) -> String {
-        "\(member.identity.replica.rawValue)\(member.isVoter ? "" : " (observer)")"
+    private func name(_ member: Member, _ ids: ServerIDTable) -> String {
+        "\(ids[member.identity.replica])\(member.isVoter ? "" : " (observer)")"
     }
 
-    private func ballot(_ ballot: Ballot) -> String { "round \(ballot.round) of replica \(ballot.replica.rawValue)" }
+    private func ballot(_ ballot: Ballot, _ ids: ServerIDTable) -> String {
+        "round \(ballot.round) of replica \(ids[ballot.replica])"
+    }
 
     // MARK: For scripts
 
@@ -112,7 +114,7 @@ struct InspectCommand: ParsableCommand {
             ("directory", .text(summary.path.string)), ("would_start", .flag(summary.problems.isEmpty)),
             ("problems", .list(summary.problems.map { .text($0) })),
             ("notices", .list(summary.notices.map { .text($0) })), ("state", .text(stateName(summary.state))),
-            ("replica", .number(UInt64(summary.state.identity.replica.rawValue))),
+            ("replica", .number(UInt64(summary.serverIDs[summary.state.identity.replica].rawValue))),
             ("incarnation", .text("\(summary.state.identity.incarnation.value)")),
         ]
         if case .founded(let identity) = summary.state {
@@ -125,7 +127,7 @@ struct InspectCommand: ParsableCommand {
                     .list(
                         membership.members.map {
                             .object([
-                                ("replica", .number(UInt64($0.identity.replica.rawValue))),
+                                ("replica", .number(UInt64(summary.serverIDs[$0.identity.replica].rawValue))),
                                 ("voter", .flag($0.isVoter)),
                             ])
                         })
@@ -149,7 +151,7 @@ struct InspectCommand: ParsableCommand {
                 ("accepted_slot", .number(found.highestSlot.rawValue)),
                 ("chosen_slot", .number(found.chosenThrough.rawValue)),
                 ("promised_round", .number(found.promised.round)),
-                ("promised_replica", .number(UInt64(found.promised.replica.rawValue))),
+                ("promised_replica", .number(UInt64(summary.serverIDs[found.promised.replica].rawValue))),
                 ("clean_stop", .flag(found.report.wasCleanStop)), ("unsafe", .flag(found.report.wasUnsafeNoSync)),
             ]
         }

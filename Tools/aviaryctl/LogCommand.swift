@@ -115,7 +115,7 @@ struct LogCommand: ParsableCommand {
 
         func run() throws {
             try selection.run(selection.filter) { history throws(EngineError) in
-                for command in try history.last(count) { print(command.line(json: json)) }
+                for command in try history.last(count) { print(command.line(json: json, history.serverIDs)) }
             }
         }
     }
@@ -157,7 +157,7 @@ struct LogCommand: ParsableCommand {
             try history.run { entry in
                 progress.note("reading the log", history.readByteCount, of: history.byteCount)
                 switch entry {
-                case .command(let command): return lines.add(command.line(json: json))
+                case .command(let command): return lines.add(command.line(json: json, history.serverIDs))
                 case .damaged(let record):
                     damagedCount += 1
                     say("DAMAGED slot \(record.slot.rawValue): \(record.path), offset \(record.offset)")
@@ -183,7 +183,7 @@ struct SessionNumber: ExpressibleByArgument {
 extension LoggedCommand.Kind: ExpressibleByArgument {}
 
 extension LoggedCommand {
-    fileprivate func line(json: Bool) -> String { json ? jsonObject(members) : line }
+    fileprivate func line(json: Bool, _ ids: ServerIDTable) -> String { json ? jsonObject(members(ids)) : line }
 
     private var line: String {
         var parts = [TimeText.text(time), "slot \(slot.rawValue)"]
@@ -200,10 +200,10 @@ extension LoggedCommand {
         return parts.joined(separator: "  ")
     }
 
-    private var members: [(name: String, value: JSONValue)] {
+    private func members(_ ids: ServerIDTable) -> [(name: String, value: JSONValue)] {
         [
             ("slot", .number(slot.rawValue)), ("round", .number(ballot.round)),
-            ("leader", .number(UInt64(ballot.replica.rawValue))), ("time_ms", .signed(time.rawValue)),
+            ("leader", .number(UInt64(ids[ballot.replica].rawValue))), ("time_ms", .signed(time.rawValue)),
             ("operation", .text(kind.rawValue)), ("session", .text(hexadecimal(session.rawValue))),
             (
                 "changes",

@@ -58,11 +58,11 @@ struct LeaderCommand: AsyncParsableCommand {
                   aviaryctl leader move /var/lib/aviary --to 3
                 """)
         @Argument(help: "The data directory of the server that leads.") var directory: String
-        @Option(help: "The number of the server that is to lead; by default the one that has most.") var to: UInt8?
+        @Option(help: "The number of the server that is to lead; by default the one that has most.") var to: UInt64?
 
         func run() async throws { try await Self.move(directory, to: to) }
 
-        static func move(_ directory: String, to: UInt8?) async throws {
+        static func move(_ directory: String, to: UInt64?) async throws {
             var question = ControlMessage(("command", "move-lead"))
             if let to { question = ControlMessage(("command", "move-lead"), ("to", "\(to)")) }
             guard let leader = try await ask(question, directory)["leader"] else {

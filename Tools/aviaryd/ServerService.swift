@@ -113,7 +113,8 @@ struct ServerService {
     private func cluster() throws(EngineError) -> (settings: ClusterSettings, state: DirectoryState)? {
         guard let cluster = settings.cluster else { return nil }
         let state = try DataDirectory.prepareMember(
-            cluster.ownReplica, directory: settings.dataDirectory, logDirectory: settings.engine.logDirectory)
+            cluster.ownReplica, serverID: cluster.ownID, directory: settings.dataDirectory,
+            logDirectory: settings.engine.logDirectory)
         return (cluster, state)
     }
 

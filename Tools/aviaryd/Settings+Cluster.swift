@@ -39,7 +39,7 @@ extension Settings {
         if options.servers.isEmpty { cluster?.listPath = file?.dynamicConfigurationFile }
         if let cluster {
             engine.replica = cluster.ownReplica
-            server.serverNumber = Int(cluster.ownReplica.rawValue)
+            server.serverNumber = cluster.ownID.rawValue
         }
         let own = sources.ownEntry
         if let own {
@@ -82,7 +82,7 @@ extension Settings {
         if options.initialize { return true }
         var remedies: [String] = []
         if options.replica == nil, access("\(dataDirectory)/myid", F_OK) != 0 {
-            remedies.append("write \(entry.member.replica.rawValue) into \(dataDirectory)/myid")
+            remedies.append("write \(entry.member.id) into \(dataDirectory)/myid")
         }
         let hasSecret = (options.peerSecretFile ?? file?.peerSecretFile) != nil
         if !hasSecret, !entry.member.isOnLoopback, !server.security.dialsPeersWithTLS {

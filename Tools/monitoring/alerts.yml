@@ -8,7 +8,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
       - alert: AviaryWithoutLeader
-        expr: max by (job) (leader_id{job="aviary"}) == 0
+        expr: max by (job) (quorum_size{job="aviary"}) unless max by (job) (synced_followers{job="aviary"})
         for: 30s
         annotations:
           summary: "No server leads: no writes are taken. More than half of the voters must be there"

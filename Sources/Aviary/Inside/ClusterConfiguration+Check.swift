@@ -21,9 +21,8 @@ extension ClusterConfiguration {
         if members.count > Membership.memberCountMax {
             return "\(members.count) members are named, and a cluster has at most \(Membership.memberCountMax)"
         }
-        if let number = numbers.first(where: { !(1...Limits.replicaNumberMax).contains($0) }) {
-            return "a member's number is from 1 to \(Limits.replicaNumberMax), not \(number)"
-        }
+        if let number = numbers.first, number < 0 { return "a member's number is 0 or more, not \(number)" }
+        if let reason = members.map(\.serverID).collision { return reason }
         if let (number, _) = zip(numbers, numbers.dropFirst()).first(where: { $0 == $1 }) {
             return "two members have the number \(number): give each its own"
         }
@@ -97,21 +96,35 @@ extension ClusterConfiguration {
     }
 
     /// The number of this replica, for the engine.
-    var ownID: ReplicaID { ReplicaID(rawValue: UInt8(clamping: replica)) }
+    var ownID: ReplicaID { ownServerID.replica }
+
+    var ownServerID: ServerID { ServerID(checked: replica) }
+
+    var serverIDs: ServerIDTable { ServerIDTable(members.map(\.serverID)) }
 
     /// Members by number and place, for messages.
     func names(of replicas: [ReplicaID]) -> String {
         replicas.map { replica in
             guard case .network = transport, let member = members.first(where: { $0.id == replica }) else {
-                return "\(replica.rawValue)"
+                return "\(serverIDs[replica])"
             }
-            return "\(replica.rawValue) (\(member.address))"
+            return "\(member.number) (\(member.address))"
         }.joined(separator: ", ")
     }
 }
 
+extension ServerID {
+    /// For a number that has been validated.
+    fileprivate init(checked number: Int) {
+        guard let id = ServerID(exactly: number) else { invariantBroken("a negative server ID", #fileID, #line) }
+        self = id
+    }
+}
+
 extension ClusterConfiguration.Member {
-    var id: ReplicaID { ReplicaID(rawValue: UInt8(clamping: number)) }
+    var id: ReplicaID { serverID.replica }
+
+    var serverID: ServerID { ServerID(checked: number) }
 
     var address: PeerAddress { PeerAddress(host: host, port: peerPort) }
 
@@ -121,7 +134,8 @@ extension ClusterConfiguration.Member {
     func entry(isInProcess: Bool) -> ServerEntry {
         ServerEntry(
             ConfiguredServer(
-                replica: id, host: isInProcess ? Self.hostInProcess : host, peerPort: isInProcess ? number : peerPort,
+                id: serverID, host: isInProcess ? Self.hostInProcess : host,
+                peerPort: isInProcess ? Int(id.rawValue) : peerPort,
                 isObserver: isObserver))
     }
 }

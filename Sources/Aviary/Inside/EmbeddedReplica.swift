@@ -46,7 +46,8 @@ final class EmbeddedReplica {
         }
         do throws(EngineError) {
             let state = try DataDirectory.prepareMember(
-                configuration.ownID, directory: directory, logDirectory: options.logDirectory)
+                configuration.ownID, serverID: configuration.ownServerID, directory: directory,
+                logDirectory: options.logDirectory)
             member = try ClusterMember(configured: configured, terms: configuration.terms, state: state, logger: logger)
             { [options] replication in
                 var options = options
@@ -154,6 +155,7 @@ extension ClusterConfiguration {
             var addresses = NetworkEndpoint.Addresses(
                 listen: own, peers: peers, voters: members.filter { !$0.isObserver }.map(\.id).sorted(),
                 secret: secret?.bytes)
+            addresses.serverIDs = serverIDs
             do {
                 addresses.tls = try tls.map {
                     try PeerTLS(

@@ -44,6 +44,8 @@ package final class CommandHistory {
     }
 
     package let log: StoppedLog
+    /// As of the last checkpoint.
+    package let serverIDs: ServerIDTable
     /// Nil if the store cannot be read: then there are no results.
     private let replay: StoppedTree?
     private let filter: Filter
@@ -60,6 +62,7 @@ package final class CommandHistory {
         }
         self.filter = filter
         replay = withResults ? try? directory.openTree() : nil
+        serverIDs = replay.map { directory.state.serverIDs(with: &$0.tree) } ?? directory.state.serverIDs
         // With an archive that is a part only.
         if directory.archive == nil, let log = replay?.log {
             self.log = log

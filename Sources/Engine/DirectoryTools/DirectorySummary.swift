@@ -41,6 +41,7 @@ package struct DirectorySummary: Sendable {
     package var state: DirectoryState
     /// As of the last slot applied; nil while it is of no cluster, and where it cannot be told.
     package var membership: Membership?
+    package var serverIDs: ServerIDTable
     package var log: Log?
     package var contents: Contents?
     /// Newest first.
@@ -53,6 +54,7 @@ package struct DirectorySummary: Sendable {
     package init(_ directory: StoppedDirectory) {
         path = directory.directory.path
         state = directory.state
+        serverIDs = state.serverIDs
         if case .unfounded = state { return }
         readSnapshots(directory)
         var log: StoppedLog?
@@ -62,6 +64,7 @@ package struct DirectorySummary: Sendable {
             defer { contents = Self.contents(tree) }
             try tree.advance()
             membership = tree.memberships.last
+            serverIDs = state.serverIDs(with: &tree.tree)
             if tree.tree.appliedSlot < tree.lastSlot {
                 notices.append(
                     "the log has no whole proposal for slot \(tree.tree.appliedSlot.next.rawValue): the next start fetches "

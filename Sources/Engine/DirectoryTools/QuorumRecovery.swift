@@ -11,7 +11,7 @@ internal import ZnodeStore
 package struct QuorumRecovery {
     /// What there is, and what may be missing.
     package struct Report: Sendable {
-        package var replicas: [ReplicaID] = []
+        package var replicas: [ServerID] = []
         package var voterCount = 0
         /// Whether those that are left are more than half of the voters: then one of them has every acknowledged write.
         package var isQuorum = false
@@ -46,7 +46,7 @@ package struct QuorumRecovery {
             cluster = identity.cluster
             if let other = seen.updateValue(path, forKey: identity.replica.rawValue) {
                 throw EngineError(
-                    .directoryNotUsable, "\(path) and \(other) are both replica \(identity.replica.rawValue)")
+                    .directoryNotUsable, "\(path) and \(other) are both replica \(identity.serverID)")
             }
         }
     }
@@ -101,7 +101,8 @@ package struct QuorumRecovery {
         }
         let doubts = (tree.source as? SurvivorLogs)?.doubts ?? SurvivorLogs.Doubts()
         return Report(
-            replicas: directories.map(\.state.identity.replica).sorted(), voterCount: voters.last?.count ?? 0,
+            replicas: directories.map { $0.state.serverIDs[$0.state.identity.replica] }.sorted(),
+            voterCount: voters.last?.count ?? 0,
             isQuorum: !voters.isEmpty && isQuorum, unconfirmedSlotCount: doubts.unconfirmedSlotCount,
             damagedSlots: doubts.damagedSlots, isLogIncomplete: doubts.isLogIncomplete,
             written: PastSnapshot.Written(slot: .none, zxid: .zero, time: .zero, znodeCount: 0, byteCount: 0))

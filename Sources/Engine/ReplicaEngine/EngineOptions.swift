@@ -65,6 +65,9 @@ package struct EngineOptions: Sendable {
     /// What it must know as one of several replicas; nil alone.
     package var cluster: ReplicationOptions?
 
+    /// This server's ID, as the configuration has it.
+    var serverID: ServerID { cluster?.servers?[replica]?.member.id ?? ServerID(replica) }
+
     package init() {}
 }
 
@@ -104,6 +107,7 @@ package struct ReplicationOptions: Sendable {
         package var cluster: ClusterID
         package var incarnation: Incarnation
         package var membership: Membership
+        package var serverIDs = ServerIDTable()
 
         package init(cluster: ClusterID, incarnation: Incarnation, membership: Membership) {
             self.cluster = cluster

@@ -81,17 +81,20 @@ extension ReplicaEngine {
     /// Called when a peer connects or reconnects. Messages in flight on the previous connection are lost.
     ///
     /// - Parameters:
+    ///   - serverID: the peer's ID; nil if it equals the replica number.
     ///   - commandVersion: the highest command version that the peer supports.
     ///   - messageVersion: the highest version of `PeerWire` that it supports.
     /// - Returns: the reason to close the connection; nil if the peer is accepted.
     @discardableResult
     package func peerConnected(
-        _ replica: ReplicaID, commandVersion: UInt16 = ReplicaEngine.commandVersionMax,
+        _ replica: ReplicaID, serverID: ServerID? = nil, commandVersion: UInt16 = ReplicaEngine.commandVersionMax,
         messageVersion: UInt16 = PeerWire.version
     ) -> String? {
         guard stopReason == nil else { return nil }
         if let refusal = refusal(of: replica, commandVersion: commandVersion) { return refusal }
-        links.versions[replica] = PeerLinks.Versions(commands: commandVersion, messages: messageVersion)
+        let id = serverID ?? ServerID(replica)
+        links.lastKnownIDs[replica] = id
+        links.versions[replica] = PeerLinks.Versions(serverID: id, commands: commandVersion, messages: messageVersion)
         syncedPositions.remind(replica, self)
         reports.connectionChanged(replica, now: now)
         step { $0.peerConnected(replica, into: &$1) }
@@ -180,7 +183,7 @@ extension ReplicaEngine {
         guard forwarder.follow(leader, ballot: ballot) else { return }
         if isClustered, leader != .none, leader != previous {
             counters.leaderChanges += 1
-            notices.append("replica \(leader.rawValue) leads, from slot \(chosenSlot.next.rawValue) on")
+            notices.append("replica \(serverID(of: leader)) leads, from slot \(chosenSlot.next.rawValue) on")
         }
         admission.reconsider(now: now)
         barriers.leaderChanged()

@@ -17,7 +17,8 @@ extension ReplicaEngine {
     /// Why a peer is not welcome whose program executes commands up to a version; nil if it is.
     package func refusal(of replica: ReplicaID, commandVersion version: UInt16) -> String? {
         guard version < commandVersion else { return nil }
-        return "the program of replica \(replica.rawValue) executes commands up to version \(version), and version "
+        return
+            "the program of replica \(serverID(of: replica)) executes commands up to version \(version), and version "
             + "\(commandVersion) is in force in this cluster: start it with a newer program"
     }
 

@@ -23,6 +23,13 @@ package final class ClusterMember {
 
     /// Who this directory is.
     package let identity: ReplicaIdentity
+    /// This server's ID.
+    package let serverID: ServerID
+    private let configuredIDs: ServerIDTable
+    /// The ID under which each peer last connected.
+    private var peerIDs: [ReplicaID: ServerID] = [:]
+    /// The version of the list against which the IDs of all connected peers were checked.
+    private var checkedListVersion: UInt64?
     /// The members that the configuration names, or the list of servers, once there is one.
     package private(set) var configured: ConfiguredMembers
     /// Where the other replicas are looked for.
@@ -69,6 +76,8 @@ package final class ClusterMember {
         self.logger = logger
         self.openEngine = openEngine
         identity = state.identity
+        configuredIDs = ServerIDTable(terms.servers?.ids ?? [])
+        serverID = configuredIDs[state.identity.replica]
         var (founding, alone): (FoundingRecord?, ClusterID?)
         if case .founded(let known) = state {
             founding = known.founding
@@ -83,7 +92,8 @@ package final class ClusterMember {
         }
         var random = SystemRandomNumberGenerator()
         formation = Formation(
-            own: identity, configured: configured, base: state.base, founding: founding, alone: alone,
+            own: identity, configured: configured, serverIDs: configuredIDs, base: state.base, founding: founding,
+            alone: alone,
             drawn: clusterID ?? ClusterID(Identifier128(using: &random)), isInitializing: isInitializing)
         if let servers = terms.servers { noteAddresses(of: servers) }
     }
@@ -108,6 +118,11 @@ package final class ClusterMember {
             voter == identity.replica || connected.contains { $0.replica == voter }
         }
         return reached * 2 > configured.voters.count
+    }
+
+    /// The ID to show for a replica.
+    package func serverID(of replica: ReplicaID) -> ServerID {
+        engine?.serverID(of: replica) ?? terms.servers?[replica]?.member.id ?? peerIDs[replica] ?? ServerID(replica)
     }
 
     // MARK: Life
@@ -160,12 +175,20 @@ package final class ClusterMember {
     /// A peer has proved who it is. An earlier connection to it is over.
     ///
     /// - Parameters:
+    ///   - id: the peer's server ID; nil if it equals the replica number.
     ///   - version: the highest command version that the peer supports.
     ///   - messageVersion: the highest version of `PeerWire` that it supports.
     /// - Returns: why it is not welcome, and the connection is to be ended; nil if it is.
     package func peerConnected(
-        _ peer: ReplicaIdentity, commandVersion version: UInt16, messageVersion: UInt16 = PeerWire.version
+        _ peer: ReplicaIdentity, serverID id: ServerID? = nil, commandVersion version: UInt16,
+        messageVersion: UInt16 = PeerWire.version
     ) -> String? {
+        let id = id ?? ServerID(peer.replica)
+        if let refusal = refusal(of: peer, as: id, commandVersion: version) {
+            trouble = refusal
+            return refusal
+        }
+        (peerIDs[peer.replica], checkedListVersion) = (id, nil)
         peerVersions[peer.replica] = (version, messageVersion)
         connected.removeAll { $0.replica == peer.replica }
         connected.append(peer)
@@ -177,7 +200,8 @@ package final class ClusterMember {
             return refusal
         }
         perform { formation, effects in formation.connected(peer, into: &effects) }
-        return engine?.peerConnected(peer.replica, commandVersion: version, messageVersion: messageVersion)
+        return engine?.peerConnected(
+            peer.replica, serverID: id, commandVersion: version, messageVersion: messageVersion)
     }
 
     /// The connection with a peer is gone.
@@ -205,6 +229,38 @@ package final class ClusterMember {
     /// Part of something large passed between this replica and a peer.
     package func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
         engine?.transferGotOn(direction, with: replica)
+    }
+
+    // MARK: Server IDs
+
+    private func refusal(of peer: ReplicaIdentity, as id: ServerID, commandVersion: UInt16) -> String? {
+        // Release 0.2 would mistake a replica number for an ID.
+        let needed = engine == nil ? configuredIDs.extended : [serverID].filter(\.isExtended)
+        if commandVersion < ServerID.commandVersion, let extended = needed.first {
+            return "server ID \(extended) needs a release after 0.2 on every server: upgrade server \(id) first"
+        }
+        if let engine { return engine.refusal(of: peer, as: id) }
+        return terms.servers?[peer.replica].flatMap { id.collision(with: $0.member.id) }
+    }
+
+    /// Disconnects the peers whose replica numbers have turned out to belong to other IDs.
+    private func checkPeerIDs() {
+        guard let engine, checkedListVersion != engine.listedVersion, engine.health(of: identity.replica) == .current
+        else { return }
+        checkedListVersion = engine.listedVersion
+        for peer in connected {
+            guard let id = peerIDs[peer.replica], let reason = engine.refusal(of: peer, as: id) else { continue }
+            network?.disconnect(peer.replica, reason: reason)
+        }
+    }
+
+    /// Why the configured IDs are not those of the initial members; nil if they are, or may have changed since.
+    private func refusalOfConfiguredIDs(by record: FoundingRecord) -> FormationRefusal? {
+        guard !terms.mayBeAhead, record.contains(identity) else { return nil }
+        let other = terms.servers?.ids.first { id in
+            record.membership.index(of: id.replica) != nil && record.serverIDs[id.replica] != id
+        }
+        return other.map { .otherServerID(configured: $0, founded: record.serverIDs[$0.replica]) }
     }
 
     // MARK: Formation
@@ -241,16 +297,19 @@ package final class ClusterMember {
     }
 
     private func refuse(_ refusal: FormationRefusal) {
-        if refusal.isFatal { return fail(EngineError(.directoryNotUsable, "\(refusal)")) }
-        trouble = "\(refusal)"
-        logger.warning("\(refusal)")
-        if let peer = refusal.peer { network?.disconnect(peer, reason: "\(refusal)") }
+        let initialIDs = formation.founding?.serverIDs.extended ?? []
+        let text = refusal.description(with: ServerIDTable(initialIDs + configuredIDs.extended + peerIDs.values))
+        if refusal.isFatal { return fail(EngineError(.directoryNotUsable, text)) }
+        trouble = text
+        logger.warning("\(text)")
+        if let peer = refusal.peer { network?.disconnect(peer, reason: text) }
     }
 
     /// Opens the engine; what the record says is durable when this returns, or the start has failed.
     private func open(_ record: FoundingRecord) {
-        let founding = ReplicationOptions.Founding(
+        var founding = ReplicationOptions.Founding(
             cluster: record.cluster, incarnation: identity.incarnation, membership: record.membership)
+        founding.serverIDs = record.serverIDs
         do {
             var options = ReplicationOptions(founding: founding)
             // A configuration that does not fit gives nobody a vote.
@@ -265,7 +324,8 @@ package final class ClusterMember {
             if let network { engine.connect(network) }
             for peer in connected {
                 let (commands, messages) = peerVersions[peer.replica] ?? (1, PeerWire.versionMin)
-                let refusal = engine.peerConnected(peer.replica, commandVersion: commands, messageVersion: messages)
+                let refusal = engine.peerConnected(
+                    peer.replica, serverID: peerIDs[peer.replica], commandVersion: commands, messageVersion: messages)
                 if let refusal { network?.disconnect(peer.replica, reason: refusal) }
             }
             self.engine = engine
@@ -291,6 +351,7 @@ package final class ClusterMember {
                 """)
             return nil
         }
+        if let refusal = refusalOfConfiguredIDs(by: record) { return refusal }
         var refusal = formation.ownRefusal
         if record.voters.count == 1, record.contains(identity), !engine.voters.allSatisfy(configured.voters.contains) {
             refusal = .configuredOtherwise(configured: configured.voters, founded: engine.voters)
@@ -301,7 +362,7 @@ package final class ClusterMember {
         }
         logger.warning(
             """
-            the configuration names the voters \(configured.voters.listed), and this directory knows of \(engine.voters.listed): \
+            the configuration names the voters \(configuredIDs.listed(configured.voters)), and this directory knows of \(engine.listed(engine.voters)): \
             the cluster decides; aviaryctl cluster changes who they are
             """)
         formation.follow(list: members)
@@ -315,6 +376,7 @@ package final class ClusterMember {
     /// Addresses are only added until the replica has caught up and the votes have moved: it may be going through lists of long ago,
     /// and who leaves is needed to the last.
     package func followServers() {
+        checkPeerIDs()
         guard let engine, engine.listedVersion != versions.settled, let list = engine.listedServers else { return }
         if versions.followed != list.version, let members = list.members {
             (versions.followed, configured) = (list.version, members)
@@ -379,7 +441,7 @@ package final class ClusterMember {
         logger.info(
             """
             waiting for the other servers: a first start needs all of them; missing: \
-            \(missing.map { "\($0.rawValue)" }.joined(separator: ", "))
+            \(configuredIDs.listed(missing))
             """)
     }
 }

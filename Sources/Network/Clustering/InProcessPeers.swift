@@ -1,5 +1,6 @@
 package import Consensus
 package import CoreTypes
+package import ReplicaEngine
 import Synchronization
 
 /// Joins replicas of one process without sockets: any two of them are connected, as long as both are there and neither
@@ -10,6 +11,7 @@ package final class InProcessPeers: Sendable {
     private struct Member {
         var queues: PeerQueues
         var identity: ReplicaIdentity
+        var serverID: ServerID
     }
 
     /// Two replicas that are connected, or will be when one of them has room.
@@ -57,10 +59,10 @@ package final class InProcessPeers: Sendable {
     // MARK: Endpoints
 
     /// - Returns: false if a replica of that number is there already.
-    func enter(_ queues: PeerQueues, as identity: ReplicaIdentity) -> Bool {
+    func enter(_ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID) -> Bool {
         state.withLock { state in
             guard state.member(of: identity.replica) == nil else { return false }
-            state.members.append(Member(queues: queues, identity: identity))
+            state.members.append(Member(queues: queues, identity: identity, serverID: serverID))
             Self.connectAll(to: identity.replica, in: &state)
             return true
         }
@@ -123,8 +125,8 @@ package final class InProcessPeers: Sendable {
         }
         state.connectionCount += 1
         state.connections[index].number = state.connectionCount
-        lower.queues.connected(higher.identity, connection: state.connectionCount)
-        higher.queues.connected(lower.identity, connection: state.connectionCount)
+        lower.queues.connected(higher.identity, serverID: higher.serverID, connection: state.connectionCount)
+        higher.queues.connected(lower.identity, serverID: lower.serverID, connection: state.connectionCount)
         lower.queues.announce()
         higher.queues.announce()
     }
@@ -164,8 +166,10 @@ package final class InProcessEndpoint: PeerEndpoint {
         self.replica = replica
     }
 
-    package func start(_ queues: PeerQueues, as identity: ReplicaIdentity, cluster: ClusterID?) throws {
-        guard peers.enter(queues, as: identity) else { throw Taken() }
+    package func start(_ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?)
+        throws
+    {
+        guard peers.enter(queues, as: identity, serverID: serverID) else { throw Taken() }
     }
 
     package func follow(_ addresses: [ReplicaID: PeerAddress]) {}

@@ -1,6 +1,7 @@
 package import Consensus
 package import CoreTypes
 import PosixIO
+package import ReplicaEngine
 
 /// A replica's end of the network, for one that has a thread of its own: it puts what comes in into the replica's queues,
 /// and numbers the connections with each peer.
@@ -8,7 +9,7 @@ package protocol PeerEndpoint: AnyObject, Sendable {
     /// Begins to connect with peers, and to fill the queues. Blocks until that is so.
     ///
     /// - Parameter cluster: that of the replica; nil while it is of none.
-    func start(_ queues: PeerQueues, as identity: ReplicaIdentity, cluster: ClusterID?) throws
+    func start(_ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?) throws
 
     /// The replica has become a member of a cluster.
     func founded(_ cluster: ClusterID)

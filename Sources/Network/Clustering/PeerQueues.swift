@@ -1,7 +1,7 @@
 package import Consensus
 package import CoreTypes
 import PeerWire
-import ReplicaEngine
+package import ReplicaEngine
 import Synchronization
 
 /// The messages between an embedded replica, which has a thread of its own, and its endpoint in the network: what comes
@@ -35,7 +35,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
     package func start(for member: ClusterMember) throws {
         cluster = member.cluster
         shareMemberships(of: member)
-        try endpoint.start(self, as: member.identity, cluster: cluster)
+        try endpoint.start(self, as: member.identity, serverID: member.serverID, cluster: cluster)
         if !member.addresses.isEmpty { endpoint.follow(member.addresses) }
     }
 
@@ -46,15 +46,20 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
         inbox.withLock { swap(&$0, &messages) }
         for item in messages.items {
             switch item {
-            case .connected(let peer, let connection, let version, let messageVersion):
+            case .connected(let peer, let id, let connection, let version, let messageVersion):
                 connections[Int(peer.replica.rawValue)] = connection
-                if let refusal = member.peerConnected(peer, commandVersion: version, messageVersion: messageVersion) {
+                if let refusal = member.peerConnected(
+                    peer, serverID: id, commandVersion: version, messageVersion: messageVersion)
+                {
                     disconnect(peer.replica, reason: refusal)
+                    connections[Int(peer.replica.rawValue)] = 0
                 }
             case .disconnected(let replica):
                 connections[Int(replica.rawValue)] = 0
                 member.peerDisconnected(replica)
             case .received(let peer, let place):
+                // A refused peer may have sent something before its connection ended.
+                guard connections[Int(peer.replica.rawValue)] > 0 else { continue }
                 receive(messages.bytes.span.bytes.extracting(place), from: peer, member)
             case .transferGotOn(let direction, let replica):
                 member.transferGotOn(direction, with: replica)
@@ -118,11 +123,14 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
 
     /// - Parameter version: the highest version of commands that the peer's program executes.
     package func connected(
-        _ peer: ReplicaIdentity, connection: UInt64, commandVersion version: UInt16 = ReplicaEngine.commandVersionMax,
+        _ peer: ReplicaIdentity, serverID: ServerID, connection: UInt64,
+        commandVersion version: UInt16 = ReplicaEngine.commandVersionMax,
         messageVersion: UInt16 = PeerWire.version
     ) {
         inbox.withLock {
-            $0.append(.connected(peer, connection: connection, commandVersion: version, messageVersion: messageVersion))
+            $0.append(
+                .connected(
+                    peer, serverID, connection: connection, commandVersion: version, messageVersion: messageVersion))
         }
     }
 
@@ -155,7 +163,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
 struct IncomingMessages: Sendable {
     enum Item: Sendable {
         /// A connection stands, by its number: 1 or more, higher than that of any earlier one with the peer.
-        case connected(ReplicaIdentity, connection: UInt64, commandVersion: UInt16, messageVersion: UInt16)
+        case connected(ReplicaIdentity, ServerID, connection: UInt64, commandVersion: UInt16, messageVersion: UInt16)
         case disconnected(ReplicaID)
         /// A message, by its place in `bytes`.
         case received(ReplicaIdentity, Range<Int>)

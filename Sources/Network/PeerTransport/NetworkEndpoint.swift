@@ -5,7 +5,7 @@ package import Logging
 import NIOCore
 import NIOPosix
 import PeerWire
-import ReplicaEngine
+package import ReplicaEngine
 import Synchronization
 
 /// Connects a replica with the others by TCP, on an event loop of its own.
@@ -19,6 +19,7 @@ package final class NetworkEndpoint: PeerEndpoint {
         package var voters: [ReplicaID]
         package var secret: [UInt8]?
         package var tls: PeerTLS?
+        package var serverIDs = ServerIDTable()
 
         package init(listen: PeerAddress, peers: [ReplicaID: PeerAddress], voters: [ReplicaID], secret: [UInt8]?) {
             self.listen = listen
@@ -47,10 +48,12 @@ package final class NetworkEndpoint: PeerEndpoint {
         self.logger = logger
     }
 
-    package func start(_ queues: PeerQueues, as identity: ReplicaIdentity, cluster: ClusterID?) throws {
+    package func start(_ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?)
+        throws
+    {
         let loop = group.next()
         let facts = PeerFacts(
-            cluster: cluster?.value, identity: identity, voters: addresses.voters,
+            cluster: cluster?.value, identity: identity, serverID: serverID, voters: addresses.voters,
             versions: .own(commands: ReplicaEngine.commandVersionMax))
         do {
             let transport = try loop.flatSubmit {
@@ -124,6 +127,8 @@ package final class NetworkEndpoint: PeerEndpoint {
 final class EndpointTransport {
     /// What peers are told of this replica.
     var facts: PeerFacts
+    /// The configured IDs, and those under which peers have connected.
+    private var serverIDs = ServerIDTable()
     private let queues: PeerQueues
     private(set) var transport: PeerTransport?
     /// The number of the connection with each replica; 0 for none.
@@ -144,6 +149,7 @@ final class EndpointTransport {
             eventLoop: eventLoop, ownReplica: facts.identity.replica, listenAddress: addresses.listen,
             peers: addresses.peers, secret: addresses.secret, tls: addresses.tls, logger: logger, delegate: self)
         self.transport = transport
+        serverIDs = addresses.serverIDs
         return transport.start()
     }
 
@@ -173,11 +179,15 @@ extension EndpointTransport: PeerTransportDelegate {
 
     var memberships: [ScheduledMembership] { queues.memberships }
 
+    func serverID(of replica: ReplicaID) -> ServerID { serverIDs[replica] }
+
     func peerConnected(_ facts: PeerFacts) -> String? {
+        serverIDs.insert(facts.serverID)
         connectionCount += 1
         connections[Int(facts.identity.replica.rawValue)] = connectionCount
         queues.connected(
-            facts.identity, connection: connectionCount, commandVersion: facts.versions.commands,
+            facts.identity, serverID: facts.serverID, connection: connectionCount,
+            commandVersion: facts.versions.commands,
             messageVersion: facts.versions.messages.upperBound)
         queues.announce()
         return nil

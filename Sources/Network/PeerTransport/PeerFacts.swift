@@ -1,21 +1,26 @@
 package import Consensus
 package import CoreTypes
+package import ReplicaEngine
 
 /// What a replica tells of itself to each one that it connects with.
 package struct PeerFacts: Hashable, Sendable {
     /// Nil: not founded yet.
     package var cluster: Identifier128?
     package var identity: ReplicaIdentity
+    /// The ID that the replica number of `identity` stands for.
+    package var serverID: ServerID
     /// The voters that its configuration names.
     package var voters: [ReplicaID]
     /// What its program knows.
     package var versions: PeerVersions
 
     package init(
-        cluster: Identifier128?, identity: ReplicaIdentity, voters: [ReplicaID], versions: PeerVersions
+        cluster: Identifier128?, identity: ReplicaIdentity, serverID: ServerID? = nil, voters: [ReplicaID],
+        versions: PeerVersions
     ) {
         self.cluster = cluster
         self.identity = identity
+        self.serverID = serverID ?? ServerID(identity.replica)
         self.voters = voters
         self.versions = versions
     }
@@ -36,6 +41,8 @@ package struct PeerFacts: Hashable, Sendable {
 /// u8  voters, then so many u8
 /// u16 bytes of the offer, then so many            see `PeerVersions`
 /// ```
+///
+/// An extended server ID follows the versions in the offer, as an i64. Other IDs equal the replica number and are left out.
 extension PeerFacts {
     /// Bytes of an offer.
     static let offerByteCountMax = 8_192
@@ -51,8 +58,9 @@ extension PeerFacts {
         builder.append(littleEndian: UInt8(voters.count))
         for voter in voters { builder.append(littleEndian: voter.rawValue) }
         let offer = versions.offer
-        builder.append(littleEndian: UInt16(offer.count))
+        builder.append(littleEndian: UInt16(offer.count + (serverID.isExtended ? MemoryLayout<UInt64>.size : 0)))
         builder.append(offer.span.bytes)
+        if serverID.isExtended { builder.append(littleEndian: UInt64(serverID.rawValue)) }
     }
 
     /// Reads what `append` writes, in this version or a later one; nil for anything else.
@@ -73,13 +81,24 @@ extension PeerFacts {
             voters = []
             for _ in 0..<voterCount { voters.append(ReplicaID(rawValue: try reader.integer())) }
             let byteCount = Int(try reader.integer(UInt16.self))
-            guard byteCount <= PeerFacts.offerByteCountMax,
-                let versions = PeerVersions(lowest: lowest, offer: try reader.bytes(byteCount))
+            let offer = try reader.bytes(byteCount)
+            guard byteCount <= PeerFacts.offerByteCountMax, let versions = PeerVersions(lowest: lowest, offer: offer),
+                let serverID = PeerFacts.serverID(of: replica, inOffer: offer)
             else { return nil }
             self.versions = versions
+            self.serverID = serverID
         } catch {
             return nil
         }
         if reader.remaining != 0 { return nil }
+    }
+
+    /// Nil if the offer has an ID with another replica number.
+    private static func serverID(of replica: ReplicaID, inOffer offer: RawSpan) -> ServerID? {
+        guard offer.byteCount >= PeerVersions.offerByteCount + MemoryLayout<UInt64>.size else {
+            return ServerID(replica)
+        }
+        let id = ServerID(exactly: Int(truncatingIfNeeded: offer.integer(at: PeerVersions.offerByteCount, UInt64.self)))
+        return id?.replica == replica ? id : nil
     }
 }

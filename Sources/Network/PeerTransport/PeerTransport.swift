@@ -3,6 +3,7 @@ import Consensus
 package import CoreTypes
 package import Logging
 package import NIOCore
+import ReplicaEngine
 internal import TLS
 
 /// Carries frame bodies between replicas over TCP.
@@ -287,14 +288,15 @@ package final class PeerTransport {
         guard let delegate else { return "the replica stops" }
         if facts.belongsToOtherCluster(than: delegate.ownFacts()) {
             onOtherCluster?(facts)
-            return "\(Refusal.otherCluster(facts.identity.replica))"
+            return "\(Refusal.otherCluster(facts.serverID))"
         }
         let peer = peer(facts.identity.replica) ?? add(facts.identity.replica)
         if let older = peer.connection {
             if older.phase == .established, let holder = older.facts,
                 !facts.identity.replacesConnection(of: holder.identity, in: delegate.memberships)
             {
-                return "duplicate server ID \(peer.replica.rawValue): it is in use by the server at \(older.endpoint); "
+                if let reason = facts.serverID.collision(with: holder.serverID) { return reason }
+                return "duplicate server ID \(facts.serverID): it is in use by the server at \(older.endpoint); "
                     + "stop one of the two, or give it another myid"
             }
             older.end(.replaced)
@@ -311,7 +313,7 @@ package final class PeerTransport {
         counters.connected += 1
         logger.info(
             connection.certificate == nil ? "peer connected" : "peer connected over TLS",
-            metadata: ["replica": "\(peer.replica.rawValue)", "address": "\(connection.endpoint)"])
+            metadata: ["replica": "\(facts.serverID)", "address": "\(connection.endpoint)"])
         return nil
     }
 
@@ -363,7 +365,7 @@ package final class PeerTransport {
         var metadata: Logger.Metadata = [
             "address": "\(endpoint)", "reason": "\(reason)", "suppressed": "\(suppressed)",
         ]
-        if let replica { metadata["replica"] = "\(replica.rawValue)" }
+        if let replica { metadata["replica"] = "\(delegate?.serverID(of: replica) ?? ServerID(replica))" }
         logger.warning("\(what)", metadata: metadata)
     }
 }

@@ -1,6 +1,7 @@
 package import Consensus
 package import CoreTypes
 package import PeerWire
+package import ReplicaEngine
 
 /// Whom a transport tells what comes in: the engine, on the event loop that both live on.
 ///
@@ -13,6 +14,9 @@ package protocol PeerTransportDelegate: AnyObject {
 
     /// Decides which of two connections with the same server ID is kept; see `ReplicaIdentity.replacesConnection`.
     var memberships: [ScheduledMembership] { get }
+
+    /// The ID under which a replica appears in the server log.
+    func serverID(of replica: ReplicaID) -> ServerID
 
     /// A peer has proved who it is.
     ///
@@ -38,4 +42,8 @@ package protocol PeerTransportDelegate: AnyObject {
 
     /// All bodies of one read were delivered; there was at least one.
     func peerReadComplete()
+}
+
+extension PeerTransportDelegate {
+    package func serverID(of replica: ReplicaID) -> ServerID { ServerID(replica) }
 }

@@ -36,15 +36,21 @@ extension ZooKeeperServer {
             return eventLoop.makeSucceededFuture(
                 .failure(
                     "this server does not lead, it is \(engine.mode.rawValue): ask the one that leads"
-                        + (engine.leader == .none ? "" : ", server \(engine.leader.rawValue)")))
+                        + (engine.leader == .none ? "" : ", server \(engine.serverID(of: engine.leader))")))
         }
-        let target = replica.flatMap { UInt8($0) } ?? 0
-        return handOver(to: ReplicaID(rawValue: target), knowsNext: true).assumeIsolated().map { [self] in
+        let target = engine.voters.first { "\(engine.serverID(of: $0))" == replica }
+        if let replica, target == nil {
+            return eventLoop.makeSucceededFuture(
+                .failure(
+                    "server \(replica) cannot lead, because it is no voter; choose one of \(engine.listed(engine.voters))"
+                ))
+        }
+        return handOver(to: target ?? .none, knowsNext: true).assumeIsolated().map { [self] in
             guard engine.mode != .leader else {
                 return .failure("no other server took the lead: is it there, a voter, and not behind?")
             }
             let leader = engine.leader
-            return leader == .none ? ControlMessage() : ControlMessage(("leader", "\(leader.rawValue)"))
+            return leader == .none ? ControlMessage() : ControlMessage(("leader", "\(engine.serverID(of: leader))"))
         }.nonisolated()
     }
 

@@ -49,7 +49,7 @@ struct CertificatesCommand: ParsableCommand {
         let servers = try servers.map { text in
             let parts = text.split(separator: "=", maxSplits: 1)
             let hosts = parts.last?.split(separator: ",").map(String.init) ?? []
-            guard parts.count == 2, let number = Int(parts[0]), (1...Limits.replicaNumberMax).contains(number),
+            guard parts.count == 2, let number = Int(parts[0]), number >= 0,
                 !hosts.isEmpty,
                 hosts.allSatisfy({ HostAddress($0) != nil || $0.count <= 253 && isName($0, signs: ".-_*") })
             else {

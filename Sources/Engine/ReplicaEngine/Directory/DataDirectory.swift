@@ -233,9 +233,10 @@ package final class DataDirectory: Sendable {
     ///
     /// - Parameters:
     ///   - replica: the number that the configuration gives it.
+    ///   - serverID: its ID; nil if that equals the number.
     ///   - generator: draws the incarnation.
     package func prepareMember(
-        _ replica: ReplicaID, using generator: inout some RandomNumberGenerator
+        _ replica: ReplicaID, serverID: ServerID? = nil, using generator: inout some RandomNumberGenerator
     ) throws(EngineError) -> DirectoryState {
         if let state = try readState() {
             if case .restored(let identity, let base) = state, identity.replica == .none {
@@ -244,8 +245,8 @@ package final class DataDirectory: Sendable {
             guard state.identity.replica == replica else {
                 throw EngineError(
                     .damaged,
-                    "\(path): this is the directory of replica \(state.identity.replica.rawValue), and the configuration "
-                        + "says \(replica.rawValue): use the directory that belongs to it")
+                    "\(path): this is the directory of replica \(state.serverIDs[state.identity.replica]), and the configuration "
+                        + "says \(serverID ?? ServerID(replica)): use the directory that belongs to it")
             }
             return state
         }
@@ -258,22 +259,23 @@ package final class DataDirectory: Sendable {
 
     /// The same for a directory of this machine that is not open.
     package static func prepareMember(
-        _ replica: ReplicaID, directory: String, logDirectory: String?
+        _ replica: ReplicaID, serverID: ServerID? = nil, directory: String, logDirectory: String?
     ) throws(EngineError) -> DirectoryState {
         var random = SystemRandomNumberGenerator()
         return try prepareMember(
-            replica, at: FilePath(directory), logDirectory: logDirectory.map { FilePath($0) },
+            replica, serverID: serverID, at: FilePath(directory), logDirectory: logDirectory.map { FilePath($0) },
             fileSystem: RealFileSystem(), using: &random)
     }
 
     /// The same on any file system.
     package static func prepareMember(
-        _ replica: ReplicaID, at path: FilePath, logDirectory: FilePath?, fileSystem: any FileSystem,
+        _ replica: ReplicaID, serverID: ServerID? = nil, at path: FilePath, logDirectory: FilePath?,
+        fileSystem: any FileSystem,
         using generator: inout some RandomNumberGenerator
     ) throws(EngineError) -> DirectoryState {
         let directory = try toServe(path, logDirectory: logDirectory, incarnation: nil, fileSystem: fileSystem)
         defer { directory.release() }
-        return try directory.prepareMember(replica, using: &generator)
+        return try directory.prepareMember(replica, serverID: serverID, using: &generator)
     }
 
     /// The identity of a member of a cluster, once it has one.

@@ -17,7 +17,7 @@ package enum DirectoryState: Equatable, Sendable {
     case restored(ReplicaIdentity, RestoredBase?)
 
     /// The newest version of the directory's layout that this code writes and reads.
-    package static let formatVersion = 4
+    package static let formatVersion = 5
     /// The version of a replica that began alone.
     private static let versionAlone = 1
     /// The version of a replica that is, or is to be, of a cluster.
@@ -26,8 +26,10 @@ package enum DirectoryState: Equatable, Sendable {
     private static let versionOfRestored = 3
     /// The version of one whose log may hold commands of a later version than the first.
     private static let versionOfCommands = 4
-    /// A longer file is not an identity: the most members fill four fifths of it.
-    static let byteCountMax = 4_096
+    /// The version of a member that has an extended server ID, or whose cluster began with one.
+    private static let versionOfServerIDs = 5
+    /// A longer file is not an identity: the most members, with the longest IDs, fill three fifths of it.
+    static let byteCountMax = 8_192
 
     package var identity: ReplicaIdentity {
         switch self {
@@ -62,6 +64,11 @@ package enum DirectoryState: Equatable, Sendable {
             if identity.commandVersion > 1 {
                 version = DirectoryState.versionOfCommands
                 more.append("commands \(identity.commandVersion)")
+            }
+            if identity.hasExtendedIDs {
+                version = DirectoryState.versionOfServerIDs
+                let ids = [identity.serverID] + identity.initialServerIDs.extended
+                more.append("server-ids " + ids.map(\.description).joined(separator: " "))
             }
         case .restored(_, let base):
             version = DirectoryState.versionOfRestored
@@ -123,6 +130,11 @@ package enum DirectoryState: Equatable, Sendable {
             let incarnation = DirectoryState.value("incarnation", lines[1]).flatMap({ Identifier128($0) }),
             let replica = DirectoryState.value("replica", lines[2]).flatMap({ UInt8($0) })
         else { return nil }
+        if version == DirectoryState.versionOfServerIDs {
+            guard let identity = DirectoryState.identityWithServerIDs(lines) else { return nil }
+            self = .founded(identity)
+            return
+        }
         if version == DirectoryState.versionOfCommands {
             // One of the first two versions, and a line.
             let former = lines.count == 4 ? DirectoryState.versionAlone : DirectoryState.versionOfMember
@@ -163,6 +175,19 @@ package enum DirectoryState: Equatable, Sendable {
                 foundingMembers: members))
     }
 
+    /// The lines of version 2 or 4, then `server-ids` with this server's ID and the extended IDs of the initial members.
+    private static func identityWithServerIDs(_ lines: [String]) -> DirectoryIdentity? {
+        let words = lines.last.flatMap { value("server-ids", $0) }?.split(separator: " ") ?? []
+        let (numbers, rest) = (words.compactMap { Int($0) }, Array(lines.dropLast()))
+        let former = rest.last?.hasPrefix("commands ") == true ? versionOfCommands : versionOfMember
+        guard numbers.count == words.count, let own = numbers.first.flatMap(ServerID.init(exactly:)),
+            let initial = ServerIDTable(stored: Array(numbers.dropFirst())),
+            case .founded(var identity)? = DirectoryState(former, rest), own.replica == identity.replica
+        else { return nil }
+        (identity.serverID, identity.initialServerIDs) = (own, initial)
+        return identity.hasExtendedIDs ? identity : nil
+    }
+
     /// `member 2 voter 00…`
     private static func line(_ member: Member) -> String {
         "member \(member.identity.replica.rawValue) \(member.isVoter ? "voter" : "observer") "
@@ -196,6 +221,10 @@ package struct DirectoryIdentity: Equatable, Sendable {
     package var cluster: ClusterID
     package var incarnation: Incarnation
     package var replica: ReplicaID
+    /// The ID that `replica` stands for.
+    package var serverID: ServerID
+    /// The IDs of `foundingMembers`.
+    package var initialServerIDs = ServerIDTable()
     /// The members with which the cluster was founded; nil for a replica that began alone.
     package var foundingMembers: Membership?
     /// The highest version of commands that its log may hold: it takes a program that knows them to open the directory.
@@ -209,8 +238,11 @@ package struct DirectoryIdentity: Equatable, Sendable {
         self.cluster = cluster
         self.incarnation = incarnation
         self.replica = replica
+        serverID = ServerID(replica)
         self.foundingMembers = foundingMembers
     }
+
+    fileprivate var hasExtendedIDs: Bool { serverID.isExtended || !initialServerIDs.extended.isEmpty }
 
     /// Whether it was of no cluster when this was written.
     var beganAlone: Bool { foundingMembers == nil }
@@ -230,7 +262,7 @@ package struct DirectoryIdentity: Equatable, Sendable {
 
     /// What a first start agreed on; nil for a replica that began alone.
     package var founding: FoundingRecord? {
-        foundingMembers.map { FoundingRecord(cluster: cluster, membership: $0) }
+        foundingMembers.map { FoundingRecord(cluster: cluster, membership: $0, serverIDs: initialServerIDs) }
     }
 }
 

@@ -51,6 +51,7 @@ package struct Formation: Hashable, Sendable {
 
     private let own: ReplicaIdentity
     private var configured: ConfiguredMembers
+    private let serverIDs: ServerIDTable
     /// Whether these are the members that the cluster has by a list of its own, and not by configuration.
     private var isListed = false
     /// What the directory was made of; nil if it was empty. It never changes while the incarnation is the same.
@@ -69,19 +70,22 @@ package struct Formation: Hashable, Sendable {
     /// - Parameters:
     ///   - own: who this directory is; its incarnation is durable.
     ///   - configured: the members that the configuration names, this replica among them.
+    ///   - serverIDs: their IDs.
     ///   - base: what the directory was made of; nil if it was empty.
     ///   - founding: what is durable of an earlier foundation.
     ///   - alone: the cluster of a directory that served alone.
     ///   - drawn: 128 random bits, new in every life of the process.
     ///   - isInitializing: an operator vouches that there was no cluster before (`--initialize`).
     package init(
-        own: ReplicaIdentity, configured: ConfiguredMembers, base: RestoredBase? = nil, founding: FoundingRecord?,
+        own: ReplicaIdentity, configured: ConfiguredMembers, serverIDs: ServerIDTable = ServerIDTable(),
+        base: RestoredBase? = nil, founding: FoundingRecord?,
         alone: ClusterID? = nil, drawn: ClusterID, isInitializing: Bool = false
     ) {
         invariant(configured.contains(own.replica), "replica \(own.replica.rawValue) is not configured")
         invariant(own.incarnation != Formation.unknownIncarnation, "an incarnation that was never drawn")
         self.own = own
         self.configured = configured
+        self.serverIDs = serverIDs
         self.base = base
         self.drawn = drawn
         self.isInitializing = isInitializing
@@ -275,7 +279,7 @@ package struct Formation: Hashable, Sendable {
         guard let membership = Membership(members) else {
             invariantBroken("configured members that can be no membership", #fileID, #line)
         }
-        let record = FoundingRecord(cluster: cluster, membership: membership)
+        let record = FoundingRecord(cluster: cluster, membership: membership, serverIDs: serverIDs)
         phase = .persisting(record)
         effects.append(.found(record))
     }

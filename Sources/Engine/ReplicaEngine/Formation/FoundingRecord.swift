@@ -6,30 +6,39 @@ package import CoreTypes
 /// Made by one replica, once, and never changed; every replica of the cluster keeps a copy. Little-endian bytes:
 ///
 /// ```
-/// u8  version (1)
+/// u8  version (1; 2 with extended server IDs)
 /// u64 cluster, high
 /// u64 cluster, low
+/// version 2:
+///   u8  extended server IDs, not 0
+///   so many i64, in ascending order
 /// the members, as `MembershipCodec` writes them
 /// ```
 package struct FoundingRecord: Hashable, Sendable {
     package var cluster: ClusterID
     /// A member under `Formation.unknownIncarnation` was not there: it has no vote before it is readmitted.
     package var membership: Membership
+    /// The IDs of the members.
+    package var serverIDs: ServerIDTable
 
     private static let version: UInt8 = 1
-    private static let headerByteCount = 17
+    private static let versionWithServerIDs: UInt8 = 2
 
-    package init(cluster: ClusterID, membership: Membership) {
+    package init(cluster: ClusterID, membership: Membership, serverIDs: ServerIDTable = ServerIDTable()) {
         self.cluster = cluster
         self.membership = membership
+        self.serverIDs = serverIDs
     }
 
     /// The bytes that `init(_:)` reads.
     package var bytes: [UInt8] {
         let builder = ByteBuilder()
-        builder.append(littleEndian: FoundingRecord.version)
+        let ids = serverIDs.extended
+        builder.append(littleEndian: ids.isEmpty ? FoundingRecord.version : FoundingRecord.versionWithServerIDs)
         builder.append(littleEndian: cluster.value.high)
         builder.append(littleEndian: cluster.value.low)
+        if !ids.isEmpty { builder.append(littleEndian: UInt8(ids.count)) }
+        for id in ids { builder.append(littleEndian: UInt64(id.rawValue)) }
         return unsafe builder.bytes.withUnsafeBytes { unsafe [UInt8]($0) } + MembershipCodec.encode(membership)
     }
 
@@ -40,18 +49,23 @@ package struct FoundingRecord: Hashable, Sendable {
         var reader = unsafe ByteReader(bytes.span.bytes)
         let version: UInt8
         let name: Identifier128
+        var ids: [Int] = []
         do throws(ByteReader.EndOfBytes) {
             version = try reader.integer()
             name = Identifier128(high: try reader.integer(), low: try reader.integer())
+            let count = version == FoundingRecord.versionWithServerIDs ? try reader.integer(UInt8.self) : 0
+            for _ in 0..<count { ids.append(Int(truncatingIfNeeded: try reader.integer(UInt64.self))) }
         } catch {
             throw FormationDecodingError()
         }
-        guard version == FoundingRecord.version else { throw FormationDecodingError() }
-        let rest = Array(bytes.dropFirst(FoundingRecord.headerByteCount))
+        guard version == FoundingRecord.version || !ids.isEmpty, let serverIDs = ServerIDTable(stored: ids) else {
+            throw FormationDecodingError()
+        }
+        let rest = Array(bytes.suffix(reader.remaining))
         guard let membership = MembershipCodec.decode(rest), MembershipCodec.encode(membership) == rest else {
             throw FormationDecodingError()
         }
-        self.init(cluster: ClusterID(name), membership: membership)
+        self.init(cluster: ClusterID(name), membership: membership, serverIDs: serverIDs)
     }
 
     /// The numbers of those who vote, rising.

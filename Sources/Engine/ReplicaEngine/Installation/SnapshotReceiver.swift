@@ -228,7 +228,7 @@ final class SnapshotReceiver {
         engine.counters.installations += 1
         engine.counters.lastInstallationMilliseconds = milliseconds
         engine.notices.append(
-            "the snapshot of replica \(installation.donor.rawValue) is installed after \(milliseconds) ms: this replica "
+            "the snapshot of replica \(engine.serverID(of: installation.donor)) is installed after \(milliseconds) ms: this replica "
                 + "goes on from slot \(prepared.slot.rawValue)")
         end(engine)
     }

@@ -49,7 +49,7 @@ final class SyncedPositions {
             !engine.replay.log.wasUnsafeNoSync
         else { return }
         let reason =
-            "the data directory is an old copy: server \(peer.rawValue) saw it sync slot \(position.slot.rawValue) and "
+            "the data directory is an old copy: server \(engine.serverID(of: peer)) saw it sync slot \(position.slot.rawValue) and "
             + "ballot round \(position.promised.round), but it ends at slot \(slot.rawValue) and round \(promised.round)"
         let (directory, bytes) = (engine.directory, Array("\(reason)\n".utf8))
         do throws(FileError) {

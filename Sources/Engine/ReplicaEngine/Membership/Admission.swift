@@ -86,6 +86,7 @@ final class Admission {
     /// in flight.
     func receiveRequest(from sender: ReplicaIdentity, _ engine: ReplicaEngine) {
         guard sender.replica != engine.options.replica else { return }
+        if let id = engine.links.versions[sender.replica]?.serverID, engine.isTaken(for: id) { return }
         guard replacesVoter(sender, engine) else {
             caughtUp[sender.replica] = (sender.incarnation, engine.now)
             return proposeNextStep(engine)
@@ -96,7 +97,9 @@ final class Admission {
         let count = refused.map { $0.candidate == sender ? $0.count + 1 : 1 } ?? 1
         refused = (sender, count)
         // The first refusal is normal: a process that has just died still counts as alive.
-        if count == 2 { engine.notices.append("replica \(sender.replica.rawValue) is not readmitted: \(obstacle)") }
+        if count == 2 {
+            engine.notices.append("replica \(engine.serverID(of: sender.replica)) is not readmitted: \(obstacle)")
+        }
     }
 
     /// Why a directory cannot take over a vote now; nil if it can.

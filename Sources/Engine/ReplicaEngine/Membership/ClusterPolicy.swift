@@ -1,5 +1,3 @@
-package import CoreTypes
-
 /// What holds for a whole cluster, and stands beside the `server.N` lines: who leads, and whether there are leases.
 ///
 /// ```
@@ -11,7 +9,7 @@ package import CoreTypes
 ///
 /// Colons separate, as in ZooKeeper's groups: a comma ends a line in `reconfig`.
 package struct ClusterPolicy: Equatable, Sendable {
-    package private(set) var groups: [String: [ReplicaID]] = [:]
+    package private(set) var groups: [String: [ServerID]] = [:]
     /// Groups and numbers, the best place for the leader first.
     package private(set) var leaders: [String] = []
     /// Groups and numbers.
@@ -50,7 +48,7 @@ package struct ClusterPolicy: Equatable, Sendable {
             guard name.first?.isLetter == true, name.isMadeOfLettersDigits(and: "-_") else {
                 throw ServerEntryFlaw("the name of a group begins with a letter, and has letters, digits, - and _")
             }
-            let replicas = words.compactMap(ReplicaID.init(number:))
+            let replicas = words.compactMap { ServerID($0) }
             guard replicas.count == words.count else { throw ServerEntryFlaw("\(key) takes servers' numbers: 1:2:3") }
             groups[name] = replicas.isEmpty ? nil : replicas
         }
@@ -64,16 +62,19 @@ package struct ClusterPolicy: Equatable, Sendable {
     }
 
     /// Those who never lead.
-    package var shunned: [ReplicaID] { neverLeading.flatMap(replicas) }
+    package var shunned: [ServerID] { neverLeading.flatMap(replicas) }
+
+    /// Every ID that the policy mentions.
+    var serverIDs: [ServerID] { (groups.keys.sorted() + leaders + neverLeading).flatMap(replicas) }
 
     /// The lower, the better a place for the leader.
-    func rank(of replica: ReplicaID) -> Int {
+    func rank(of replica: ServerID) -> Int {
         if shunned.contains(replica) { return .max }
         return leaders.firstIndex { replicas($0).contains(replica) } ?? leaders.count
     }
 
     /// Numbers of servers that are not there are let be: they may come, or have left.
-    package func check(voters: [ReplicaID]) throws(ServerEntryFlaw) {
+    package func check(voters: [ServerID]) throws(ServerEntryFlaw) {
         if let word = (leaders + neverLeading).first(where: { replicas($0).isEmpty }) {
             throw ServerEntryFlaw(
                 "\(word.quoted) is neither a server's number nor a group: define one by \(Self.groupPrefix)NAME=1:2")
@@ -85,5 +86,5 @@ package struct ClusterPolicy: Equatable, Sendable {
         }
     }
 
-    private func replicas(_ word: String) -> [ReplicaID] { groups[word] ?? ReplicaID(number: word).map { [$0] } ?? [] }
+    private func replicas(_ word: String) -> [ServerID] { groups[word] ?? ServerID(word).map { [$0] } ?? [] }
 }

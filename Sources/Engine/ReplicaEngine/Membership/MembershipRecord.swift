@@ -90,6 +90,8 @@ final class MembershipRecord {
         }
         let own = engine.options.replica
         isLeftOut = listed.map { $0[own] == nil } ?? !engine.isMember(own)
+        if engine.isTaken(for: engine.identity.serverID) { isLeftOut = true }
+        for id in listed?.ids ?? [] { engine.links.lastKnownIDs[id.replica] = id }
         engine.admission.reconsider(now: engine.now)
     }
 
@@ -102,7 +104,7 @@ final class MembershipRecord {
 
     private func report(_ newest: Membership, after previous: Membership, _ engine: ReplicaEngine) {
         func name(_ replica: ReplicaID) -> String {
-            replica == engine.options.replica ? "this replica" : "replica \(replica.rawValue)"
+            replica == engine.options.replica ? "this replica" : "replica \(engine.serverID(of: replica))"
         }
         let start = "from slot \(firstSlot.rawValue) on"
         for member in newest.members where member.isVoter && !previous.members.contains(member) {

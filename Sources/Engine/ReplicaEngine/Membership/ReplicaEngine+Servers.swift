@@ -18,7 +18,8 @@ extension ReplicaEngine {
     package var servers: ServerList? {
         if let listedServers { return listedServers }
         guard let configured = options.cluster?.servers else { return nil }
-        return ServerList(configured.servers.filter { isMember($0.member.replica) }, policy: configured.policy)
+        let members = configured.servers.filter { isMember($0.member.replica) && !isTaken(for: $0.member.id) }
+        return ServerList(members, policy: configured.policy)
     }
 
     var policy: ClusterPolicy { (listedServers ?? options.cluster?.servers)?.policy ?? ClusterPolicy() }
@@ -75,6 +76,7 @@ extension ReplicaEngine {
                 next.voters.isEmpty
                     ? "nobody would vote" : "one server would vote alone: that takes standaloneEnabled=false")
         }
+        try checkServerIDs(from: present, to: next)
         try requireUpgradedServers(from: present, to: next)
         let far = next.servers.first { !$0.member.isOnLoopback && !$0.member.onlyDials }
         if options.cluster?.isOnLoopbackOnly == true, let far {
@@ -87,10 +89,11 @@ extension ReplicaEngine {
         }
         let away = next.voters.filter { !healthy.contains($0) }
         guard change.risksOutage || away.count * 2 < next.voters.count else {
-            let states = away.map { "\($0.rawValue) is \(health(of: $0).rawValue)" }.joined(separator: ", ")
+            let states = next.voterIDs.filter { away.contains($0.replica) }
+                .map { "\($0) is \(health(of: $0.replica).rawValue)" }.joined(separator: ", ")
             throw ServerChangeRefusal(
                 .newConfigNoQuorum,
-                "the voters \(next.voters.listed) would be no healthy quorum (\(states)): start them, and let them catch up"
+                "the voters \(next.voterIDs.listed) would be no healthy quorum (\(states)): start them, and let them catch up"
             )
         }
         let command = SetServersBody(
@@ -112,7 +115,7 @@ extension ReplicaEngine {
         throw ServerChangeRefusal(
             .unimplemented,
             "a TLS port or a wildcard host in the list needs a release after 0.2 on every server: upgrade and start "
-                + "server \(outdated.listed)")
+                + "server \(listed(outdated))")
     }
 
     private func changeableServers() throws(ServerChangeRefusal) -> ServerList {
@@ -130,7 +133,7 @@ extension ReplicaEngine {
             }
             throw ServerChangeRefusal(
                 .unimplemented,
-                "all members must once have run this version together: start \(missing.listed) with it, on an empty directory if need be"
+                "all members must once have run this version together: start \(listed(missing)) with it, on an empty directory if need be"
             )
         }
         // The first list is made of one server's configuration: a slip there must not change who votes.
@@ -139,7 +142,7 @@ extension ReplicaEngine {
         else {
             throw ServerChangeRefusal(
                 .badArguments,
-                "the members are \(members.map(\.identity.replica).listed), of which \(voters.listed) vote, and the "
+                "the members are \(listed(members.map(\.identity.replica))), of which \(listed(voters)) vote, and the "
                     + "configuration of this server says otherwise: ask another one")
         }
         return present

@@ -47,7 +47,7 @@ package struct ServerChangePlan: Sendable {
     package var steps: [String] {
         var steps = next.servers.flatMap(steps)
         for entry in present.servers where next[entry.member.replica] == nil {
-            steps.append("server \(entry.member.replica.rawValue) leaves, and sends its clients to the others")
+            steps.append("server \(entry.member.id) leaves, and sends its clients to the others")
         }
         let (before, after) = (present.policy.lines, next.policy.lines)
         steps += before.filter { !after.contains($0) }.map { "\($0) ends" }
@@ -55,16 +55,16 @@ package struct ServerChangePlan: Sendable {
         let (voters, quorumCount) = (next.voters, next.voters.count / 2 + 1)
         if present.voters.count == 1, voters.count > 1, voters.contains(present.voters[0]) {
             steps.append(
-                "the configuration of server \(present.voters.listed) must name the others afterwards, as a dynamicConfigFile will"
+                "the configuration of server \(present.voterIDs.listed) must name the others afterwards, as a dynamicConfigFile will"
             )
         }
         let spare = voters.count(where: healthy.contains) - quorumCount
         let outlook = spare < 0 ? "too few of them are healthy" : "\(spare) of those that are healthy now may fail"
-        return steps + ["the voters will be \(voters.listed): a write needs \(quorumCount), and \(outlook)"]
+        return steps + ["the voters will be \(next.voterIDs.listed): a write needs \(quorumCount), and \(outlook)"]
     }
 
     private func steps(for entry: ServerEntry) -> [String] {
-        let (member, name) = (entry.member, "server \(entry.member.replica.rawValue)")
+        let (member, name) = (entry.member, "server \(entry.member.id)")
         let when = healthy.contains(member.replica) ? "" : " when it is there and has caught up"
         guard var former = present[member.replica] else {
             return ["\(name) joins" + (member.isObserver ? " as an observer" : ", and gets a vote\(when)")]

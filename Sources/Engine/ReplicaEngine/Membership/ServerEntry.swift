@@ -31,8 +31,8 @@ package struct ServerEntry: Equatable, Sendable {
     ///
     /// - Throws: what is wrong and what would be right, without the place.
     package init(number: String, value: String, file: String, line: Int) throws(ServerEntryFlaw) {
-        guard let replica = UInt8(number), (1...Limits.replicaNumberMax).contains(Int(replica)) else {
-            throw ServerEntryFlaw("a server's number is from 1 to \(Limits.replicaNumberMax), not \(number)")
+        guard let id = ServerID(number) else {
+            throw ServerEntryFlaw("a server ID is a number from 0 to \(Int.max), not \(number)")
         }
         let sections = Self.fields(value[...], separator: ";")
         let addresses = try Self.fields((sections.first ?? "")[...], separator: "|").map(Self.peerAddress)
@@ -42,7 +42,7 @@ package struct ServerEntry: Equatable, Sendable {
             throw ServerEntryFlaw("the addresses of one server have different roles: give them the same")
         }
         member = ConfiguredServer(
-            replica: ReplicaID(rawValue: replica), host: first.host, peerPort: first.port,
+            id: id, host: first.host, peerPort: first.port,
             isObserver: roles.contains("observer"))
         electionPort = first.electionPort
         unusedHosts = addresses.dropFirst().map(\.host)
@@ -60,7 +60,7 @@ package struct ServerEntry: Equatable, Sendable {
     }
 
     /// `server.N`, or `--server N`, for messages.
-    package var name: String { line > 0 ? "server.\(member.replica.rawValue)" : "\(file) \(member.replica.rawValue)" }
+    package var name: String { line > 0 ? "server.\(member.id)" : "\(file) \(member.id)" }
 
     /// As a dynamic configuration has it. Where clients are served stands there only if this entry says it: a client that
     /// follows the configuration would turn away from all servers but those.
@@ -77,7 +77,7 @@ package struct ServerEntry: Equatable, Sendable {
             place(secureClientAddress, secureClientPort).map { ";\(plain ?? "");\($0)" } ?? plain.map { ";\($0)" } ?? ""
         let role = member.isObserver ? "observer" : "participant"
         let ports = "\(member.peerPort):\(electionPort ?? member.peerPort)"
-        return "server.\(member.replica.rawValue)=\(bracketed(member.host)):\(ports):\(role)\(clients)"
+        return "server.\(member.id)=\(bracketed(member.host)):\(ports):\(role)\(clients)"
     }
 
     /// Whether it has a client port, with or without TLS.
@@ -153,7 +153,7 @@ package struct ServerEntryFlaw: Error, Equatable, Sendable {
 /// One server of a cluster, as the configuration names it.
 package struct ConfiguredServer: Equatable, Sendable {
     /// N of `server.N`.
-    package var replica: ReplicaID
+    package var id: ServerID
     /// A name or an address, that of IPv6 without brackets.
     package var host: String
     /// Where it listens for its peers.
@@ -161,8 +161,14 @@ package struct ConfiguredServer: Equatable, Sendable {
     /// It learns and serves clients, and has no vote.
     package var isObserver: Bool
 
+    package var replica: ReplicaID { id.replica }
+
     package init(replica: ReplicaID, host: String, peerPort: Int, isObserver: Bool) {
-        self.replica = replica
+        self.init(id: ServerID(replica), host: host, peerPort: peerPort, isObserver: isObserver)
+    }
+
+    package init(id: ServerID, host: String, peerPort: Int, isObserver: Bool) {
+        self.id = id
         self.host = host
         self.peerPort = peerPort
         self.isObserver = isObserver

@@ -28,6 +28,10 @@ package struct ServerList: Equatable, Sendable {
 
     package var voters: [ReplicaID] { servers.filter { !$0.member.isObserver }.map(\.member.replica) }
 
+    package var ids: [ServerID] { servers.map(\.member.id) }
+
+    package var voterIDs: [ServerID] { servers.filter { !$0.member.isObserver }.map(\.member.id) }
+
     var hasTLSPortOrWildcard: Bool { servers.contains { $0.secureClientPort != nil || $0.member.isWildcard } }
 
     /// Nil if they can be no cluster.
@@ -45,7 +49,7 @@ package struct ServerList: Equatable, Sendable {
             guard let number = Int(number) else {
                 throw ServerEntryFlaw("\(number.quoted) is no server's number: name who leaves by numbers")
             }
-            changed.servers.removeAll { $0.member.replica.rawValue == number }
+            changed.servers.removeAll { $0.member.id.rawValue == number }
         }
         for line in change.joining { try changed.take(line, needsAllPorts: change.needsAllPorts) }
         try changed.check()
@@ -72,8 +76,8 @@ package struct ServerList: Equatable, Sendable {
     private mutating func put(_ entry: ServerEntry) {
         var entry = entry
         (entry.file, entry.line, entry.unusedHosts) = ("", 1, [])
-        servers.removeAll { $0.member.replica == entry.member.replica }
-        servers.insert(entry, at: servers.count { $0.member.replica < entry.member.replica })
+        servers.removeAll { $0.member.id == entry.member.id }
+        servers.insert(entry, at: servers.count { $0.member.id < entry.member.id })
     }
 
     private func check() throws(ServerEntryFlaw) {
@@ -81,6 +85,7 @@ package struct ServerList: Equatable, Sendable {
             throw ServerEntryFlaw(
                 "a list has at most \(Membership.memberCountMax) servers and \(Limits.serverListByteCountMax) bytes")
         }
+        if let reason = ids.collision { throw ServerEntryFlaw(reason) }
         for (index, entry) in servers.enumerated() {
             let member = entry.member
             guard !member.isWildcard || member.onlyDials, member.host.isMadeOfLettersDigits(and: ".:-_%") else {
@@ -95,18 +100,11 @@ package struct ServerList: Equatable, Sendable {
                 throw ServerEntryFlaw("\(entry.name) has host and peer port of \(other.name)")
             }
         }
-        try policy.check(voters: voters)
+        try policy.check(voters: voterIDs)
         // Every replica must read what one has written.
         guard try ServerList(text, version: 0).lines == lines else {
             throw ServerEntryFlaw("an address in the list is malformed: write a host name or an IP address")
         }
-    }
-}
-
-extension ReplicaID {
-    package init?(number: String) {
-        guard let number = UInt8(number), (1...Limits.replicaNumberMax).contains(Int(number)) else { return nil }
-        self.init(rawValue: number)
     }
 }
 

@@ -73,7 +73,7 @@ struct EngineOpening {
         if try directory.readState() == nil { try directory.discardUnusedLog() }
         // Alone, everything accepted would pass for chosen.
         guard let founding = identity?.founding else { return identity }
-        let members = founding.membership.members.map { "\($0.identity.replica.rawValue)" }.joined(separator: ", ")
+        let members = founding.membership.members.map { founding.serverIDs[$0.identity.replica] }.listed
         throw EngineError(
             .directoryNotUsable,
             "\(path): this is the directory of a replica of a cluster, of the members \(members): open it with the "
@@ -87,9 +87,10 @@ struct EngineOpening {
             !configured.isEmpty, known.foundingMembers?.voters.count == 1,
             let voters = directory.newestMembership()?.voters, !voters.allSatisfy(configured.contains)
         else { return }
+        let ids = ServerIDTable((options.cluster?.servers?.ids ?? []) + known.initialServerIDs.extended)
         throw EngineError(
             .directoryNotUsable,
-            "\(path): the voters of this cluster are \(voters.listed), and the configuration names \(configured.listed): "
+            "\(path): the voters of this cluster are \(ids.listed(voters)), and the configuration names \(ids.listed(configured)): "
                 + "name all of them")
     }
 
@@ -232,17 +233,19 @@ struct EngineOpening {
         _ base: RestoredBase?
     ) throws(EngineError) -> DirectoryIdentity {
         if let known {
-            guard known.replica == options.replica else {
+            guard known.serverID == options.serverID else {
                 throw EngineError(
                     .damaged,
-                    "\(path): this is the directory of replica \(known.replica.rawValue), and the configuration says "
-                        + "\(options.replica.rawValue): use the directory that belongs to it")
+                    "\(path): this is the directory of replica \(known.serverID), and the configuration says "
+                        + "\(options.serverID): use the directory that belongs to it")
             }
             guard options.cluster != nil, known.foundingMembers == nil else { return known }
         }
         var identity = DirectoryIdentity(
             cluster: recovered.identity.clusterID, incarnation: recovered.identity.incarnation,
             replica: options.replica, foundingMembers: options.cluster?.founding.membership)
+        identity.serverID = options.serverID
+        identity.initialServerIDs = options.cluster?.founding.serverIDs ?? ServerIDTable()
         if let known {
             // It served alone, and gets company.
             identity.commandVersion = known.commandVersion

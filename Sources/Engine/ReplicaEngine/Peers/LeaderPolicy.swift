@@ -20,7 +20,7 @@ final class LeaderPolicy {
         /// A leader that is still recovering when its removal takes effect cannot finish: the members withhold later values
         /// from it, and its heartbeats prevent an election.
         case hasNoVote
-        case preferred(ReplicaID)
+        case preferred(ServerID)
 
         /// How long the reason must last, how long to wait between two attempts, and the text for the server log.
         var terms: (patience: UInt64, retry: UInt64, text: String) {
@@ -35,7 +35,7 @@ final class LeaderPolicy {
             case .losesVote: (0, 1_000, "this server is losing its vote")
             case .hasNoVote: (500, 1_000, "this server no longer has a vote")
             // Writes pause during each attempt, and two configurations may each prefer the other server.
-            case .preferred(let replica): (0, 10_000, "server \(replica.rawValue) is preferred")
+            case .preferred(let id): (0, 10_000, "server \(id) is preferred")
             }
         }
     }
@@ -59,8 +59,9 @@ final class LeaderPolicy {
     func restrictElections(_ engine: ReplicaEngine) {
         let (policy, own, now) = (engine.policy, engine.options.replica, engine.now)
         engine.consensus.hasRoom = engine.hasRoomForValues && !engine.receiver.isRepairing
-        engine.consensus.shunned = policy.shunned
-        guard policy.shunned.contains(own) else { return lastLed = nil }
+        let shunned = policy.shunned.filter { engine.serverID(of: $0.replica) == $0 }.map(\.replica)
+        engine.consensus.shunned = shunned
+        guard shunned.contains(own) else { return lastLed = nil }
         let voters = engine.voters
         let hasQuorum = voters.count { engine.health(of: $0) != .away } > voters.count / 2
         let led = engine.health(of: own) == .current || !hasQuorum ? now : lastLed ?? now
@@ -88,7 +89,7 @@ final class LeaderPolicy {
         switch reason {
         // A transfer needs a peer that this leader can bring up to date.
         case .cannotCatchUp: engine.step { $0.resign(into: &$1) }
-        case .preferred(let replica): engine.transferLeadership(to: replica)
+        case .preferred(let id): engine.transferLeadership(to: id.replica)
         default: engine.transferLeadership()
         }
     }
@@ -110,7 +111,7 @@ final class LeaderPolicy {
         return preferredLeader(engine).map(Reason.preferred)
     }
 
-    private func preferredLeader(_ engine: ReplicaEngine) -> ReplicaID? {
+    private func preferredLeader(_ engine: ReplicaEngine) -> ServerID? {
         let policy = engine.policy
         guard !policy.leaders.isEmpty || !policy.neverLeading.isEmpty, engine.isProposing,
             engine.consensus.memberships.count == 1
@@ -122,7 +123,7 @@ final class LeaderPolicy {
             return engine.now >= since.adding(milliseconds: Self.probationMilliseconds)
                 && engine.listedServers?.voters.contains(replica) != false
         }
-        let best = eligible.min { policy.rank(of: $0) < policy.rank(of: $1) }
-        return best.flatMap { policy.rank(of: $0) < policy.rank(of: engine.options.replica) ? $0 : nil }
+        let best = eligible.map(engine.serverID(of:)).min { policy.rank(of: $0) < policy.rank(of: $1) }
+        return best.flatMap { policy.rank(of: $0) < policy.rank(of: engine.identity.serverID) ? $0 : nil }
     }
 }

@@ -4,8 +4,9 @@ internal import PeerWire
 
 /// The connections to the other replicas: which are open, which versions each peer supports, and how to send to them.
 final class PeerLinks {
-    /// The highest versions that a peer supports.
+    /// The highest versions that a peer supports, and the ID under which it connected.
     struct Versions {
+        var serverID: ServerID
         var commands: UInt16
         var messages: UInt16
     }
@@ -17,6 +18,8 @@ final class PeerLinks {
     weak var outbox: (any PeerOutbox)?
     /// One entry for each connected peer.
     var versions: [ReplicaID: Versions] = [:]
+    /// The ID under which each replica was last connected or listed, for messages about servers that are not in the list.
+    var lastKnownIDs: [ReplicaID: ServerID] = [:]
     private let encoded = ByteBuilder()
 
     /// In ascending order.

@@ -59,7 +59,7 @@ extension ReplicaEngine {
             .noQuorum,
             cause:
                 "no quorum: \(quorumCount) of \(voters.count) voters are needed, and these are unreachable or have lost "
-                + "their data: \(missing.listed)",
+                + "their data: \(listed(missing))",
             remedy: "start them or restore the network; if their data is lost, see aviaryctl recover-quorum")
     }
 
@@ -80,7 +80,7 @@ extension ReplicaEngine {
                 + "log of every server that has it and has answered",
             remedy: missing.isEmpty
                 ? "if this lasts, stop the servers and see aviaryctl repair"
-                : "start server \(missing.listed); if its data is lost, see aviaryctl recover-quorum")
+                : "start server \(listed(missing)); if its data is lost, see aviaryctl recover-quorum")
     }
 
     private var missingProgress: Outage {
@@ -96,6 +96,6 @@ extension ReplicaEngine {
         }
         return Outage(
             .lagging, cause: "this server is behind the leader, or the leader has no confirmed quorum",
-            remedy: "if this lasts, check this server's disk and the log of server \(leader.rawValue)")
+            remedy: "if this lasts, check this server's disk and the log of server \(serverID(of: leader))")
     }
 }

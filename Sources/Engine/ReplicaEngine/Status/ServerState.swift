@@ -23,7 +23,7 @@ package struct ServerState: Sendable {
         case guest
     }
 
-    package var replica: ReplicaID
+    package var id: ServerID
     package var entry: ServerEntry?
     package var role: Role
     package var health: ReplicaHealth
@@ -59,7 +59,7 @@ extension ReplicaEngine {
     /// What the last change of the servers waits for; nil if it is complete.
     package var changeUnderWay: String? {
         if let learner = learners.first {
-            return "server \(learner.rawValue) is to get a vote, and is \(health(of: learner).rawValue)"
+            return "server \(serverID(of: learner)) is to get a vote, and is \(health(of: learner).rawValue)"
         }
         guard hasReleasedLeavers else { return "the votes are being handed over" }
         guard let listedServers, consensus.leaseMilliseconds != listedServers.policy.leaseMilliseconds else {
@@ -73,7 +73,8 @@ extension ReplicaEngine {
         let list = servers
         let voting = consensus.memberships.flatMap(\.membership.voters)
         let listed = list?.servers.map(\.member.replica) ?? []
-        return Set(listed + voting + connectedReplicas + [options.replica]).sorted().map { replica in
+        return Set(listed + voting + connectedReplicas + [options.replica]).map(serverID(of:)).sorted().map { id in
+            let replica = id.replica
             let role: ServerState.Role =
                 switch (list?[replica]?.member.isObserver, voting.contains(replica) && !isReplaced(replica)) {
                 case (nil, true): .leaving
@@ -81,7 +82,7 @@ extension ReplicaEngine {
                 case (_, true): .voter
                 case (let isObserver?, false): isObserver ? .observer : .learner
                 }
-            return ServerState(replica: replica, entry: list?[replica], role: role, health: health(of: replica))
+            return ServerState(id: id, entry: list?[replica], role: role, health: health(of: replica))
         }
     }
 }

@@ -197,7 +197,7 @@ final class PeerConnection: ChannelInboundHandler {
         let replica = facts.identity.replica
         if let certificate,
             let reason = transport.tls?.refusal(
-                of: certificate, as: replica, hosts: transport.hosts(of: replica))
+                of: certificate, as: facts.serverID, hosts: transport.hosts(of: replica))
         {
             return end(.refused(.tls(reason)))
         }

@@ -129,12 +129,12 @@ struct Handshake {
         let (theirs, own) = (greeting.facts.versions, terms.facts.versions)
         if !own.overlaps(theirs) { return .version(theirs, own: own) }
         if greeting.hasSecret != (terms.secret != nil) { return .secretOnOneSide(here: terms.secret != nil) }
-        if side == .dialler, replica != target { return .otherSender(replica) }
+        if side == .dialler, replica != target { return .otherSender(greeting.facts.serverID) }
         if greeting.receiver != terms.ownReplica { return .otherReceiver(greeting.receiver) }
         if replica == terms.ownReplica || !(1...Limits.replicaNumberMax).contains(Int(replica.rawValue)) {
-            return .impossibleReplica(replica)
+            return .impossibleReplica(greeting.facts.serverID, own: terms.facts.serverID)
         }
-        if greeting.facts.belongsToOtherCluster(than: terms.facts) { return .otherCluster(replica) }
+        if greeting.facts.belongsToOtherCluster(than: terms.facts) { return .otherCluster(greeting.facts.serverID) }
         return nil
     }
 

@@ -1,4 +1,4 @@
-package import CoreTypes
+package import ReplicaEngine
 package import TLS
 
 /// How replicas use TLS with each other. Within it the certificates say who is who, and the secret has no part.
@@ -26,7 +26,7 @@ package struct PeerTLS: Sendable {
     /// stands for "any".
     ///
     /// - Parameter hosts: where that replica is known to be.
-    package func refusal(of certificate: ShownCertificate, as replica: ReplicaID, hosts: [String]) -> String? {
+    package func refusal(of certificate: ShownCertificate, as replica: ServerID, hosts: [String]) -> String? {
         let name = Self.numberPrefix + "\(replica.rawValue)"
         let numbers = certificate.names(.uri).filter { $0.hasPrefix(Self.numberPrefix) }
         if numbers.contains(name) { return nil }

@@ -48,7 +48,7 @@ extension PeerVersions: CustomStringConvertible {
 ///
 /// Programs of before there were offers send none, and look at none: they know the lowest versions alone.
 extension PeerVersions {
-    private static let offerByteCount = 6
+    static let offerByteCount = 6
 
     /// What a greeting without an offer says.
     static func withoutOffer(frames: UInt16, messages: UInt16) -> PeerVersions {

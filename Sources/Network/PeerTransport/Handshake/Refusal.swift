@@ -1,4 +1,5 @@
 import CoreTypes
+import ReplicaEngine
 
 /// Why a connection did not come to be.
 enum Refusal: Equatable {
@@ -15,10 +16,10 @@ enum Refusal: Equatable {
     /// It wants to talk to another replica than the one it got.
     case otherReceiver(ReplicaID)
     /// It is another replica than the one that was dialled.
-    case otherSender(ReplicaID)
+    case otherSender(ServerID)
     /// It has the number of this replica, or one that nobody can have.
-    case impossibleReplica(ReplicaID)
-    case otherCluster(ReplicaID)
+    case impossibleReplica(ServerID, own: ServerID)
+    case otherCluster(ServerID)
     /// The engine does not want it.
     case unwelcome(String)
     /// The other side says so.
@@ -82,8 +83,9 @@ extension Refusal: CustomStringConvertible {
         case .badProof: "its secret is another one"
         case .otherReceiver(let replica): "it wants replica \(replica.rawValue), which is not here"
         case .otherSender(let replica): "it is replica \(replica.rawValue), not the one that was dialled"
-        case .impossibleReplica(let replica):
-            "it says that it is replica \(replica.rawValue): give it a number of its own"
+        case .impossibleReplica(let replica, let own):
+            replica.collision(with: own)
+                ?? "it says that it is replica \(replica.rawValue): give it a number of its own"
         case .otherCluster(let replica): "replica \(replica.rawValue) belongs to another cluster"
         case .unwelcome(let reason): reason
         case .byPeer(let reason): "the other side says: \(reason)"

@@ -80,7 +80,7 @@ enum MetricCatalog {
             "Seconds until the first CA in the trust stores or the server's certificate chains expires.",
         "ready": "1 if the server is ready to serve clients.",
         "quorum_size": "Voters in the cluster.",
-        "leader_id": "Server ID of the leader; 0 if none is known.",
+        "leader_id": "Server ID of the leader; 0 if none is known, or -1 if a server has the ID 0.",
         "learners": "Followers and observers of this leader.",
         "synced_followers": "Followers that are in sync with this leader.",
         "synced_observers": "Observers that are in sync with this leader.",

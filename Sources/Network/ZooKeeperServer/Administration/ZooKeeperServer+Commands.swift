@@ -97,7 +97,7 @@ extension ZooKeeperServer {
     private func clusterMembers(of command: AdminCommand) -> Members {
         switch command {
         case .leader:
-            return [("is_leader", .flag(mode == .leader)), ("leader_id", .number(UInt64(engine.leader.rawValue)))]
+            return [("is_leader", .flag(mode == .leader)), ("leader_id", .signed(Int64(engine.reportedLeaderID)))]
         case .observers:
             return [
                 ("synced_observers", .signed(Int64(engine.following?.observerCount ?? 0))), ("observers", .list([])),
@@ -105,7 +105,7 @@ extension ZooKeeperServer {
         case .votingView:
             let voters = engine.members.filter(\.isVoter).map {
                 (
-                    name: "\($0.identity.replica.rawValue)",
+                    name: "\(engine.serverID(of: $0.identity.replica))",
                     value: JSONValue.object([("learner_type", .text("PARTICIPANT"))])
                 )
             }

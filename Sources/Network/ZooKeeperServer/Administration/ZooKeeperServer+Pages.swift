@@ -41,7 +41,7 @@ extension ZooKeeperServer {
             ["Server", "Votes", "Role", "Last heard of"],
             rows: engine.members.map { member in
                 let replica = member.identity.replica
-                let isOwn = Int(replica.rawValue) == configuration.serverNumber
+                let isOwn = engine.serverID(of: replica).rawValue == configuration.serverNumber
                 let isAway = engine.health(of: replica) == .away
                 let role =
                     isAway
@@ -51,7 +51,7 @@ extension ZooKeeperServer {
                 let heard =
                     silences[replica].map { $0 < 10_000 ? "\($0) ms ago" : "\($0 / 1_000) s ago" } ?? "not lately"
                 return [
-                    "\(replica.rawValue)\(isOwn ? " (this one)" : "")", member.isVoter ? "yes" : "no", role,
+                    "\(engine.serverID(of: replica))\(isOwn ? " (this one)" : "")", member.isVoter ? "yes" : "no", role,
                     isOwn ? "" : mode == .leader ? heard : "ask the leader",
                 ]
             })

@@ -109,7 +109,7 @@ extension ZooKeeperServer {
             }
         var pairs = [
             (key: "peer_state", value: state), ("quorum_size", "\(engine.members.count(where: \.isVoter))"),
-            ("leader_id", "\(engine.leader.rawValue)"),
+            ("leader_id", "\(engine.reportedLeaderID)"),
             ("pending_syncs", "\(connections.all.reduce(0) { $0 + $1.pendingSyncCount })"),
         ]
         if let following = engine.following {

@@ -151,15 +151,19 @@ final class ClusterPeers {
 extension ClusterPeers: PeerTransportDelegate {
     func ownFacts() -> PeerFacts {
         PeerFacts(
-            cluster: member.cluster?.value, identity: member.identity, voters: member.configured.voters,
+            cluster: member.cluster?.value, identity: member.identity, serverID: member.serverID,
+            voters: member.configured.voters,
             versions: .own(commands: ReplicaEngine.commandVersionMax))
     }
 
     var memberships: [ScheduledMembership] { member.memberships }
 
+    func serverID(of replica: ReplicaID) -> ServerID { member.serverID(of: replica) }
+
     func peerConnected(_ facts: PeerFacts) -> String? {
         let refusal = member.peerConnected(
-            facts.identity, commandVersion: facts.versions.commands, messageVersion: facts.versions.messages.upperBound)
+            facts.identity, serverID: facts.serverID, commandVersion: facts.versions.commands,
+            messageVersion: facts.versions.messages.upperBound)
         onInput()
         return refusal
     }

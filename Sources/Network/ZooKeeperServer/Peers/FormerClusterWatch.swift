@@ -29,7 +29,7 @@ package final class FormerClusterWatch: Sendable {
         _ own: ConfiguredServer, secret: PeerSecret?, protection: Protection, on eventLoop: any EventLoop
     ) async throws -> FormerClusterWatch {
         try await eventLoop.flatSubmit {
-            let listener = Listener(own.replica, contact: eventLoop.makePromise())
+            let listener = Listener(own.id, contact: eventLoop.makePromise())
             let transport = PeerTransport(
                 eventLoop: eventLoop, ownReplica: own.replica,
                 listenAddress: PeerAddress(host: own.host, port: own.peerPort),
@@ -75,33 +75,37 @@ package final class FormerClusterWatch: Sendable {
 private final class Listener: PeerTransportDelegate {
     let contact: EventLoopPromise<String?>
     var transport: PeerTransport?
-    private let replica: ReplicaID
+    private let id: ServerID
+    private var replica: ReplicaID { id.replica }
 
-    init(_ replica: ReplicaID, contact: EventLoopPromise<String?>) {
-        self.replica = replica
+    init(_ id: ServerID, contact: EventLoopPromise<String?>) {
+        self.id = id
         self.contact = contact
     }
 
     func ownFacts() -> PeerFacts {
         PeerFacts(
             cluster: nil, identity: ReplicaIdentity(replica: replica, incarnation: Formation.unknownIncarnation),
-            voters: [replica], versions: .own(commands: ReplicaEngine.commandVersionMax))
+            serverID: id, voters: [replica], versions: .own(commands: ReplicaEngine.commandVersionMax))
     }
 
     let memberships: [ScheduledMembership] = []
 
     func peerConnected(_ facts: PeerFacts) -> String? {
         note(facts)
-        return "the configuration of server \(replica.rawValue) names no other servers"
+        return "the configuration of server \(id) names no other servers"
     }
 
-    /// - Parameter facts: of an authenticated peer that dialled this server.
+    /// - Parameter facts: the greeting of an authenticated peer that dialled this server.
     func note(_ facts: PeerFacts) {
         guard let cluster = facts.cluster else { return }
+        let voters = ServerIDTable([facts.serverID, id]).listed(facts.voters)
         contact.succeed(
-            "the configuration names only server \(replica.rawValue), but server \(facts.identity.replica.rawValue) knows it as a member "
-                + "of cluster \(cluster) with the voters \(facts.voters.listed), and it would serve a second tree; list all "
-                + "servers of that cluster in the configuration, and move this data directory aside")
+            """
+            this server must stop, or it would serve a second tree: the configuration lists only server \(id), but server \
+            \(facts.serverID) knows it as a member of cluster \(cluster) with the voters \(voters); list all servers of \
+            that cluster in the configuration, and move this data directory aside
+            """)
     }
 
     // No peer is ever welcomed.

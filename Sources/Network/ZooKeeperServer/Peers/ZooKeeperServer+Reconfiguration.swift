@@ -119,8 +119,8 @@ extension ZooKeeperServer {
     func describeCluster() -> ControlMessage {
         noteTime()
         guard let list = engine.servers else { return .failure("this server stands alone") }
-        var fields = [("own", "\(engine.options.replica.rawValue)"), ("version", "\(list.version)")]
-        if engine.leader != .none { fields.append(("leader", "\(engine.leader.rawValue)")) }
+        var fields = [("own", "\(engine.identity.serverID)"), ("version", "\(list.version)")]
+        if engine.leader != .none { fields.append(("leader", "\(engine.serverID(of: engine.leader))")) }
         let isAnyCurrent = engine.serverStates.contains { $0.health == .current }
         let clusterOutage = isAnyCurrent || sessionRefusal == nil ? nil : outage
         if let awaited = engine.changeUnderWay ?? (areClientsMoving ? "clients move to those who stay" : nil) {
@@ -130,7 +130,7 @@ extension ZooKeeperServer {
         for server in engine.serverStates {
             let place = server.entry?.text.drop { $0 != "=" }.dropFirst() ?? "-"
             fields.append(
-                ("server", "\(server.replica.rawValue) \(server.role.rawValue) \(server.health.rawValue) \(place)"))
+                ("server", "\(server.id) \(server.role.rawValue) \(server.health.rawValue) \(place)"))
         }
         return ControlMessage(fields + list.policy.lines.map { ("policy", $0) })
     }

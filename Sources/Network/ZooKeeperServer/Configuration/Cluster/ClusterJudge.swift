@@ -34,10 +34,10 @@ struct ClusterJudge {
         let used = sources.servers.filter { !$0.member.onlyDials || $0.member.replica == own }
         if let own { checkWildcards(used, own: own) }
         checkSecret(used)
-        let members = sources.servers.map(\.member).sorted { $0.replica < $1.replica }
+        let members = sources.servers.map(\.member).sorted { $0.id < $1.id }
         let servers = ServerList(sources.servers, policy: sources.policy)
         do throws(ServerEntryFlaw) {
-            try sources.policy.check(voters: servers.voters)
+            try sources.policy.check(voters: servers.voterIDs)
         } catch {
             refuse(first.file, 0, error.text)
         }
@@ -60,6 +60,10 @@ struct ClusterJudge {
         let servers = sources.servers
         for (index, entry) in servers.enumerated() {
             if let earlier = servers[..<index].first(where: { $0.member.replica == entry.member.replica }) {
+                if let reason = entry.member.id.collision(with: earlier.member.id) {
+                    refuse(entry, reason)
+                    continue
+                }
                 let place = earlier.line > 0 ? "stands in line \(earlier.line) already" : "was given already"
                 refuse(entry, "\(entry.name) \(place): give every server a number of its own")
             }
@@ -117,8 +121,8 @@ struct ClusterJudge {
             refuse("--replica", 0, "\(option) is given, and \(sources.myidPath) says \(fromFile): make them the same")
             return nil
         }
-        guard let entry = sources.servers.first(where: { Int($0.member.replica.rawValue) == number }) else {
-            let numbers = sources.servers.map { "\($0.member.replica.rawValue)" }.joined(separator: ", ")
+        guard let entry = sources.servers.first(where: { $0.member.id.rawValue == number }) else {
+            let numbers = sources.servers.map { "\($0.member.id)" }.joined(separator: ", ")
             let file = sources.replicaOption == nil ? sources.myidPath : "--replica"
             refuse(file, 0, "there is no server \(number): the servers are \(numbers)")
             return nil

@@ -17,6 +17,8 @@ package struct ClusterSettings: Equatable, Sendable {
     /// `dynamicConfigFile`, into which the cluster's list is written.
     package var listPath: String?
 
+    package var ownID: ServerID { members.first { $0.replica == ownReplica }?.id ?? ServerID(ownReplica) }
+
     /// This server and the members that it dials.
     var addressedMembers: [ConfiguredServer] { members.filter { !$0.onlyDials || $0.replica == ownReplica } }
 
@@ -47,7 +49,7 @@ package struct ClusterSettings: Equatable, Sendable {
     package func clash(withClientsAt address: String, port: Int) -> String? {
         guard let own = members.first(where: { $0.replica == ownReplica }), own.peerPort == port else { return nil }
         guard own.host == address || own.isWildcard || ConfiguredServer.isWildcard(address) else { return nil }
-        return "port \(port) is for the clients and, by server.\(ownReplica.rawValue), for the peers: give each its own"
+        return "port \(port) is for the clients and, by server.\(ownID), for the peers: give each its own"
     }
 }
 
@@ -100,7 +102,7 @@ package struct ClusterSources: Equatable, Sendable {
     /// This server's entry: the only one, or the one that `--replica` or `myid` names. Nothing is validated.
     package var ownEntry: ServerEntry? {
         let number = replicaOption ?? myid.flatMap { Int($0.filter { !$0.isWhitespace }) }
-        return servers.first { servers.count == 1 || Int($0.member.replica.rawValue) == number }
+        return servers.first { servers.count == 1 || $0.member.id.rawValue == number }
     }
 }
 
