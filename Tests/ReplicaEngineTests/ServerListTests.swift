@@ -104,4 +104,36 @@ struct ServerListTests {
         cluster.wait("the end of the change") { cluster.replicas.allSatisfy { $0.engine?.changeUnderWay == nil } }
         #expect(cluster[others[1].rawValue].engine?.isLeftOut == true)
     }
+
+    @Test("a leader that loses its vote before it has recovered transfers leadership")
+    func removedDuringRecovery() throws {
+        let cluster = try changeableCluster()
+        let first = try #require(cluster.leader)
+        let leader = try #require(first.engine)
+        let removed = try #require(cluster.replicas.first { $0 !== first })
+        let firstSlotBefore = leader.membership.firstSlot
+        // The last slot of the old membership stays open, and no later value reaches the removed server.
+        cluster.loses = { _, receiver, body in
+            guard case .consensus(let message)? = try? PeerWire.decode(body.span.bytes).message,
+                leader.membership.firstSlot > firstSlotBefore
+            else { return false }
+            let boundary = leader.membership.firstSlot
+            if case .accepted(let ballot, _, let last) = message {
+                return ballot.replica == first.identity.replica && last >= boundary.previous
+            }
+            return receiver == removed.identity.replica && message.carriedValue.map { $0.0 >= boundary } == true
+        }
+        leader.submit(try leader.plan(ServerChange(leaving: ["\(removed.identity.replica.rawValue)"])))
+        cluster.pass(milliseconds: 100)
+        first.create("/inherited")
+        cluster.settle()
+        removed.engine?.campaign()
+        cluster.settle()
+        #expect(removed.engine?.isLeading == true && removed.engine?.consensus.mayVote == false)
+        #expect(cluster.leader == nil)
+        let withholding = cluster.loses
+        cluster.loses = { $1 == removed.identity.replica && withholding($0, $1, $2) }
+        cluster.wait("another leader") { cluster.leader != nil }
+        #expect(first.has("/inherited"))
+    }
 }
