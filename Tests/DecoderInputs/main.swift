@@ -1,15 +1,15 @@
-// Gives very many inputs to everything that decodes what clients send and what administrators write, and looks that none ends
-// the process, hangs, or makes it grow: decoder-inputs COUNT [SEED]
+// Fuzzes the decoders of client requests and configuration files, and checks that no input crashes the process, hangs
+// it or leaks memory. Usage: decoder-inputs COUNT [SEED]
 
 import CoreTypes
 import Glibc
 import ZooKeeperServer
 import ZooKeeperWire
 
-/// Bytes that are nearly right: pieces of good ones, damaged, doubled, cut off.
+/// Generates nearly valid input: valid pieces that are corrupted, duplicated or truncated.
 struct Inputs {
     var random: SplitMix64
-    /// Each behind the others.
+    /// Valid request bodies, which `frame` concatenates.
     private static let requests: [[UInt8]] = {
         let requests: [(ByteBuilder) -> Void] = [
             { $0.append(createRequest: "/a/b", data: [1, 2, 3]) },
@@ -75,7 +75,7 @@ struct Inputs {
     }
 }
 
-/// Decodes a frame as every request that there is; how much of it made sense.
+/// Decodes a frame as every request type, and returns the number of successful decodings.
 func decodeFrame(_ bytes: RawSpan) -> Int {
     func isWhole(_ decode: (inout JuteReader) throws(JuteError) -> Void) -> Int {
         var reader = JuteReader(bytes)

@@ -5,7 +5,7 @@ import ZnodeTree
 
 @testable import ZooKeeperServer
 
-@Suite("proving identities")
+@Suite("authentication")
 struct AuthenticatorTests {
     private func prove(
         _ scheme: String, _ credentials: String, superDigest: String? = nil
@@ -19,12 +19,12 @@ struct AuthenticatorTests {
         return (isProven, ids)
     }
 
-    @Test("a digest is ZooKeeper's")
+    @Test("a digest identity matches ZooKeeper's")
     func digest() {
         #expect(prove("digest", "bob:pw") == (true, ["digest|bob:ikIaKsbtGweaHnb/jKn7OHqbunM="]))
     }
 
-    @Test("a password that is no text has two identities: that of its bytes, and ZooKeeper's")
+    @Test("a password that is not UTF-8 gets two identities: one for its bytes, and ZooKeeper's")
     func bytes() {
         var identities = ClientIdentities(address: [])
         let credentials = Array("bob:p".utf8) + [0xE4]
@@ -35,14 +35,14 @@ struct AuthenticatorTests {
         #expect(identities.proven.map(\.id) == [Authenticator.digestIdentity(of: credentials, algorithm: .sha1), text])
     }
 
-    @Test("credentials without a colon are their own user; colons of the password are the password's")
+    @Test("credentials without a colon are also the user name, and a password may contain colons")
     func colons() {
         #expect(prove("digest", "bob").ids[0].hasPrefix("digest|bob:"))
         #expect(prove("digest", "a:b:c").ids[0].hasPrefix("digest|a:"))
         #expect(prove("digest", "a:b:c").ids != prove("digest", "a:b").ids)
     }
 
-    @Test("the super user is whoever has its digest")
+    @Test("only the matching digest grants the superuser identity")
     func superUser() {
         let digest = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="
         #expect(prove("digest", "super:admin", superDigest: "super:xQJmxLMiHGwaqBvst5y6rkB6HQs=").ids.first == "super|")
@@ -64,13 +64,13 @@ struct AuthenticatorTests {
         #expect(Authenticator.isDigestIdentity(id, of: [1, 2]) && !Authenticator.isDigestIdentity(id, of: [1, 3]))
     }
 
-    @Test("other schemes are not known", arguments: ["world", "auth", "super", "sasl", "x509", "", "DIGEST"])
+    @Test("other schemes are refused", arguments: ["world", "auth", "super", "sasl", "x509", "", "DIGEST"])
     func schemes(name: String) { #expect(!prove(name, "anything").isProven) }
 
-    @Test("an address proves itself")
+    @Test("the ip scheme always succeeds")
     func address() { #expect(prove("ip", "").isProven) }
 
-    @Test("an identity counts once, and there is a limit to them")
+    @Test("identities are deduplicated and limited in number")
     func limits() {
         var identities = ClientIdentities(address: [])
         let authenticator = Authenticator(DigestSettings())

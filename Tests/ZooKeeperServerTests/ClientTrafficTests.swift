@@ -3,20 +3,20 @@ import Testing
 
 @testable import ZooKeeperServer
 
-@Suite("How busy clients keep the loop")
+@Suite("Client activity tracking")
 struct ClientTrafficTests {
     private let start: Int64 = 1_000_000_000
     private let pause = ClientTraffic.quietNanoseconds + 1
     private let first = AttachmentID(rawValue: 1)
     private let second = AttachmentID(rawValue: 2)
 
-    @Test("a loop that nobody speaks to is quiet")
+    @Test("the event loop is quiet without clients")
     func nobody() {
         let traffic = ClientTraffic()
         #expect(traffic.isQuiet(at: start, outstandingCount: 0))
     }
 
-    @Test("one client's one command is waited for; not one of several, and not for one that only reads")
+    @Test("the event loop may block for a single client's only command, but not for several commands or during reads")
     func oneClient() {
         var traffic = ClientTraffic()
         traffic.heard(from: first, at: start)
@@ -29,7 +29,7 @@ struct ClientTrafficTests {
         #expect(traffic.isQuiet(at: later + pause, outstandingCount: 0))
     }
 
-    @Test("a second client that is heard of keeps the loop free, for a while")
+    @Test("a second active client keeps the event loop from blocking for a while")
     func twoClients() {
         var traffic = ClientTraffic()
         traffic.heard(from: first, at: start)
@@ -39,7 +39,7 @@ struct ClientTrafficTests {
         #expect(traffic.isQuiet(at: later + pause, outstandingCount: 1))
     }
 
-    /// Lets turns of so many connections pass as the server would, and counts the answers that left at once.
+    /// Simulates event-loop iterations with the given numbers of connections, and counts the immediate answers.
     private func atOnceCount(_ traffic: inout ClientTraffic, turns: [Int]) -> Int {
         turns.reduce(0) { sum, count in
             let atOnce = (0..<count).count { _ in traffic.takeAnswerAtOnce() }
@@ -54,7 +54,9 @@ struct ClientTrafficTests {
         #expect(atOnceCount(&traffic, turns: Array(repeating: count, count: 1_000)) >= count * 900)
     }
 
-    @Test("a crowd is answered together, its small turns too, until it is gone", arguments: [7, 16, 32, 1_000])
+    @Test(
+        "many connections are answered in batches, even in small iterations, until the load ends",
+        arguments: [7, 16, 32, 1_000])
     func crowd(count: Int) {
         var traffic = ClientTraffic()
         _ = atOnceCount(&traffic, turns: Array(repeating: count, count: 100))

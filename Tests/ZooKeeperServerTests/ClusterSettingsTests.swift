@@ -28,7 +28,7 @@ struct ClusterSettingsTests {
         return sources
     }
 
-    /// What comes of sources: the settings, or what is wrong; and what there is to say.
+    /// Validates the sources, and returns the settings, errors and warnings.
     private func judge(_ sources: ClusterSources) -> (
         settings: ClusterSettings?, problems: [String], warnings: [String]
     ) {
@@ -47,7 +47,7 @@ struct ClusterSettingsTests {
         judge(try sources(text, myid: myid, secret: secret)).problems
     }
 
-    @Test("a cluster of several machines serves clients of others, unless told otherwise")
+    @Test("a cluster that spans machines listens on all addresses by default")
     func clientAddress() throws {
         func address(_ text: String) throws -> String? { judge(try sources(text)).settings?.clientAddress }
         #expect(try address(Self.three) == "0.0.0.0")
@@ -57,7 +57,7 @@ struct ClusterSettingsTests {
 
     // MARK: Lines
 
-    @Test("every form of a line that ZooKeeper takes, and a shorter one with one port")
+    @Test("all of ZooKeeper's server line formats are accepted, and a short form with one port")
     func forms() throws {
         let text = """
             server.1=a.example:2888:3888
@@ -85,7 +85,7 @@ struct ClusterSettingsTests {
     }
 
     @Test(
-        "a line that makes no sense is refused with its place, itself and what would be right",
+        "an invalid server line is refused with its file, line number and key",
         arguments: [
             "server.9223372036854775808=a:1:2", "server.x=a:1:2", "server.=a:1:2", "server.-1=a:1:2", "server.1=",
             "server.1=a", "server.1=a:0:2", "server.1=a:1:65536", "server.1=a:b:2", "server.1=a:1:2:3",
@@ -137,7 +137,7 @@ struct ClusterSettingsTests {
         #expect(try problems(text, myid: "4", secret: nil).first?.contains("must share a secret") == true)
     }
 
-    @Test("no text makes it trap")
+    @Test("random input does not crash the parser")
     func hostileText() {
         var random = SplitMix64(seed: 9)
         let letters = Array("1a:;|[]. =observr")
@@ -151,7 +151,7 @@ struct ClusterSettingsTests {
 
     // MARK: Together
 
-    @Test("three servers are a cluster, in the order of their numbers")
+    @Test("three servers form a cluster, sorted by ID")
     func three() throws {
         let reversed = Self.three.split(separator: "\n").reversed().joined(separator: "\n")
         let found = judge(try sources(reversed, myid: " 2 \n"))
@@ -161,11 +161,11 @@ struct ClusterSettingsTests {
         #expect(found.settings?.secret?.bytes == Array("0123456789abcdef".utf8))
         #expect(
             found.warnings == [
-                "zoo.cfg:1: election ports are not needed, and ignored: everything goes over the first port"
+                "zoo.cfg:1: election ports are ignored: all traffic between servers uses the first port"
             ])
     }
 
-    @Test("no servers, and one, stand alone")
+    @Test("zero or one server lines mean standalone")
     func alone() throws {
         let none = judge(try sources("dataDir=/d", myid: nil, secret: nil))
         #expect(none.settings == nil && none.problems == [] && none.warnings == [])
@@ -179,34 +179,36 @@ struct ClusterSettingsTests {
         #expect(judge(without).problems.first?.hasPrefix("--replica: 2 is") == true)
     }
 
-    @Test("numbers and places that are used twice")
+    @Test("duplicate IDs and peer addresses are refused")
     func duplicates() throws {
         let numbers = try problems(Self.three + "\nserver.01=d:2888:3888\nserver.3=e:1")
         #expect(numbers.count == 2)
-        #expect(numbers[0].hasPrefix("zoo.cfg:4: server.1 stands in line 1 already"))
-        #expect(numbers[1].hasPrefix("zoo.cfg:5: server.3 stands in line 3 already"))
+        #expect(numbers[0].hasPrefix("zoo.cfg:4: server.1 is already defined on line 1"))
+        #expect(numbers[1].hasPrefix("zoo.cfg:5: server.3 is already defined on line 3"))
         let places = try problems(Self.local + "\nserver.4=127.0.0.1:2282\nserver.5=127.0.0.1:2285")
-        #expect(places.count == 1 && places[0].hasPrefix("zoo.cfg:4: server.4 has host and peer port of server.2"))
+        #expect(
+            places.count == 1 && places[0].hasPrefix("zoo.cfg:4: server.4 has the same host and peer port as server.2"))
     }
 
-    @Test("observers alone, even numbers of voters, and too many members")
+    @Test("no voters and too many members are errors, and an even number of voters is a warning")
     func counts() throws {
         let observers = try problems("server.1=a:1:2:observer\nserver.2=b:1:2:observer")
         #expect(observers.count == 1 && observers[0].hasPrefix("zoo.cfg:1: every server is an observer"))
         #expect(try problems("server.1=a:1:2:observer").count == 1)
         let even = judge(try sources("server.1=a:1\nserver.2=b:1\nserver.3=c:1:observer"))
         #expect(even.problems == [] && even.warnings.count == 1)
-        #expect(even.warnings[0].hasPrefix("zoo.cfg:1: 2 servers vote, which survives no more failures than 1"))
+        #expect(even.warnings[0].hasPrefix("zoo.cfg:1: 2 voters tolerate no more failures than 1"))
         let many = (1...65).map { "server.\($0)=h\($0):1" }.joined(separator: "\n")
         let found = try problems(many)
-        #expect(found.count == 1 && found[0].hasPrefix("zoo.cfg:65: 65 servers are named"))
+        #expect(found.count == 1 && found[0].hasPrefix("zoo.cfg:65: 65 servers are listed"))
     }
 
-    @Test("which server this is must be said, once, and be one of them")
+    @Test("the server ID must be set, consistent and in the server list")
     func ownNumber() throws {
         #expect(try problems(Self.three, myid: nil).first?.hasPrefix("/data/myid: the file is missing") == true)
         #expect(
-            try problems(Self.three, myid: "4").first == "/data/myid: there is no server 4: the servers are 1, 2, 3")
+            try problems(Self.three, myid: "4").first
+                == "/data/myid: there is no server 4: the configured servers are 1, 2, 3")
         #expect(try problems(Self.three, myid: "one").first?.hasPrefix("/data/myid:1: \"one\" is not") == true)
         #expect(try problems(Self.three, myid: "").count == 1)
         #expect(try problems(Self.three, myid: "257").count == 1)
@@ -216,13 +218,13 @@ struct ClusterSettingsTests {
         option.myid = "3"
         #expect(judge(option).problems == [])
         option.myid = "2"
-        #expect(judge(option).problems == ["--replica: 3 is given, and /data/myid says 2: make them the same"])
+        #expect(judge(option).problems == ["--replica: the option is 3, but /data/myid contains 2: make them the same"])
         option.myid = nil
         option.replicaOption = 9
         #expect(judge(option).problems.first?.hasPrefix("--replica: there is no server 9") == true)
     }
 
-    @Test("over a network there must be a secret; on loopback there may be none")
+    @Test("a peer secret is required across a network, but not on loopback")
     func secret() throws {
         let open = try problems(Self.three, secret: nil)
         #expect(open.count == 1 && open[0].hasPrefix("zoo.cfg:1: server.1 is reached over a network"))
@@ -238,7 +240,7 @@ struct ClusterSettingsTests {
         }
     }
 
-    @Test("the end of a line is no part of a secret, which is neither short nor shown")
+    @Test("a peer secret excludes a trailing newline, has length limits and is never printed")
     func secretContent() {
         let sixteen = Array("0123456789abcdef".utf8)
         for end in ["", "\n", "\r\n"] { #expect(PeerSecret(fileContent: sixteen + Array(end.utf8))?.bytes == sixteen) }
@@ -250,25 +252,28 @@ struct ClusterSettingsTests {
         }
     }
 
-    @Test("an address that stands for all is for listening only")
+    @Test("a wildcard address is valid only in the server's own line")
     func wildcard() throws {
         let text = "server.1=0.0.0.0:1\nserver.2=b:1\nserver.3=c:1"
         #expect(try problems(text, myid: "1") == [])
         let found = try problems(text, myid: "2")
-        #expect(found.count == 1 && found[0].hasPrefix("zoo.cfg:1: server.1: 0.0.0.0 is no address to connect to"))
+        #expect(
+            found.count == 1
+                && found[0].hasPrefix("zoo.cfg:1: server.1: cannot connect to the wildcard address 0.0.0.0"))
     }
 
-    @Test("clients and peers of one server need ports of their own")
+    @Test("the client port must differ from the peer port")
     func clash() throws {
         let settings = try #require(judge(try sources(Self.local, myid: "2")).settings)
         #expect(
-            settings.clash(withClientsAt: "127.0.0.1", port: 2282)?.hasPrefix("port 2282 is for the clients") == true)
+            settings.clash(withClientsAt: "127.0.0.1", port: 2282)?.hasPrefix("port 2282 is both the client port")
+                == true)
         #expect(settings.clash(withClientsAt: "0.0.0.0", port: 2282) != nil)
         #expect(settings.clash(withClientsAt: "10.0.0.1", port: 2282) == nil)
         #expect(settings.clash(withClientsAt: "127.0.0.1", port: 2281) == nil)
     }
 
-    @Test("where clients are served is said once, or the same twice")
+    @Test("the client address in a server line must agree with clientPort and clientPortAddress")
     func clientPlace() throws {
         func conflict(_ text: String) throws -> String? {
             let file = try ConfigurationFile(parsing: text, file: "zoo.cfg")
@@ -279,7 +284,7 @@ struct ClusterSettingsTests {
         #expect(try conflict("clientPort=2182\nserver.1=a:1:2") == nil)
         #expect(
             try conflict("clientPort=2182\nserver.1=a:1:2;2181")
-                == "zoo.cfg:1: clientPort is 2182, and server.1 says 2181: say it once, or the same")
+                == "zoo.cfg:1: clientPort is 2182, but server.1 has 2181: make them the same, or remove one")
         #expect(try conflict("clientPortAddress=0.0.0.0\nserver.1=a:1:2;10.0.0.1:2181") == nil)
         #expect(try conflict("clientPortAddress=::1\nserver.1=a:1:2;[::2]:2181")?.hasPrefix("zoo.cfg:1: ") == true)
     }

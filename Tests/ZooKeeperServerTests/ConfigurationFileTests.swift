@@ -10,7 +10,7 @@ struct ConfigurationFileTests {
         try ConfigurationFile(parsing: text, file: "zoo.cfg")
     }
 
-    /// What is wrong with a file, one note a problem.
+    /// The error messages for a file, one per problem.
     private func problems(_ text: String) -> [String] {
         do { _ = try ConfigurationFile(parsing: text, file: "zoo.cfg") } catch {
             return error.problems.map(\.description)
@@ -18,7 +18,7 @@ struct ConfigurationFileTests {
         return []
     }
 
-    @Test("the sample that comes with ZooKeeper is obeyed, and what it says of clusters is named")
+    @Test("ZooKeeper's sample file is accepted, with warnings for the ignored keys")
     func sample() throws {
         let file = try read(
             """
@@ -44,7 +44,7 @@ struct ConfigurationFileTests {
         #expect(file.warnings[0].description.hasPrefix("zoo.cfg:3: ignoring initLimit: "))
     }
 
-    @Test("every key that means something")
+    @Test("the basic keys are applied")
     func everyKey() throws {
         let file = try read(
             """
@@ -84,23 +84,25 @@ struct ConfigurationFileTests {
         #expect(file.warnings.isEmpty && file.clientAddressLine == 4)
     }
 
-    @Test("a system property's prefix makes no difference, and a key that is repeated counts as it stands last")
+    @Test("the zookeeper. prefix is optional, and the last value of a repeated key wins")
     func prefixAndRepetition() throws {
         let file = try read("zookeeper.jute.maxbuffer=2048\ntickTime=1\ntickTime=5")
         #expect(file.server.frameByteCountMax == 2_048 && file.server.tickTimeMilliseconds == 5)
-        #expect(file.warnings.map(\.description) == ["zoo.cfg:3: tickTime stands in line 2 already; this line wins"])
+        #expect(
+            file.warnings.map(\.description) == ["zoo.cfg:3: tickTime is already set on line 2; this line overrides it"]
+        )
     }
 
-    @Test("a key that nobody knows is named with the ones that are known")
+    @Test("the warning for an unknown key lists the known keys")
     func unknownKey() throws {
         let warning = try #require(try read("tickTimes=2000").warnings.first?.description)
         #expect(
-            warning.hasPrefix("zoo.cfg:1: tickTimes is not known and ignored")
+            warning.hasPrefix("zoo.cfg:1: tickTimes is not known, so it is ignored")
                 && warning.contains(", tickTime"))
     }
 
     @Test(
-        "keys that have no effect are known, and said to have none",
+        "a key without effect gets a warning, but is not reported as unknown",
         arguments: [
             "ssl.keyStore.location=x", "admin.idleTimeout=1",
             "metricsProvider.exportJvmInfo=true",
@@ -110,11 +112,11 @@ struct ConfigurationFileTests {
     func withoutMeaning(line: String) throws {
         let file = try read(line)
         let warning = try #require(file.warnings.first)
-        #expect(file.warnings.count == 1 && !warning.text.contains("not known"))
+        #expect(file.warnings.count == 1 && !warning.text.contains("known keys"))
     }
 
     @Test(
-        "nonsense is refused with its line, its key and what would be right",
+        "an invalid value is refused with its line number and key",
         arguments: [
             "tickTime=soon", "tickTime=0", "tickTime=-5", "tickTime=", "clientPort=99999", "clientPort=", "dataDir=",
             "maxClientCnxns=-1", "minSessionTimeout=x", "maxSessionTimeout=0", "maxSessionTimeout=1",
@@ -131,7 +133,7 @@ struct ConfigurationFileTests {
         #expect(problem.hasPrefix("zoo.cfg:3: ") && problem.contains(key))
     }
 
-    @Test("what protects is refused only where it is asked for")
+    @Test("secureClientPort without a key store is an error only if no plain port remains")
     func protecting() throws {
         let file = try read(
             "clientPort=2181\nsecureClientPort=2281\nsslQuorum=false\nsessionRequireClientSASLAuth=false\n")
@@ -144,7 +146,7 @@ struct ConfigurationFileTests {
     }
 
     @Test(
-        "a protection that would not be had is refused",
+        "a security setting that would not take effect is refused",
         arguments: [
             "ssl.clientAuth=yes", "ssl.crl=true", "ssl.ocsp=true", "ssl.enabledProtocols=TLSv1.1",
             "ssl.ciphersuites=RC4",
@@ -167,7 +169,7 @@ struct ConfigurationFileTests {
         #expect(text.contains("a/key.pem") && !text.contains("swordfish"))
     }
 
-    @Test("servers stand in the dynamic file, if there is one, and nothing else does")
+    @Test("the dynamic configuration file holds the servers and nothing else")
     func dynamicFile() throws {
         var file = try read("dataDir=/data\ndynamicConfigFile=/etc/zoo.cfg.dynamic\n")
         #expect(file.dynamicConfigurationFile == "/etc/zoo.cfg.dynamic" && file.servers.isEmpty)
@@ -185,7 +187,7 @@ struct ConfigurationFileTests {
         #expect(problems("server.1=one:2888:3888\ndynamicConfigFile=d\n").map { $0.prefix(10) } == ["zoo.cfg:2:"])
     }
 
-    @Test("system properties, as they are given to Java")
+    @Test("system properties are read from JVM flags")
     func systemProperties() throws {
         let flags = """
             -Xmx1g -Djute.maxbuffer=2000000  '-Dzookeeper.4lw.commands.whitelist=ruok, wchs' -Dzookeeper.snapCount=5000
@@ -207,7 +209,7 @@ struct ConfigurationFileTests {
         }
     }
 
-    @Test("where HTTP is answered")
+    @Test("the addresses of the admin and metrics ports")
     func pages() throws {
         let file = try read(
             """
@@ -253,32 +255,32 @@ struct ConfigurationFileTests {
         #expect(problems(lines + "\nadmin.enableServer=false").isEmpty, "a disabled port needs no keys")
     }
 
-    @Test("more than a request can have is asked for because of replies")
+    @Test("a jute.maxbuffer above the maximum is capped with a warning")
     func largeFrames() throws {
         let file = try read("jute.maxbuffer=134217728")
         #expect(file.server.frameByteCountMax == 64 << 20 && file.warnings.count == 1)
     }
 
-    @Test("everything that is wrong is said at once")
+    @Test("all errors are reported together")
     func allProblems() {
         #expect(problems("tickTime=x\nclientPort=y\ndataDir=/ok\nmaxCnxns=z").count == 3)
     }
 
-    @Test("four-letter words that this server has not are a warning, and srvr is always there")
+    @Test("unsupported four-letter words are warnings, and srvr is always enabled")
     func words() throws {
         let file = try read("4lw.commands.whitelist=stat, lsnp, hello")
         #expect(file.server.fourLetterWords.words == [.srvr, .stat])
         #expect(file.warnings.count == 2)
     }
 
-    @Test("a blank may separate key and value")
+    @Test("whitespace may separate key and value")
     func blankSeparator() throws {
         let file = try read("tickTime 100\nclientPort\t7\ndataDir  /data")
         #expect(file.server.tickTimeMilliseconds == 100 && file.server.clientPort == 7 && file.dataDirectory == "/data")
         #expect(problems("tickTime").count == 1 && problems("the tick time").count == 1)
     }
 
-    @Test("the file is read in every encoding that editors save it in")
+    @Test("UTF-8, UTF-16 and ISO 8859-1 files are read")
     func encodings() throws {
         let text = "# Gr\u{F6}\u{DF}e\r\ntickTime=100\r\ndataDir=/d\u{E9}"
         let utf16 = Array(text.utf16)
@@ -293,7 +295,7 @@ struct ConfigurationFileTests {
             #expect(
                 file.server.tickTimeMilliseconds == 100 && file.dataDirectory == "/d\u{E9}" && file.warnings.isEmpty)
         }
-        // In a comment of another encoding a byte may be what Unicode takes for the end of a line.
+        // In a comment with another encoding, a byte may be a Unicode line break.
         #expect(
             try ConfigurationFile(parsing: Array("# a".utf8) + [0x85] + Array(" b".utf8), file: "f").warnings.isEmpty)
     }
@@ -320,7 +322,7 @@ struct PropertiesTextTests {
         #expect(entries("a=1\\") == ["1 a=1"])
     }
 
-    @Test("no text makes it trap")
+    @Test("random input does not crash the parser")
     func hostileText() {
         var random = SplitMix64(seed: 5)
         let letters = Array("ab=: \\\n\t#!u0041é")

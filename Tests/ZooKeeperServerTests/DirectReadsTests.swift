@@ -2,12 +2,12 @@ import Testing
 
 @testable import ZooKeeperServer
 
-@Suite("when sockets are read past their channels")
+@Suite("direct socket reads")
 struct DirectReadsTests {
     private let start: Int64 = 5_000_000_000
 
     @Test(
-        "behind a turn that answered several of the connections",
+        "start after an iteration that answered enough of the connections",
         arguments: [(1, 1, false), (2, 2, true), (2, 16, true), (2, 1_000, false), (64, 1_000, true)])
     func crowd(answeredCount: Int, allCount: Int, isTaken: Bool) {
         let reads = DirectReads()
@@ -15,7 +15,7 @@ struct DirectReadsTests {
         #expect(reads.takeTurn(afterAnswering: answeredCount, of: allCount, at: start) == isTaken)
     }
 
-    @Test("never before the loop has read such a socket, nor long after, and one turn at a time")
+    @Test("run only shortly after the event loop has read a socket, and one at a time")
     func loopGetsItsTurn() {
         let reads = DirectReads()
         #expect(!reads.takeTurn(afterAnswering: 16, of: 16, at: start))

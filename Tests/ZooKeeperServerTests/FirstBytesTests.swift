@@ -18,7 +18,7 @@ struct FirstBytesTests {
     func http(method: String) { #expect(recognise(method) == .perhapsHTTP) }
 
     @Test(
-        "a request of HTTP is told from letters that happen to look like one",
+        "an HTTP request is distinguished from similar text",
         arguments: [
             ("GET / HT", true), ("GET /ind", true), ("POST /a ", true), ("DELETE /", true), ("OPTIONS ", true),
             ("GET xxxx", false), ("POSTxxxx", false), ("HEADLINE", false),
@@ -27,14 +27,14 @@ struct FirstBytesTests {
         #expect(FirstBytes.isHTTP(text.utf8.reduce(0) { $0 << 8 | UInt64($1) }) == isRequest)
     }
 
-    @Test("a hello of TLS is known, whatever its version")
+    @Test("a TLS ClientHello of any version is recognized")
     func tls() {
         for minor in UInt32(0)...4 {
             #expect(FirstBytes(0x1603_0000 | minor << 8, frameByteCountMax: 1_048_575) == .tls)
         }
     }
 
-    @Test("the rest is a length")
+    @Test("other bytes are a frame length")
     func lengths() {
         #expect(FirstBytes(45, frameByteCountMax: 100) == .frame(.body(byteCount: 45)))
         #expect(FirstBytes(101, frameByteCountMax: 100) == .frame(.tooLong(101)))

@@ -3,16 +3,16 @@ import Testing
 
 @testable import ZooKeeperServer
 
-@Suite("requests that wait for their turn")
+@Suite("the queue of waiting requests")
 struct KeptRequestsTests {
-    @Test("they come out as they went in, and one that is out stays whole", arguments: 1...8 as ClosedRange<UInt64>)
+    @Test("bodies come out in order, and a removed body stays intact", arguments: 1...8 as ClosedRange<UInt64>)
     func likeAQueue(seed: UInt64) {
         var generator = SplitMix64(seed: seed)
         var kept = KeptRequests()
         var waiting: [[UInt8]] = []
         var out: (body: ArraySlice<UInt8>, bytes: [UInt8])?
         for step in 0..<1500 {
-            // With even seeds it is seldom empty, so that megabytes are taken out of one run.
+            // With even seeds the queue is rarely empty, so megabytes are popped from one buffer.
             let popsFrom = seed.isMultiple(of: 2) ? 4 : 1
             let choice = Int.random(in: 0..<200, using: &generator)
             if choice == 0 {

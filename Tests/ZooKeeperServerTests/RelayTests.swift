@@ -15,7 +15,7 @@ struct RelayTests {
         func receive(_ message: Int) { body(message, self) }
     }
 
-    @Test("they keep their order, and those of a turn cross together")
+    @Test("messages keep their order, and those of one iteration cross as a batch")
     func order() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         let relay = try Relay<Receiver>(from: group.next(), to: group.next())
@@ -36,7 +36,7 @@ struct RelayTests {
         #expect(relay.crossingCount.load(ordering: .relaxed) == 100)
     }
 
-    @Test("a loop that always has another one hears its sockets all the same")
+    @Test("a constant stream of messages does not starve the event loop's sockets")
     func fairness() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let relay = try Relay<Receiver>(from: group.next(), to: group.next())

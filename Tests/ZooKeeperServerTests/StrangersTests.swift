@@ -2,13 +2,14 @@ import Testing
 
 @testable import ZooKeeperServer
 
-@Suite("what strangers may cost")
+@Suite("limits on unauthenticated connections")
 struct StrangersTests {
     private final class Connection {}
 
     private static let second: Int64 = 1_000_000_000
 
-    @Test("a newcomer is refused until an older one has had its time, and a full address pushes out only its own")
+    @Test(
+        "a new connection evicts only an older one whose grace period is over, and a full address evicts only its own")
     func room() {
         var strangers = Strangers<Connection>(countMax: 3, perAddressMax: 2)
         let all = (0..<6).map { _ in Connection() }
@@ -20,7 +21,7 @@ struct StrangersTests {
         #expect(losers == [nil, nil, nil, 3, 1, 0] && strangers.entries.count == 3)
     }
 
-    @Test("an address fails a hundred times at once, then ten times a second")
+    @Test("an address may fail 100 times in a burst, then 10 times per second")
     func budget() {
         var budget = FailureBudget()
         let counts = [0, 1, 60].map { (second: Int64) in

@@ -8,13 +8,13 @@ import Testing
 struct WideWriteTests {
     private typealias File = SystemPackage.FileDescriptor
 
-    @Test("everybody gets what is his, in order, and what is not taken comes back to the byte")
+    @Test("each connection gets its own bytes in order, and unwritten bytes are returned exactly")
     func everything() throws {
         let wide = WideWrite<Int>()
         defer { wide.end() }
         let pipes = try (0..<600).map { _ in try File.pipe() }
         defer { for pipe in pipes { for end in [pipe.readEnd, pipe.writeEnd] { try? end.close() } } }
-        // One takes nothing, and one a page of two.
+        // `full` accepts nothing, and `narrow` accepts only one page.
         let full = try File.open("/dev/full", .writeOnly)
         let narrow = try File.open("/proc/self/fd/\(pipes[0].writeEnd.rawValue)", .writeOnly, options: .nonBlocking)
         defer { for file in [full, narrow] { try? file.close() } }

@@ -1,14 +1,15 @@
 import CoreTypes
 
-/// How busy clients keep the loop: tells whether it may wait for the disk, and whether it answers reads one by one.
+/// Tracks client activity to decide whether the event loop may block on the disk, and whether it answers reads
+/// immediately.
 struct ClientTraffic {
-    /// A client that was heard of longer ago than this is taken to have no need of the loop now, in nanoseconds.
+    /// A client that has been silent for this many nanoseconds counts as idle.
     static let quietNanoseconds: Int64 = 10_000_000
 
-    /// Who was heard of last, and when, in nanoseconds of the monotonic clock.
+    /// The client that sent the last request, and when, in nanoseconds of the monotonic clock.
     private var last = AttachmentID.none
     private var heardAt: Int64 = 0
-    /// When it was another one than the time before.
+    /// When `last` most recently changed to a different client.
     private var changedAt: Int64 = 0
 
     mutating func heard(from attachment: AttachmentID, at now: Int64) {
@@ -19,10 +20,10 @@ struct ClientTraffic {
         heardAt = now
     }
 
-    /// Whether the loop may wait for the disk: nobody was heard of lately, or one client alone, whose one command is under
-    /// way.
+    /// Whether the event loop may block on the disk: either all clients are idle, or a single client is active and has
+    /// one command in flight.
     ///
-    /// - Parameter outstandingCount: commands of clients that are not answered yet.
+    /// - Parameter outstandingCount: the number of client commands that have not been answered yet.
     func isQuiet(at now: Int64, outstandingCount: Int) -> Bool {
         guard now - changedAt > Self.quietNanoseconds else { return false }
         return outstandingCount == 1 || outstandingCount == 0 && now - heardAt > Self.quietNanoseconds
@@ -30,26 +31,28 @@ struct ClientTraffic {
 
     // MARK: One by one, or together
 
-    /// So many connections in a turn are answered together at its end. To wake a reader on another processor costs the writer
-    /// microseconds, and a reader of many sockets falls asleep between writes that have reads between them. Few connections would
-    /// only wait for each other.
+    /// An event-loop iteration with at least this many connections answers them together at its end. Waking a client on
+    /// another CPU costs the writer microseconds, and a client with many sockets goes back to sleep if the server reads
+    /// between its writes. With fewer connections, batching would only delay them.
     static let crowdCountMin = 6
-    /// Only the end of a turn shows how many connections it had: so one is waited for after so many answers at once.
+    /// The number of connections in an iteration is known only at its end. So after this many immediate answers, the
+    /// server defers answers for one iteration to count them.
     static let atOnceCountMax = 64
-    /// A crowd has small turns too, between its large ones: it is gone after so many in a row.
+    /// A heavy load has small iterations between its large ones. Batching stops after this many small iterations in a
+    /// row.
     static let smallTurnCountMax = 8
 
     private var atOnceCount = Self.atOnceCountMax
     private var smallTurnCount = Self.smallTurnCountMax
 
-    /// Whether a connection's reads are answered as soon as they were read; that is counted.
+    /// Whether the server may answer a connection's reads immediately. Each `true` uses up one of `atOnceCountMax`.
     mutating func takeAnswerAtOnce() -> Bool {
         guard atOnceCount > 0 else { return false }
         atOnceCount -= 1
         return true
     }
 
-    /// - Parameter count: of the connections whose answers have waited for the end.
+    /// - Parameter count: the number of connections whose answers waited for the end of the iteration.
     mutating func turnEnded(answeringCount count: Int) {
         smallTurnCount = count >= Self.crowdCountMin ? 0 : min(smallTurnCount + 1, Self.smallTurnCountMax)
         atOnceCount = smallTurnCount < Self.smallTurnCountMax ? 0 : Self.atOnceCountMax

@@ -2,19 +2,19 @@ import NIOCore
 import PosixIO
 import SystemPackage
 
-/// The connections of a server, and how many each address has.
+/// A server's client connections, with a count for each address.
 struct ConnectionList {
     private(set) var all: [ClientConnection] = []
     private var countByAddress: [[UInt8]: Int] = [:]
-    /// Of `all`, in the same order.
+    /// The sockets of `all`, in the same order.
     private var sockets = SocketPoll()
 
     var count: Int { all.count }
 
-    /// How many connections an address has.
+    /// The number of connections from an address.
     func count(of address: [UInt8]) -> Int { countByAddress[address] ?? 0 }
 
-    /// Those whose sockets lie on this loop, and have input or have ended.
+    /// The connections whose sockets are on this event loop and have input or have closed.
     mutating func readable() -> [ClientConnection] {
         var found: [ClientConnection] = []
         found.reserveCapacity(sockets.look())
@@ -29,7 +29,7 @@ struct ConnectionList {
         countByAddress[connection.identities.address, default: 0] += 1
     }
 
-    /// - Returns: false if it was not in the list.
+    /// - Returns: false if the connection was not in the list.
     mutating func remove(_ connection: ClientConnection) -> Bool {
         let index = connection.listIndex
         guard index < all.count, all[index] === connection else { return false }

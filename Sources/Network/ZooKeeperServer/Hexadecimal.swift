@@ -1,7 +1,6 @@
 import CoreTypes
 
-/// `0x` and the digits, as ZooKeeper prints session numbers and zxids.
+/// Formats a value as `0x` and hexadecimal digits, as ZooKeeper prints session IDs and zxids.
 func hexadecimal(_ value: UInt64) -> String { "0x" + String(value, radix: 16) }
 
-/// `0x` and the digits.
 func hexadecimal(_ session: SessionID) -> String { hexadecimal(session.rawValue) }

@@ -1,5 +1,5 @@
-/// Lets one note of a kind through per period and counts the rest: what anybody can cause from outside must not fill
-/// the log.
+/// Allows one log message per period and counts the suppressed ones, so that remote clients cannot flood the server
+/// log.
 struct RateLimitedNote {
     private let periodNanoseconds: Int64
     private var quietUntil: Int64 = .min
@@ -7,7 +7,7 @@ struct RateLimitedNote {
 
     init(periodNanoseconds: Int64 = 60_000_000_000) { self.periodNanoseconds = periodNanoseconds }
 
-    /// - Returns: nil if this one is to be kept quiet, else how many were since the last that was not.
+    /// - Returns: nil if this message must be suppressed; otherwise the number suppressed since the last logged one.
     mutating func admit(at now: Int64) -> Int? {
         guard now >= quietUntil else {
             suppressedCount += 1

@@ -7,7 +7,7 @@ struct ReadinessLog {
     private var since: Int64?
     private var logged: (outage: Outage, at: Int64)?
 
-    /// An ordinary start or failover is over by then. Also the least time between two messages.
+    /// A normal start or failover takes less than this. It is also the minimum interval between two messages.
     private static let patienceNanoseconds: Int64 = 2_000_000_000
 
     mutating func note(_ outage: Outage?, at now: Int64, to logger: Logger) {

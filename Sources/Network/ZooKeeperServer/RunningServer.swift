@@ -4,24 +4,25 @@ package import NIOCore
 import NIOPosix
 import PeerTransport
 package import ReplicaEngine
+import SystemPackage
 
-/// A server that listens, as everybody but its event loop sees it.
+/// A handle to a listening server, for use outside its event loop.
 package final class RunningServer: Sendable {
-    /// Where it listens: the plain port first.
+    /// The addresses that the server listens on for clients, the plain port first.
     package var addresses: [SocketAddress] { listeners.compactMap(\.localAddress) }
     private let eventLoop: any EventLoop
     private let listeners: [any Channel]
     private let server: NIOLoopBound<ZooKeeperServer>
     private let ticker: RepeatedTask
     private let opening: NIOLoopBound<ServerOpening>
-    /// Where tools on this machine ask; nil if there can be no socket.
+    /// The control socket for `aviaryctl`; nil if it could not be created.
     private let control: ControlListener?
-    /// Where probes, monitoring and browsers ask.
+    /// The admin and metrics ports.
     private let pages: HTTPPorts
 
-    /// How often time is told to engine and connections.
+    /// The tick interval of the engine and the connections on a standalone server.
     private static let tickMilliseconds: Int64 = 100
-    /// The same for one of several replicas, which looks for a new leader within this.
+    /// The tick interval in a cluster. It is shorter, because it bounds how late an election starts.
     private static let clusterTickMilliseconds: Int64 = 10
     /// How long outstanding requests may take to be answered when the server stops.
     private static let drainSeconds: Int64 = 10
@@ -39,15 +40,17 @@ package final class RunningServer: Sendable {
         self.pages = pages
     }
 
-    /// Opens the engine on the loop that will drive it, then listens. A first start of a cluster listens before: it waits
-    /// for the other voters, and whoever starts them may wait for this one to answer. Cancelling ends that wait.
+    /// Opens the engine on the event loop that will drive it, then listens for clients.
+    ///
+    /// While a cluster bootstraps, the server listens first: it waits for the other voters, and an orchestrator may
+    /// start those only after this one responds. Cancelling the task ends that wait.
     ///
     /// - Parameters:
-    ///   - eventLoop: carries the clients' connections and drives the engine; nothing else should run on it.
-    ///   - cluster: the cluster that the replica is a member of, and its data directory; nil alone.
-    ///   - openEngine: called on the loop, which it may hold up for as long as the replay takes. It is given what the
-    ///     engine's threads call to wake the loop.
-    /// - Throws: what `openEngine` throws, or why the address cannot be listened on.
+    ///   - eventLoop: serves the client connections and drives the engine; nothing else should run on it.
+    ///   - cluster: the replica's cluster and the state of its data directory; nil for a standalone server.
+    ///   - openEngine: called on the event loop, which it may block for the whole replay. It receives the closure that
+    ///     the engine's threads call to wake the event loop.
+    /// - Throws: the error of `openEngine`, or the failure to listen on an address.
     package static func start(
         configuration: ServerConfiguration, protection: Protection,
         cluster: (settings: ClusterSettings, state: DirectoryState)? = nil,
@@ -63,7 +66,7 @@ package final class RunningServer: Sendable {
                 openEngine: openEngine)
             return NIOLoopBound(opening, eventLoop: eventLoop)
         }.get()
-        // First of all: a probe may ask while the other servers are waited for.
+        // The HTTP ports open first, so that probes are answered while the server waits for its peers.
         let pages = try await HTTPPorts(opening, configuration, protection, logger: logger)
         var listeners: [any Channel] = []
         do {
@@ -121,7 +124,8 @@ package final class RunningServer: Sendable {
             } catch {
                 for listener in listeners { try? await listener.close().get() }
                 throw place.isSecure
-                    ? SecurePortError(description: "\(place.address):\(place.port) cannot be listened on: \(error)")
+                    ? SecurePortError(
+                        description: "cannot listen on \(place.address):\(place.port): \(socketErrorText(error))")
                     : error
             }
         }
@@ -147,25 +151,25 @@ package final class RunningServer: Sendable {
                 }
             }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            // Whoever asks with a four-letter word may close its side at once: see `ClientConnection`.
+            // A client may half-close right after it sends a four-letter word: see `ClientConnection`.
             .childChannelOption(.allowRemoteHalfClosure, value: true)
-            // One read a turn: what came is taken at once, and no read is spent on finding that there is no more.
+            // One read per iteration: input is processed immediately, and no system call is wasted on an empty socket.
             .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelOption(.writeBufferWaterMark, value: ClientConnection.unreadMarks)
             .childChannelInitializer(accept)
             .bind(host: place.address, port: place.port).get()
     }
 
-    /// Stops accepting, answers what is outstanding, ends the connections and closes the engine: a checkpoint, and the
-    /// mark of a clean end.
+    /// Stops accepting connections, answers the outstanding requests, closes the connections and closes the engine. The
+    /// engine writes a checkpoint and records a clean shutdown.
     ///
-    /// - Throws: why the engine could not end cleanly; nothing acknowledged is lost by that.
+    /// - Throws: if the engine could not shut down cleanly. No acknowledged write is lost in that case.
     package func stop() async throws {
         for listener in listeners { try? await listener.close().get() }
         await control?.stop()
         await pages.stop()
         let timeout = eventLoop.scheduleTask(in: .seconds(RunningServer.drainSeconds)) { [server] in
-            server.value.cutOffAll("the server stops")
+            server.value.cutOffAll("the server is stopping")
         }
         try await eventLoop.flatSubmit { [server] in server.value.drain() }.get()
         timeout.cancel()
@@ -179,19 +183,19 @@ package final class RunningServer: Sendable {
         }.get()
     }
 
-    /// The text that a four-letter word is answered with.
+    /// The response to a four-letter word.
     package func answer(to word: FourLetterWord) async throws -> String {
         try await eventLoop.submit { [server] in server.value.answer(to: word) }.get()
     }
 
-    /// What is to be said of the start.
+    /// The facts for the startup log line.
     package func startSummary() async throws -> StartSummary {
         try await eventLoop.submit { [server] in server.value.startSummary() }.get()
     }
 
-    /// Waits until the engine stopped by itself, or `endWait` was called.
+    /// Waits until the engine stops because of a failure, or until `endWait` is called.
     ///
-    /// - Returns: why the engine stopped; nil if it did not.
+    /// - Returns: why the engine stopped; nil if it is still running.
     package func waitForEnd() async throws -> String? {
         try await eventLoop.flatSubmit { [server] in server.value.end.futureResult }.get()
     }
@@ -202,13 +206,19 @@ package final class RunningServer: Sendable {
         eventLoop.execute { [opening] in opening.value.peers.map(watch.resume) }
     }
 
-    /// Lets `waitForEnd` return. From any thread.
+    /// Makes `waitForEnd` return. Any thread may call it.
     package func endWait() {
         eventLoop.execute { [server] in server.value.endWait(nil) }
     }
 }
 
-/// Why the port for TLS is not to be had.
+/// Describes a socket error for an operator, without the names of NIO's functions and types.
+package func socketErrorText(_ error: any Error) -> String {
+    if let failure = error as? IOError { return "\(Errno(rawValue: failure.errnoCode))" }
+    return String("\(error)".trimmingPrefix("SocketAddressError.UnknownHost: "))
+}
+
+/// A failure to listen on the TLS client port.
 package struct SecurePortError: Error, CustomStringConvertible {
     package let description: String
 }

@@ -4,11 +4,11 @@ import NIOCore
 import ReplicaEngine
 internal import TLS
 
-/// A server that may not have its replica yet: the first start of a cluster waits for the other voters.
+/// A server that is starting and may have no replica yet, because a bootstrapping cluster waits for all voters.
 ///
 /// Thread: confined to the event loop that will drive the engine.
 final class ServerOpening {
-    /// The replica's part in its cluster; nil alone.
+    /// The connections to the other servers; nil for a standalone server.
     let peers: ClusterPeers?
     let configuration: ServerConfiguration
     private let eventLoop: any EventLoop
@@ -18,9 +18,9 @@ final class ServerOpening {
     private let waker: Waker
     private let openEngine: (ReplicationOptions?) throws -> ReplicaEngine
     private(set) var server: ZooKeeperServer?
-    /// For somebody who asked over HTTP.
+    /// Whether a snapshot that was requested over HTTP is in progress.
     var isTakingSnapshot = false
-    /// Connections that came before there was a server, and are still there.
+    /// The number of open connections that were accepted before `server` existed.
     private var earlyCount = 0
 
     init(
@@ -46,7 +46,7 @@ final class ServerOpening {
         clientLoops = try ClientLoops(count: configuration.clientLoopCount, engine: eventLoop)
     }
 
-    /// Opens the engine: at once, or when the cluster is formed.
+    /// Opens the engine. In a new cluster this completes only after the bootstrap.
     func open() -> EventLoopFuture<NIOLoopBound<ZooKeeperServer>> {
         let engine =
             peers?.start()
@@ -54,13 +54,13 @@ final class ServerOpening {
         return engine.assumeIsolated().map { self.serve($0.value) }.nonisolated()
     }
 
-    /// The server is about to close: nobody may ask it any more.
+    /// Drops the references to the server before it closes, so that no further call reaches it.
     func forgetServer() {
         server = nil
         waker.connect(to: nil)
     }
 
-    /// Whether there is no replica before others were heard of.
+    /// Whether the replica cannot open until the other servers have been contacted.
     var isForming: Bool { peers?.isForming ?? false }
 
     private func serve(_ engine: ReplicaEngine) -> NIOLoopBound<ZooKeeperServer> {
@@ -73,7 +73,7 @@ final class ServerOpening {
         return NIOLoopBound(server, eventLoop: eventLoop)
     }
 
-    /// What prepares the channels that are accepted at a port, each on its own loop.
+    /// Returns the initializer for channels accepted on a client port. It runs on each channel's own event loop.
     func acceptor(atSecurePort: Bool) -> @Sendable (any Channel) -> EventLoopFuture<Void> {
         let keys = atSecurePort || configuration.security.unifiesClientPort ? protection.clientKeys : nil
         let opening = NIOLoopBound(self, eventLoop: eventLoop)
@@ -90,7 +90,7 @@ final class ServerOpening {
         }
     }
 
-    /// Ends what was begun here but the server.
+    /// Stops the peer connections and the client loops, but not the server.
     func stop() -> EventLoopFuture<Void> {
         let peers = peers?.stop() ?? eventLoop.makeSucceededVoidFuture()
         return eventLoop.makeFutureWithTask { [clientLoops] in
@@ -101,7 +101,7 @@ final class ServerOpening {
 
     private func accept(_ channel: any Channel) throws {
         guard let server else {
-            // Nobody looks at the files before there is a server.
+            // Before the server exists, nothing else checks the TLS files for changes.
             protection.clientKeys?.lookSoon(logger: logger)
             guard earlyCount < configuration.security.strangersPerAddressMax else {
                 throw ChannelError.operationUnsupported

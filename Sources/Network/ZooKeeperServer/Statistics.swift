@@ -1,37 +1,37 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// What the server counted since it started, or since `srst`.
+/// The server's counters since it started, or since `srst`.
 struct ServerStatistics {
-    /// Requests, pings and first frames included.
+    /// Requests, including pings and connect requests.
     var received: UInt64 = 0
     /// Replies and events.
     var sent: UInt64 = 0
     var receivedByteCount: UInt64 = 0
-    /// Reads from sockets past their channels (`DirectReads`).
+    /// Socket reads that bypassed the channel pipeline (`DirectReads`).
     var directReadCount: UInt64 = 0
     var sentByteCount: UInt64 = 0
     var latency = LatencySummary()
     var readLatency = LatencySummary()
     var writeLatency = LatencySummary()
-    /// The same as distributions.
+    /// The read and write latencies as histograms.
     var readTimes = TimeHistogram()
     var writeTimes = TimeHistogram()
     /// Connections that were closed at once because a limit was reached.
     var rejectedConnections: UInt64 = 0
-    /// Connections that asked for a session or an attachment.
+    /// Connections that asked to open a session or to reconnect to one.
     var connectRequests: UInt64 = 0
-    /// Connections that this server cut off: broken frames, silence, unread replies.
+    /// Connections that this server dropped for malformed frames, silence or unread replies.
     var droppedConnections: UInt64 = 0
     var failedAuthentications: UInt64 = 0
-    /// Of TLS.
+    /// Completed and failed TLS handshakes.
     var handshakes: UInt64 = 0
     var failedHandshakes: UInt64 = 0
     /// Watch events that were sent.
     var events: UInt64 = 0
 }
 
-/// What `cons` and `stat` show of one connection.
+/// The statistics of one connection that `cons` and `stat` show.
 struct ConnectionStatistics {
     var received: UInt64 = 0
     var sent: UInt64 = 0
@@ -47,7 +47,7 @@ struct ConnectionStatistics {
 /// Shortest, longest and mean time from a request's arrival to its reply, shown in milliseconds.
 struct LatencySummary {
     private(set) var count: UInt64 = 0
-    /// Of all requests: of a busy server more than a signed number holds, after months.
+    /// Unsigned, because a busy server would overflow a signed sum within months.
     private var sumNanoseconds: UInt64 = 0
     private var minNanoseconds: Int64 = .max
     private var maxNanoseconds: Int64 = 0
@@ -67,7 +67,7 @@ struct LatencySummary {
 
     var wholeMeanMilliseconds: Int64 { count == 0 ? 0 : sumMilliseconds / Int64(count) }
 
-    /// With up to four digits behind the point, as ZooKeeper prints a double.
+    /// The mean with up to four decimal places, as ZooKeeper prints a double.
     var meanMilliseconds: String {
         guard count > 0 else { return "0.0" }
         // Rounded to 1/10 000 of a millisecond.

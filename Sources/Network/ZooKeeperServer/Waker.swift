@@ -1,12 +1,11 @@
 import NIOCore
 import Synchronization
 
-/// Wakes the server's event loop when another thread finished something for the engine; many wakes before the loop gets
-/// to it are one.
+/// Wakes the server's event loop when another thread has completed work for the engine. Pending wake-ups are coalesced.
 final class Waker: Sendable {
     private let eventLoop: any EventLoop
     private let isPending = Atomic<Bool>(false)
-    /// Set once, on the loop, before the first wake can be acted upon.
+    /// Set on the event loop before the first wake-up runs.
     private let server: NIOLoopBoundBox<ZooKeeperServer?>
 
     init(eventLoop: any EventLoop) {
@@ -14,17 +13,17 @@ final class Waker: Sendable {
         server = .makeEmptyBox(eventLoop: eventLoop)
     }
 
-    /// From now on wakes reach this server. On the loop.
+    /// Directs later wake-ups to `server`. Call it on the event loop.
     func connect(to server: ZooKeeperServer?) { self.server.value = server }
 
-    /// From any thread.
+    /// Any thread may call this.
     func wake() {
         guard !isPending.exchange(true, ordering: .acquiringAndReleasing) else { return }
         eventLoop.execute { self.run() }
     }
 
     private func run() {
-        // Before the engine looks, so that what is finished after it looked wakes again.
+        // Cleared before the engine checks for completions, so that a later completion triggers a new wake-up.
         isPending.store(false, ordering: .sequentiallyConsistent)
         server.value?.processCompletions()
     }

@@ -3,33 +3,34 @@ import Logging
 import ReplicaEngine
 import ZooKeeperWire
 
-/// Clients that this replica cannot serve are closed at once, without an answer: then they try the next server.
+/// Admission of new sessions. The server closes a client that it cannot serve without an answer, so that the client
+/// tries the next server.
 extension ZooKeeperServer {
-    /// A client that has seen more than is applied here: it waits a moment for the replica to catch up.
+    /// A client that has seen a later zxid than this replica has applied. It waits briefly for the replica to catch up.
     struct HeldClient {
         var connection: ClientConnection
         var request: ConnectRequest
         var heldAt: Int64
     }
 
-    /// A replica that is in touch with its leader lacks what clients have seen for milliseconds.
+    /// How long a held client waits. A replica that is connected to its leader normally lags by only milliseconds.
     private static let holdNanoseconds: Int64 = 500_000_000
-    /// An election is over by then. Who comes meanwhile is kept: the clients of a leader that died come just then, and
-    /// the other servers elect, too.
+    /// An election normally takes less than this. Clients that connect meanwhile are kept: a failed leader's clients
+    /// reconnect at exactly that time, and the other servers have no leader either.
     private static let electionMilliseconds: UInt64 = 1_000
 
-    /// Why no session can be had here now; nil if one can.
+    /// Why this server cannot accept a session now; nil if it can.
     var sessionRefusal: String? {
-        if engine.isLeftOut { return "this server is no member of the cluster" }
-        if rootClosing != nil { return "the root is not closed yet (aviary.closedRoot)" }
-        if engine.isInstalling { return "the replica takes a snapshot of another one" }
+        if engine.isLeftOut { return "this server is not a member of the cluster" }
+        if rootClosing != nil { return "aviary.closedRoot has not taken effect yet" }
+        if engine.isInstalling { return "this server is installing a snapshot" }
         guard let unconfirmed = engine.unconfirmedMilliseconds, unconfirmed > Self.electionMilliseconds else {
             return nil
         }
         if engine.mode == .electing { return "no leader is known" }
-        // Who has the shortest session would be sent away at once.
+        // Beyond this age, a client with the minimum session timeout would be disconnected immediately.
         guard unconfirmed > UInt64(configuration.sessionTimeoutMilliseconds.lowerBound) / 3 else { return nil }
-        return "the replica is behind the others: what it has is \(unconfirmed) ms old"
+        return "this server is lagging: its data is \(unconfirmed) ms stale"
     }
 
     /// Why this server is not ready; nil if it accepts sessions and another server may be restarted.
@@ -38,7 +39,7 @@ extension ZooKeeperServer {
         if let outage = engine.outage(ageMax: ageMax) { return outage }
         guard rootClosing != nil else { return nil }
         return Outage(
-            .closingRoot, cause: "the root is not closed yet (aviary.closedRoot)", remedy: "see the server log")
+            .closingRoot, cause: "aviary.closedRoot has not taken effect yet", remedy: "see the server log")
     }
 
     /// The role that this server reports. Probes take any role but `electing` to mean that it is ready.
@@ -48,7 +49,7 @@ extension ZooKeeperServer {
         held.append(HeldClient(connection: connection, request: request, heldAt: now))
     }
 
-    /// More may be applied, or time has passed.
+    /// Connects the held clients whose zxid is now applied, and disconnects those that have waited too long.
     func judgeHeld() {
         guard !held.isEmpty else { return }
         let clients = held
@@ -58,7 +59,9 @@ extension ZooKeeperServer {
             if seen <= appliedZxid {
                 client.connection.connect(client.request)
             } else if now - client.heldAt > Self.holdNanoseconds {
-                sendAway(client.connection, "the client has seen zxid \(seen), and only \(appliedZxid) is applied here")
+                sendAway(
+                    client.connection,
+                    "the client has seen zxid \(seen), but this server has only applied \(appliedZxid)")
             } else {
                 held.append(client)
             }
@@ -67,7 +70,7 @@ extension ZooKeeperServer {
 
     func sendAway(_ connection: ClientConnection, _ reason: String) {
         statistics.droppedConnections += 1
-        endings.note("client must look for another server", reason, client: connection.endpoint)
+        endings.note("client disconnected so that it tries another server", reason, client: connection.endpoint)
         connection.closeChannel()
     }
 }

@@ -4,9 +4,9 @@ import Logging
 import NIOCore
 import ReplicaEngine
 
-/// What a tool on this machine may ask of the server; the article *ControlSocket* has the commands.
+/// Requests from `aviaryctl` over the control socket; the article *ControlSocket* lists the commands.
 extension ZooKeeperServer {
-    /// Answers when it is done.
+    /// Executes a request. The future completes with the response when the work is done.
     func answer(to question: ControlMessage) -> EventLoopFuture<ControlMessage> {
         switch question["command"] {
         case "snapshot": return takeSnapshot(to: question["path"])
@@ -17,11 +17,11 @@ extension ZooKeeperServer {
         case let command:
             return eventLoop.makeSucceededFuture(
                 .failure(
-                    "this server knows no command \(command ?? "without a name"): use the aviaryctl of its version"))
+                    "unknown command \(command ?? "(none)"): use the aviaryctl of the same release as the server"))
         }
     }
 
-    /// What `mntr` says, without ZooKeeper's prefix.
+    /// The `mntr` metrics without the `zk_` prefix.
     private func status() -> ControlMessage {
         noteTime()
         return ControlMessage(
@@ -35,7 +35,10 @@ extension ZooKeeperServer {
         guard engine.mode == .leader else {
             return eventLoop.makeSucceededFuture(
                 .failure(
-                    "this server does not lead, it is \(engine.mode.rawValue): ask the one that leads"
+                    """
+                    this server is not the leader (its role is \(engine.mode.rawValue)): run the command on the \
+                    leader
+                    """
                         + (engine.leader == .none ? "" : ", server \(engine.serverID(of: engine.leader))")))
         }
         let target = engine.voters.first { "\(engine.serverID(of: $0))" == replica }
@@ -47,7 +50,11 @@ extension ZooKeeperServer {
         }
         return handOver(to: target ?? .none, knowsNext: true).assumeIsolated().map { [self] in
             guard engine.mode != .leader else {
-                return .failure("no other server took the lead: is it there, a voter, and not behind?")
+                return .failure(
+                    """
+                    leadership transfer failed: no other server took over; check that the target is running, is a \
+                    voter and has caught up
+                    """)
             }
             let leader = engine.leader
             return leader == .none ? ControlMessage() : ControlMessage(("leader", "\(engine.serverID(of: leader))"))
@@ -57,7 +64,7 @@ extension ZooKeeperServer {
     private func takeSnapshot(to path: String?) -> EventLoopFuture<ControlMessage> {
         let promise = eventLoop.makePromise(of: ControlMessage.self)
         guard path?.hasPrefix("/") != false else {
-            promise.succeed(.failure("\(path ?? ""): the path must begin at the root"))
+            promise.succeed(.failure("\(path ?? ""): the path must be absolute"))
             return promise.futureResult
         }
         engine.requestSnapshot(to: path) { result in
@@ -76,7 +83,8 @@ extension ZooKeeperServer {
 }
 
 extension RunningServer {
-    /// Listens for tools in the data directory. A file system that has no sockets is no reason not to serve clients.
+    /// Opens the control socket in the data directory. A failure is only logged, so that the server still runs on a
+    /// file system without sockets.
     static func listenForTools(
         _ server: NIOLoopBound<ZooKeeperServer>, on eventLoop: any EventLoop
     ) async throws -> ControlListener? {
@@ -87,7 +95,8 @@ extension RunningServer {
             return try await ControlListener.start(in: directory, on: eventLoop) { server.value.answer(to: $0) }
         } catch {
             logger.warning(
-                "aviaryctl cannot reach this server: no socket can be made in \(directory)/control: \(error)")
+                "cannot create the control socket, so aviaryctl cannot reach this server",
+                metadata: ["path": "\(directory)/control", "reason": "\(socketErrorText(error))"])
             return nil
         }
     }

@@ -5,10 +5,10 @@ import ReplicaEngine
 package import ZnodeTree
 import ZooKeeperWire
 
-/// What the engine says, on the server's loop.
+/// Callbacks from the engine, on the server's event loop.
 extension ZooKeeperServer: ClientGateway {
     package func commandApplied(_ result: CommandResult, body: RawSpan) {
-        // Opening and attaching have no sequence; their answer is a session event.
+        // Commands that open or attach a session have no sequence number. A session event reports their result.
         guard result.sequence > 0 else { return }
         outstandingCount -= 1
         connection(of: result.attachment)?.applied(result, body: body)
@@ -21,7 +21,7 @@ extension ZooKeeperServer: ClientGateway {
     package func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {
         for watcher in watchers {
             guard let connection = connection(of: watcher) else { continue }
-            // Whoever could not read the znode is not told of it (CVE-2024-23944 of ZooKeeper).
+            // A client that may not read the znode gets no event for it (ZooKeeper's CVE-2024-23944).
             guard AccessCheck.allows(.read, accessList, connection.identities.encoded.bytes) else { continue }
             connection.tell(event.type, path: path, zxid: event.zxid.wireValue)
         }
@@ -44,9 +44,9 @@ extension ZooKeeperServer: ClientGateway {
 
     package func servingChanged(_ isServing: Bool) {
         guard !isServing else { return }
-        // Who has asked for no session yet is judged when it does: it may be a monitor with a four-letter word.
+        // A connection that has not sent a connect request stays open: it may be a monitor with a four-letter word.
         for connection in connections.all where connection.machine.phase != .awaitingConnect {
-            connection.cutOff("the replica takes a snapshot of another one")
+            connection.cutOff("this server is installing a snapshot")
         }
     }
 
@@ -65,7 +65,7 @@ extension ZooKeeperServer: ClientGateway {
     package func engineStopped(_ reason: String) {
         guard stopReason == nil else { return }
         stopReason = reason
-        logger.critical("the replica stopped and serves no more", metadata: ["reason": "\(reason)"])
+        logger.critical("the replica stopped; no more requests are served", metadata: ["reason": "\(reason)"])
         cutOffAll("the replica stopped")
         endWait(reason)
     }

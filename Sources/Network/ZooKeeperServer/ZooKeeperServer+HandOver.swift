@@ -3,23 +3,23 @@ import Logging
 import NIOCore
 import ReplicaEngine
 
-/// What one of several replicas leaves in order before it goes.
+/// Leadership transfer, and the other steps that a cluster member takes before it shuts down.
 extension ZooKeeperServer {
-    /// Gives the lead to another replica before this one goes, so that nobody waits for a time-out; and says how that went.
+    /// Transfers leadership before shutdown, so that the other servers need not wait for a timeout. Logs the outcome.
     func resign() -> EventLoopFuture<Void> {
         guard canHandOver else { return eventLoop.makeSucceededVoidFuture() }
         return handOver().assumeIsolated().map { [self] in
             logger.notice(
-                engine.mode == .leader ? "no other replica took the lead in time" : "the lead is given up")
+                engine.mode == .leader ? "leadership transfer timed out" : "leadership transferred")
         }.nonisolated()
     }
 
     private var canHandOver: Bool { engine.mode == .leader && engine.voters.count > 1 }
 
-    /// Gives the lead to another replica.
+    /// Transfers leadership to another replica.
     ///
-    /// - Parameter knowsNext: whether to wait until this one knows who leads next.
-    /// - Returns: completes when another one leads, or will not.
+    /// - Parameter knowsNext: whether to wait until this replica knows the new leader.
+    /// - Returns: a future that completes when this replica has stepped down, or when the transfer times out.
     func handOver(to replica: ReplicaID = .none, knowsNext: Bool = false) -> EventLoopFuture<Void> {
         guard canHandOver else { return eventLoop.makeSucceededVoidFuture() }
         asOneTurn { engine.transferLeadership(to: replica) }
@@ -28,16 +28,16 @@ extension ZooKeeperServer {
         }
     }
 
-    /// Whoever was left out of the cluster goes when the others can do without it.
+    /// Delays the shutdown of a removed server until the remaining servers no longer need it.
     ///
-    /// - Returns: completes then, or after a while: they may be gone.
+    /// - Returns: a future that completes then, or after a timeout, because the other servers may be down.
     func awaitRelease() -> EventLoopFuture<Void> {
         wait(nanoseconds: Self.releaseNanoseconds) { [engine] in
             !engine.isLeftOut || engine.hasReleasedLeavers || engine.health(of: engine.options.replica) != .current
         }
     }
 
-    /// Completes when something holds, the time is over, or the replica is closed.
+    /// Completes when `isDone` returns true, the timeout passes, or the engine stops.
     func wait(nanoseconds: Int64, until isDone: @escaping () -> Bool) -> EventLoopFuture<Void> {
         noteTime()
         let promise = eventLoop.makePromise(of: Void.self)
@@ -52,8 +52,8 @@ extension ZooKeeperServer {
             .futureResult.cascadeFailure(to: promise)
     }
 
-    /// How long a replica that was left out waits for the others to do without it.
+    /// How long a removed server waits until the remaining servers no longer need it.
     private static let releaseNanoseconds: Int64 = 10_000_000_000
-    /// How long a hand-over may take.
+    /// The timeout of a leadership transfer.
     private static let handOverNanoseconds: Int64 = 1_000_000_000
 }

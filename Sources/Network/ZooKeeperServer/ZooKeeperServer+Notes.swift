@@ -5,7 +5,7 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// What connections have counted and logged.
+/// Statistics and rate-limited log messages that connections report to the server.
 extension ZooKeeperServer {
     @inline(__always)
     func noteReply(_ connection: ClientConnection, isWrite: Bool, receivedAt: Int64, count: UInt64) {
@@ -29,17 +29,17 @@ extension ZooKeeperServer {
         statistics.events += 1
     }
 
-    /// What a read that the tree did not answer is answered with.
+    /// The error code to return for a failed read. Logs and reports a store fault.
     func code(of failure: TreeFailure) -> ErrorCode {
         switch failure {
         case .refused(let error): return error
         case .fault(let fault):
             if let suppressed = faultNote.admit(at: now) {
                 logger.error(
-                    "a read failed: \(fault)", metadata: ["suppressed": "\(suppressed)"])
+                    "read failed", metadata: ["reason": "\(fault)", "suppressed": "\(suppressed)"])
             }
             if engine.isClustered {
-                // Not from inside the connection that reads.
+                // Deferred, because the caller is a connection in the middle of a read.
                 eventLoop.assumeIsolated().execute { self.asOneTurn { self.engine.storeFailed("\(fault)") } }
             }
             return .systemError
@@ -57,7 +57,7 @@ extension ZooKeeperServer {
         guard let suppressed = diskFullNote.admit(at: now) else { return }
         let reason = engine.status.shortage ?? "the disk is full"
         logger.error(
-            "writes are refused: \(reason); they are taken again as soon as there is room",
-            metadata: ["suppressed": "\(suppressed)"])
+            "writes are refused until disk space is freed",
+            metadata: ["reason": "\(reason)", "suppressed": "\(suppressed)"])
     }
 }

@@ -2,7 +2,7 @@ import CoreTypes
 import ReplicaEngine
 import ZnodeTree
 
-/// What the server tells of its replica.
+/// Summaries of the replica's state.
 extension ZooKeeperServer {
     func replicaSummary() -> ReplicaSummary {
         let status = engine.status
@@ -36,7 +36,7 @@ extension ZooKeeperServer {
     }
 }
 
-/// What the four-letter words tell of the replica behind the server.
+/// The replica's state as the four-letter words report it.
 struct ReplicaSummary {
     var zxid: UInt64 = 0
     var znodeCount = 0
@@ -48,26 +48,26 @@ struct ReplicaSummary {
     var watchingConnectionCount = 0
     /// Bytes on disk of the store, snapshots included.
     var storeByteCount = 0
-    /// Bytes on disk of the log.
+    /// Bytes on disk of the transaction log.
     var logByteCount = 0
-    /// Further pairs for `mntr`, each key without its `zk_`.
+    /// Additional metrics for `mntr`; the keys lack the `zk_` prefix.
     var more: [(key: String, value: String)] = []
 }
 
-/// What an operator wants to know first of a server that has just started.
+/// The facts that the server logs when it has started.
 package struct StartSummary: Sendable {
     package var dataDirectory: String
-    /// How the log makes writes durable.
+    /// The method that the transaction log uses to sync writes.
     package var logMode: String
-    /// True: writes are acknowledged before they are durable.
+    /// Whether writes are acknowledged before they are synced.
     package var isUnsafeNoSync: Bool
-    /// Median time of a durable write of 4 KiB, as measured at the start; nil if it was not.
+    /// The median time to write and sync 4 KiB, measured at startup; nil if it was not measured.
     package var syncMicroseconds: UInt64?
     package var znodeCount: Int
     package var replayedSlotCount: Int
     package var replayMicroseconds: UInt64
-    /// From the first look at the directory to the readiness to serve.
+    /// The time from first reading the data directory until the engine could serve.
     package var openMicroseconds: UInt64
-    /// What was found at the start and should be read.
+    /// Findings of the startup recovery that the operator should read.
     package var notices: [String]
 }

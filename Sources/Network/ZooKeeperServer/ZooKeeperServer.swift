@@ -6,78 +6,79 @@ package import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// Serves ZooKeeper's clients from one replica.
+/// Serves ZooKeeper clients from one replica.
 ///
-/// One event loop carries all client connections and drives the engine, so a request crosses no thread on its way in:
-/// inputs of a turn are submitted as they are decoded, and `endOfInput` hands them to the log as one proposal; the log
-/// wakes the loop once per durable group, results become replies, and each connection writes once. A server alone
-/// answers the reads of few clients at once.
+/// One event loop serves all client connections and drives the engine, so a request does not change threads on its way
+/// in. A turn is one iteration of that loop. Requests are submitted as they are decoded, and at the end of the turn
+/// `endOfInput` passes them to the transaction log as one proposal. The log wakes the loop once per synced group. The
+/// results then become replies, and each connection writes once. A standalone server with few active clients answers
+/// reads immediately.
 ///
-/// With many processors the sockets themselves lie on `ClientLoops`.
+/// On a machine with many CPUs, the sockets themselves are on `ClientLoops`.
 ///
-/// Thread: confined to its event loop. `RunningServer` is the handle for everybody else.
+/// Thread: confined to its event loop. Other threads use `RunningServer`.
 package final class ZooKeeperServer {
     let engine: ReplicaEngine
     let configuration: ServerConfiguration
     let logger: Logger
     let eventLoop: any EventLoop
-    /// Where the sockets lie, if not on that loop.
+    /// The event loops that own the client sockets; nil if the sockets are on `eventLoop`.
     var clientLoops: ClientLoops?
     let authenticator: Authenticator
     let doorkeeper: Doorkeeper
     /// Nil on a standalone server, and without `readonlymode.enabled`.
     let readOnlyMode: ReadOnlyMode?
-    /// Nil unless the root is to be closed, and is not known to be.
+    /// Non-nil while `aviary.closedRoot` is set and has not taken effect yet.
     private(set) var rootClosing: RootClosing?
     let timeoutBounds: ClosedRange<Int>
     /// The monotonic clock at start, in nanoseconds.
     let startedAt: Int64
 
-    // Unchecked as in `ClientConnection`.
+    // Exclusivity checks are off for the reason given in `ClientConnection`.
     @exclusivity(unchecked) var statistics = ServerStatistics()
     private(set) var activity = ActivityMeter()
     /// The monotonic clock, read once per batch of input or results, in nanoseconds.
     @exclusivity(unchecked) private(set) var now: Int64
-    /// Commands submitted and not answered, of all connections.
+    /// The number of submitted commands that have not been answered, over all connections.
     @exclusivity(unchecked) var outstandingCount = 0
-    /// Of large requests that have begun to arrive.
+    /// The total size of the large requests that have partly arrived.
     @exclusivity(unchecked) var expectedByteCount = 0
-    /// Of the requests that were submitted since the log was last handed any.
+    /// The total size of the requests submitted since the last `endOfInput`.
     @exclusivity(unchecked) var takenByteCount = 0
     /// Scratch for encoding one reply; used and emptied within one call.
     let scratch = ByteBuilder(capacity: 4_096)
 
-    /// What a channel is given to write; its memory is used again if that has written everything.
+    /// A buffer for channel writes. Its memory is reused if the channel has written all of it.
     var channelBytes = ByteBuffer()
 
-    /// Of the request that is being answered: what its lists went through.
+    /// The number of znodes that the list operations of the current request have visited.
     var seenZnodeCount = 0
 
     @exclusivity(unchecked) private(set) var connections = ConnectionList()
     private var connectionByAttachment: [AttachmentID: ClientConnection] = [:]
-    /// Results of one connection follow each other.
+    /// Caches the last lookup by attachment, because consecutive results usually belong to one connection.
     @exclusivity(unchecked) private var recent: ClientConnection?
-    /// Who has output to be written or must end; written at the end of the turn.
+    /// The connections to flush or close at the end of the turn.
     @exclusivity(unchecked) private var marked: [ClientConnection] = []
-    /// In a cluster: who has sent something in this turn.
+    /// In a cluster: the connections that have received input in this turn.
     private var speaking: [ClientConnection] = []
-    /// Who has requests that waited for a result of the slot that is being delivered.
+    /// The connections with requests that waited for a result in the slot that is being delivered.
     var resuming: [ClientConnection] = [] {
         didSet { engine.isSlotEndAwaited = !resuming.isEmpty }
     }
     let directReads = DirectReads()
     private let wideWrite = WideWrite<ClientConnection>()
     @exclusivity(unchecked) private var isTurnEndScheduled = false
-    /// When connections are looked at next.
+    /// When the connections are next checked for timeouts.
     private var connectionCheckAt: Int64 = 0
     @exclusivity(unchecked) private var traffic = ClientTraffic()
-    /// Who waits for what it has seen to be applied here.
+    /// The clients that wait until this replica has applied their last seen zxid.
     var held: [HeldClient] = []
     var isEngineCongested = false
     private var wasCongested = false
     var stopReason: String?
     private(set) var isStopping = false
-    /// Completes with the reason when the engine stopped by itself, with nil when nobody need wait for that any more.
+    /// Completes with the reason when the engine stops because of a failure, or with nil when a shutdown is requested.
     let end: EventLoopPromise<String?>
     private var isEnded = false
     /// Completes when the last connection is gone, while stopping.
@@ -92,7 +93,7 @@ package final class ZooKeeperServer {
     var reconfigNote = RateLimitedNote()
     private var readiness = ReadinessLog()
     private var aclStatusLog = ACLStatusLog()
-    /// The version of the list of servers, and when it was first seen here.
+    /// The version of the server list, and when this server first saw it.
     var seenList = (version: UInt64(0), at: Int64(0))
 
     package init(
@@ -124,7 +125,7 @@ package final class ZooKeeperServer {
         engine.keepsAllEvents = true
     }
 
-    /// The last zxid that is applied here: what replies to reads carry.
+    /// The last zxid that this replica has applied. Replies to reads carry it.
     var appliedZxid: Int64 { engine.appliedWireZxid }
 
     // MARK: Turns
@@ -132,7 +133,7 @@ package final class ZooKeeperServer {
     /// Reads the clock for a batch of input or results.
     func noteTime() { now = Int64(NIODeadline.now().uptimeNanoseconds) }
 
-    /// Something was submitted: the turn must end with `endOfInput`.
+    /// Schedules the end of the turn, which calls `endOfInput`. Call it after submitting to the engine.
     func noteInput() {
         guard !isTurnEndScheduled else { return }
         isTurnEndScheduled = true
@@ -140,9 +141,11 @@ package final class ZooKeeperServer {
         eventLoop.assumeIsolated().execute { self.endTurn() }
     }
 
-    /// One of several replicas looks at what clients sent when it has heard, in the same turn, what its peers have to say:
-    /// a client may have been told by another one, at another replica, of a write that is chosen by a message which waits
-    /// beside its request.
+    /// Defers a connection's input to the end of the turn.
+    ///
+    /// A cluster member processes client requests only after the peer messages of the same turn. A client may have
+    /// learned of a write from a client of another server, and the message that marks this write as chosen may arrive
+    /// together with the request.
     func noteInput(of connection: ClientConnection) {
         guard !connection.hasInput else { return }
         connection.hasInput = true
@@ -153,7 +156,7 @@ package final class ZooKeeperServer {
     private func takeInput() {
         guard !speaking.isEmpty else { return }
         engine.catchUpForReads()
-        // Nobody is added meanwhile: channels are read from before and after.
+        // The list does not grow during this loop, because channels are only read before and after it.
         for connection in speaking {
             connection.hasInput = false
             connection.consumeUnread()
@@ -161,7 +164,7 @@ package final class ZooKeeperServer {
         speaking.removeAll(keepingCapacity: true)
     }
 
-    /// A connection has output, or must end.
+    /// Schedules a connection to be flushed or closed at the end of the turn.
     @inline(__always)
     func mark(_ connection: ClientConnection) {
         guard !connection.isMarked else { return }
@@ -170,14 +173,16 @@ package final class ZooKeeperServer {
         noteInput()
     }
 
-    /// Whether what a connection has just asked is answered now, and not at the end of the turn. The log's work comes first.
+    /// Whether a connection's replies are written now instead of at the end of the turn. Pending work for the
+    /// transaction log goes first.
     func takeAnswerAtOnce() -> Bool { !isTurnEndScheduled && traffic.takeAnswerAtOnce() }
 
-    /// A server alone has read from a socket. The disk begins with the first part of a long turn while the rest is read: else loop
-    /// and disk take turns, with nearly all clients in one group.
+    /// Called after a standalone server has read from a socket. In a long turn, the disk starts on the first part while
+    /// the rest is read. Otherwise the event loop and the disk would alternate, with nearly all clients in one group.
     func inputTaken() { if takenByteCount >= Self.partByteCount { handToLog() } }
 
-    /// So much takes a disk longer to write than to sync, so that another group costs little. Smaller parts lengthen the tail.
+    /// A part of this size takes longer to write than to sync, so an additional group costs little. Smaller parts
+    /// increase tail latency.
     private static let partByteCount = 96 << 10
 
     private func handToLog() {
@@ -185,13 +190,14 @@ package final class ZooKeeperServer {
         engine.endOfInput()
     }
 
-    /// Messages of peers were taken in.
+    /// Called after messages from peers were received.
     func peersSpoke() {
         noteTime()
         noteInput()
     }
 
-    /// The log's work first, so that it proceeds while replies are written; unless it is done here.
+    /// Ends a turn. The transaction log gets its work first, so that it runs while replies are written. If this thread
+    /// writes the log itself, the replies go first.
     func endTurn() {
         takeInput()
         isTurnEndScheduled = false
@@ -203,17 +209,17 @@ package final class ZooKeeperServer {
         writeOutput()
     }
 
-    /// Whether the loop may wait for the disk: it is fast, and nobody has need of the loop meanwhile but who waits for the
-    /// disk, too. A leader goes on as soon as two others have it on disk, and does not wait for its own
-    /// (article *0007*).
+    /// Whether the event loop may write and sync the transaction log itself. The disk must be fast, and any active
+    /// client must be waiting for that sync anyway. A leader never blocks: it can proceed as soon as two other replicas
+    /// have synced, without its own disk (article *0007*).
     private var mayWriteLog: Bool {
         guard traffic.isQuiet(at: now, outstandingCount: outstandingCount), engine.mode != .leader else { return false }
         let expected = engine.syncNanoseconds
         return expected > 0 && expected < Self.fastSyncNanoseconds
     }
 
-    /// A disk whose durable write takes no longer than this is worth waiting for: the hops to the log's thread and back
-    /// would take a good part of that.
+    /// The event loop blocks for a sync that is faster than this, because the hand-offs to the log's thread and back
+    /// would add a large share to it.
     private static let fastSyncNanoseconds: UInt64 = 500_000
 
     func writeOutput() {
@@ -222,7 +228,7 @@ package final class ZooKeeperServer {
             eventLoop.assumeIsolated().execute { self.directReads.read(self.connections.readable(), self) }
         }
         if marked.count >= WideWrite<ClientConnection>.connectionCountMin { writeWidely() }
-        // Writing can end connections and so mark others: those are taken too.
+        // Flushing can close connections, which marks others. The loop handles those too.
         var index = 0
         while index < marked.count {
             let connection = marked[index]
@@ -234,7 +240,8 @@ package final class ZooKeeperServer {
         clientLoops?.flush()
     }
 
-    /// Writes to those whose channels have nothing to do but write a little; the others stay marked.
+    /// Writes small outputs through `wideWrite`, for connections whose channels are idle. The other connections stay
+    /// marked.
     private func writeWidely() {
         marked.removeAll { $0.hasHandedOver(to: wideWrite) }
         wideWrite.run { connection, rest in
@@ -243,16 +250,16 @@ package final class ZooKeeperServer {
         }
     }
 
-    /// Another thread finished something for the engine.
+    /// Called when another thread has completed work for the engine.
     func processCompletions() {
         asOneTurn {
-            // What was read just before is written while this is applied.
+            // The log writes the requests that were just read while the completed slots are applied.
             if takenByteCount > 0 { handToLog() }
             engine.processCompletions()
         }
     }
 
-    /// Time passed; called many times a second.
+    /// Advances the timers. Called many times a second.
     func tick() {
         asOneTurn {
             engine.tick(now: Tick(rawValue: UInt64(now / 1_000_000)))
@@ -280,8 +287,8 @@ package final class ZooKeeperServer {
     /// How often connections are checked.
     private static let connectionCheckNanoseconds: Int64 = 100_000_000
 
-    /// Ends connections that never ask for a session or cannot have one, and those whose session others may soon take to
-    /// be over.
+    /// Closes connections that have not opened a session in time or cannot get one. Also closes a connection when this
+    /// server's data is so stale that the cluster may soon expire its session.
     private func endLateConnections() {
         judgeHeld()
         sendAllAwayIfLeftOut()
@@ -292,16 +299,18 @@ package final class ZooKeeperServer {
                 if let refusal, connection.machine.phase == .connecting {
                     sendAway(connection, refusal)
                 } else if now - connection.acceptedAt >= Int64(configuration.connectTimeoutMilliseconds) * 1_000_000 {
-                    connection.cutOff("no session within \(configuration.connectTimeoutMilliseconds) ms")
+                    connection.cutOff(
+                        "no session was established within \(configuration.connectTimeoutMilliseconds) ms")
                 }
             } else if unconfirmed > UInt64(connection.machine.timeoutMilliseconds) / 3 {
                 connection.cutOff(
-                    "what is applied here is \(unconfirmed) ms old, more than a third of the session's timeout")
+                    "this server's data is \(unconfirmed) ms stale, more than a third of the session timeout")
             }
         }
     }
 
-    /// Whatever is submitted or marked on the way leaves at the end of this call, and needs no task of its own.
+    /// Runs `body` as one turn: its submissions and output are flushed before this call returns, without a scheduled
+    /// task.
     func asOneTurn(_ body: () -> Void) {
         noteTime()
         let isScheduled = isTurnEndScheduled
@@ -310,13 +319,13 @@ package final class ZooKeeperServer {
         handToLog()
         writeOutput()
         isTurnEndScheduled = isScheduled
-        // A client took its answers while they were written, and has asked for more.
+        // Flushing can make a paused connection writable again, which queues its waiting requests.
         if !speaking.isEmpty { noteInput() }
     }
 
     // MARK: Congestion
 
-    /// True while connections that have something outstanding are not read from.
+    /// While this is true, the server does not read from connections that have outstanding requests.
     var isCongested: Bool {
         if isEngineCongested { return true }
         guard let most = configuration.outstandingRequestCountMax else { return false }
@@ -351,7 +360,7 @@ package final class ZooKeeperServer {
         noteSessionInput(connection, result)
     }
 
-    /// Whether sessions can be had; their connection ends if not.
+    /// Whether the server accepts sessions now. If not, closes the connection.
     private func serves(_ connection: ClientConnection) -> Bool {
         guard let refusal = sessionRefusal else { return true }
         sendAway(connection, refusal)
@@ -367,7 +376,7 @@ package final class ZooKeeperServer {
         noteInput()
         guard result != .accepted else { return }
         if result == .diskFull { noteDiskFull() }
-        connection.cutOff("the replica takes no sessions now")
+        connection.cutOff("this server cannot accept sessions now")
     }
 
     func connection(of attachment: AttachmentID) -> ClientConnection? {
@@ -375,7 +384,7 @@ package final class ZooKeeperServer {
         return recent
     }
 
-    /// A client sent something whole.
+    /// Records client activity, which keeps its session alive.
     func heard(from session: SessionID, _ attachment: AttachmentID) {
         traffic.heard(from: attachment, at: now)
         if session != .none { engine.touch(session) }
@@ -383,24 +392,28 @@ package final class ZooKeeperServer {
 
     // MARK: Connections
 
-    /// Whether a connection that was taken may stay.
+    /// Whether a newly accepted connection is within the limits. Counts and logs a rejection.
     func admits(_ channel: any Channel) -> Bool {
         noteTime()
         let address = channel.remoteAddress
-        // The system gives the lowest number that is free, so all below it are in use.
+        // The kernel assigns the lowest free descriptor, so all lower ones are in use.
         let descriptorCount = channel.socketNumber
         let descriptorCountMax = DescriptorLimit.countMax
         let reason: String
         if isStopping || stopReason != nil {
             reason = "the server is stopping"
         } else if connections.count >= configuration.connectionCountMax {
-            reason = "there are \(connections.count) connections, as many as maxCnxns allows"
+            reason = "the server has \(connections.count) connections, the limit set by maxCnxns"
         } else if descriptorCount >= descriptorCountMax - min(Self.descriptorCountReserved, descriptorCountMax / 4) {
-            reason = "\(descriptorCount) files and connections are open, and the system allows \(descriptorCountMax)"
+            reason = """
+                too few file descriptors: \(descriptorCount) are open, and the limit is \(descriptorCountMax); \
+                raise LimitNOFILE or ulimit -n
+                """
         } else if let bytes = address?.addressBytes, configuration.connectionsPerAddressMax > 0,
             connections.count(of: bytes) >= configuration.connectionsPerAddressMax
         {
-            reason = "its address has \(connections.count(of: bytes)) connections, as many as maxClientCnxns allows"
+            reason =
+                "the client's address has \(connections.count(of: bytes)) connections, the limit set by maxClientCnxns"
         } else {
             return true
         }
@@ -415,7 +428,7 @@ package final class ZooKeeperServer {
         return false
     }
 
-    /// Descriptors that clients leave to the log, the store, snapshots and peers.
+    /// File descriptors reserved for the transaction log, the store, snapshots and peers.
     private static let descriptorCountReserved = 128
 
     func connectionOpened(_ connection: ClientConnection) { connections.add(connection) }
@@ -432,9 +445,9 @@ package final class ZooKeeperServer {
 
     // MARK: The end
 
-    /// Takes no more requests and answers those that are outstanding.
+    /// Stops taking requests, and answers the outstanding ones.
     ///
-    /// - Returns: completes when the last connection is gone.
+    /// - Returns: a future that completes when the last connection has closed.
     func drain() -> EventLoopFuture<Void> {
         if let drained { return drained.futureResult }
         let promise = eventLoop.makePromise(of: Void.self)
@@ -449,7 +462,7 @@ package final class ZooKeeperServer {
         return promise.futureResult
     }
 
-    /// Ends what did not end by itself.
+    /// Drops all remaining connections.
     func cutOffAll(_ reason: String) {
         for connection in connections.all { connection.cutOff(reason) }
     }

@@ -20,7 +20,7 @@ enum AdminCommand: String, CaseIterable {
     case watchesByPath = "watches_by_path"
     case zabState = "zabstate"
 
-    /// Takes the short names as well.
+    /// Also accepts the short names.
     init?(named name: String) {
         guard let command = AdminCommand(rawValue: name) ?? AdminCommand.short[name] else { return nil }
         self = command
@@ -34,7 +34,7 @@ enum AdminCommand: String, CaseIterable {
         "wchp": .watchesByPath,
     ]
 
-    /// Whether it can be answered before there is a replica that serves.
+    /// Whether the command can be answered before the replica is open.
     var needsNoReplica: Bool {
         switch self {
         case .ruok, .configuration, .environment: true

@@ -5,11 +5,11 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// Who changed what: a line for each change that a client of this server asked for, with the fields of ZooKeeper's audit log, and
-/// for each ephemeral that went with its session.
+/// The audit log, with ZooKeeper's fields. It has a line for each change that a client of this server requested, and
+/// for each ephemeral znode that was deleted with its session.
 ///
-/// It sees what is applied, not what connections hear: nothing is missed because a client did not wait for its answer. After a
-/// crash the last lines may be missing, or come twice.
+/// It observes applied commands rather than replies, so it includes changes whose client disconnected early. After a
+/// crash, the last lines may be missing or repeated.
 final class AuditLog: ApplyObserver {
     private let replica: ReplicaID
     private var logger: Logger
@@ -17,16 +17,16 @@ final class AuditLog: ApplyObserver {
     init(replica: ReplicaID, logger: Logger) {
         self.replica = replica
         self.logger = logger
-        // Whoever wants few messages wants these all the same.
+        // Audit lines are written even if the server's log level is above `info`.
         self.logger.logLevel = min(logger.logLevel, .info)
     }
 
-    /// What the server itself does.
+    /// Records an action of the server itself.
     func note(server operation: String, _ result: String = "success") {
         write(["user": "server", "operation": "\(operation)", "result": "\(result)"])
     }
 
-    /// A login of a user whom the server knows.
+    /// Records an authentication attempt of a known user.
     func note(login connection: ClientConnection, scheme: String, user: String, hasSucceeded: Bool) {
         write([
             "session": "\(hexadecimal(connection.machine.session))", "user": "\(scheme):\(user)",
@@ -67,7 +67,7 @@ final class AuditLog: ApplyObserver {
         }
     }
 
-    /// What a command created and deleted, in the order of its operations.
+    /// The paths that a command created and deleted, in the order of its operations.
     private struct Happened {
         var created: [String] = []
         var deleted: [String] = []
@@ -78,7 +78,7 @@ final class AuditLog: ApplyObserver {
             if event.type == .nodeDeleted { deleted.append(AuditLog.text(output.path(of: event))) }
         }
 
-        /// The paths that the next operation changed: none if it was content with what there was.
+        /// The paths that the next operation changed; empty if it succeeded without a change.
         mutating func take(_ operation: OpCode, _ path: String) -> ArraySlice<String> {
             if operation.isCreate {
                 guard nextCreated < created.count, created[nextCreated] == path else { return [] }
@@ -90,14 +90,14 @@ final class AuditLog: ApplyObserver {
             guard start < deleted.count, deleted[start] == path || deleted[start].hasPrefix(path + "/") else {
                 return []
             }
-            // What lay below came first.
+            // A recursive delete lists the descendants first.
             while nextDeleted < deleted.count, deleted[nextDeleted] != path { nextDeleted += 1 }
             nextDeleted = min(nextDeleted + 1, deleted.count)
             return deleted[start..<nextDeleted]
         }
     }
 
-    /// One line for a change; for a multi one for each of its changes, or one in all if it failed.
+    /// Writes one line for a change. A multi gets one line per change, or a single line if it failed.
     private func note(
         _ result: CommandResult, _ output: ApplyOutput, _ body: RawSpan, _ happened: Happened,
         by who: Logger.Metadata
@@ -127,7 +127,8 @@ final class AuditLog: ApplyObserver {
         write(changes, of: operations, happened, by: who)
     }
 
-    /// Writes down changes that were asked for and not refused, as far as they happened: some are content if they cannot.
+    /// Records the changes that took effect. Some operations, such as `createIfNotExists`, can succeed without a
+    /// change.
     private func write(
         _ changes: [Logger.Metadata], of operations: [OpCode], _ happened: Happened, by who: Logger.Metadata
     ) {
@@ -143,7 +144,7 @@ final class AuditLog: ApplyObserver {
 
     // MARK: Fields
 
-    /// What a request asks for; nothing for what changes nothing.
+    /// The audit fields of a request; empty for a request that changes nothing.
     @_lifetime(reader: copy reader)
     private static func change(_ operation: OpCode, _ reader: inout JuteReader) throws -> Logger.Metadata {
         switch operation {
@@ -164,7 +165,8 @@ final class AuditLog: ApplyObserver {
             var list = JuteReader(request.accessList)
             let entries = try AccessList(from: &list).entries.map { entry in
                 let letters = zip("rwcda", 0...).filter { entry.permissions.rawValue >> $0.1 & 1 != 0 }.map(\.0)
-                // A digest is a quick hash of a password, and by mistake often the password itself; so is what follows `auth`.
+                // Hide the secret: a digest is a fast hash of a password, and is often the password itself by mistake.
+                // The same applies to the ID of an `auth` entry.
                 let isPlain = ["world", "ip", "x509"].contains(String(decoding: entry.scheme, as: UTF8.self))
                 let user = Array(entry.id.prefix { $0 != UInt8(ascii: ":") })
                 let id = isPlain || user == entry.id ? entry.id : user + Array(":x".utf8)
@@ -182,7 +184,7 @@ final class AuditLog: ApplyObserver {
         return [:]
     }
 
-    /// Who logged in, by name, and the address.
+    /// The `user` and `ip` fields: the authenticated names and the client's address.
     private static func users(_ identities: RawSpan) -> Logger.Metadata {
         guard var reader = try? Identities.Reader(identities) else { return [:] }
         let address =
@@ -192,13 +194,14 @@ final class AuditLog: ApplyObserver {
         while let identity = try? reader.next() {
             let (scheme, id) = (text(identity.scheme), [UInt8](copying: identity.id))
             var shown = ClientIdentities.Identity(scheme: Array(scheme.utf8), id: id).name
-            // Credentials without a colon are all password.
+            // Credentials without a colon may be a bare password, so they are hidden.
             if scheme == "digest", Authenticator.isDigestIdentity(id, of: shown) { shown = Array("x".utf8) }
             let escaped = shown.flatMap {
                 $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "\\") ? [UInt8(ascii: "\\"), $0] : [$0]
             }
             let name = String(decoding: escaped, as: UTF8.self)
-            // A name of a digest is whatever its user says, but has no colon: it cannot pass for one that was proven.
+            // A client chooses its digest name freely. The name has no colon, so it cannot imitate a verified
+            // `scheme:name`.
             let known = scheme == "super" ? scheme : scheme == "digest" && name != "super" ? name : "\(scheme):\(name)"
             if !names.contains(known) { names.append(known) }
         }

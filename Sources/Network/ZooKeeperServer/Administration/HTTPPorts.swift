@@ -34,7 +34,9 @@ struct HTTPPorts: Sendable {
                     host: address, port: place.port, encryption: Self.encryption(of: place, keys, opening),
                     on: eventLoop, answer: answer)
             } catch {
-                logger.notice("nothing is answered over HTTP on \(address):\(place.port): \(error)")
+                logger.notice(
+                    "cannot open the HTTP port; continuing without it",
+                    metadata: ["address": "\(address):\(place.port)", "reason": "\(socketErrorText(error))"])
                 return nil
             }
         }
@@ -50,7 +52,7 @@ struct HTTPPorts: Sendable {
             let listener = await listen(at: place, keys: protection.metricsKeys) { question in
                 question.path == "/metrics"
                     ? opening.value.respond(to: question, on: eventLoop)
-                    : eventLoop.makeSucceededFuture(.text("here is /metrics alone\n", status: 404))
+                    : eventLoop.makeSucceededFuture(.text("not found: this port serves only /metrics\n", status: 404))
             }
             if let listener { listeners.append(listener) }
         }

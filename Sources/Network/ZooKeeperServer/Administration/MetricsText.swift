@@ -3,12 +3,12 @@ import PosixIO
 import ReplicaEngine
 import SystemPackage
 
-/// What Prometheus reads: ZooKeeper's names without a prefix, and this engine's own times as histograms.
+/// The Prometheus exposition: ZooKeeper's metric names without a prefix, and Aviary's own latency histograms.
 extension ZooKeeperServer {
     func metrics() -> String {
         var text = ""
         var quantiles: [(name: String, lines: String)] = []
-        for (key, value) in figures() {
+        for (key, value) in metricValues() {
             guard let number = Double(value) else { continue }
             guard let (part, name) = Self.summaryPart(key) else {
                 text += MetricCatalog.header(key) + "\(key) \(number)\n"
@@ -31,7 +31,7 @@ extension ZooKeeperServer {
         return text + Self.processMetrics()
     }
 
-    /// As the value of a label.
+    /// Quotes and escapes a label value.
     private static func quoted(_ text: String) -> String {
         var quoted = "\"".unicodeScalars
         for scalar in text.unicodeScalars {
@@ -42,13 +42,13 @@ extension ZooKeeperServer {
         return String(quoted)
     }
 
-    /// Under the names that every program of Prometheus' own libraries has.
+    /// Process metrics, under the standard names of the Prometheus client libraries.
     private static func processMetrics() -> String {
         func words(_ file: FilePath) -> [Substring] {
             let bytes = (try? RealFileSystem().readStream(file, byteCountMax: 65_536)) ?? []
             return String(decoding: bytes, as: UTF8.self).split { $0 == " " || $0 == "\t" || $0 == "\n" }
         }
-        // Behind the name, which ends with a parenthesis: hundredths of a second, for the process and for the system.
+        // The fields after the process name, which ends with `)`, include user and system CPU time in 1/100 s.
         let fields = words("/proc/self/stat").drop { !$0.hasSuffix(")") }.dropFirst()
         let processor = fields.dropFirst(11).prefix(2).compactMap { Double($0) }.reduce(0, +) / 100
         let memory = words("/proc/self/status").drop { $0 != "VmRSS:" }.dropFirst().first.flatMap { Int($0) } ?? 0
@@ -59,7 +59,8 @@ extension ZooKeeperServer {
         return samples.map { name, value in MetricCatalog.header(name) + "\(name) \(value)\n" }.joined()
     }
 
-    /// How a key of a summary is written as a sample of it; nil for any other key.
+    /// Splits a `mntr` key that is part of a summary into the sample's suffix and the summary's name; nil for other
+    /// keys.
     private static func summaryPart(_ key: String) -> (String, name: String)? {
         let parts = [
             ("cnt_", "_count"), ("sum_", "_sum"), ("p50_", "{quantile=\"0.5\"}"), ("p95_", "{quantile=\"0.95\"}"),
@@ -67,7 +68,7 @@ extension ZooKeeperServer {
         ]
         guard let (prefix, part) = parts.first(where: { key.hasPrefix($0.0) }) else { return nil }
         let name = String(key.dropFirst(prefix.count))
-        // Times in microseconds have no sum, and are in the histogram.
+        // The microsecond quantiles have no sum, and the histogram covers them.
         return name.hasSuffix("_us") ? nil : (part, name)
     }
 

@@ -1,8 +1,8 @@
-/// A page for people: plain HTML, without scripts.
+/// Builds a status page: plain HTML without scripts.
 struct Page {
     private var body = ""
 
-    /// Users' text as text.
+    /// Escapes untrusted text for HTML.
     static func escaped(_ text: String) -> String {
         var result = ""
         for scalar in text.unicodeScalars {
@@ -18,7 +18,8 @@ struct Page {
         return result
     }
 
-    /// The link to a znode. All but letters and digits is escaped, so that it is one path in any browser.
+    /// A link to a znode. Every byte except letters, digits and `/` is percent-encoded, so all browsers read the same
+    /// path.
     static func link(toZnode path: String, _ text: String) -> String {
         let target = path.utf8.map { byte in
             let isPlain = Character(Unicode.Scalar(byte)).isASCII && Character(Unicode.Scalar(byte)).isLetter
@@ -35,7 +36,7 @@ struct Page {
 
     mutating func text(_ text: String) { body += "<pre>\(Self.escaped(text))</pre>\n" }
 
-    /// Figures side by side.
+    /// Adds a grid of named values.
     mutating func figures(_ figures: [(name: String, value: String)]) {
         body += "<dl>\n"
         for figure in figures {
@@ -44,17 +45,17 @@ struct Page {
         body += "</dl>\n"
     }
 
-    /// - Parameter items: of HTML.
+    /// - Parameter items: HTML, which is not escaped.
     mutating func list(_ items: [String]) { body += "<ul>" + items.map { "<li>\($0)</li>\n" }.joined() + "</ul>\n" }
 
-    /// - Parameter rows: cells of HTML.
+    /// - Parameter rows: cells of HTML, which is not escaped.
     mutating func table(_ titles: [String], rows: [[String]]) {
         body += "<table><tr>" + titles.map { "<th>\(Self.escaped($0))</th>" }.joined() + "</tr>\n"
         for row in rows { body += "<tr>" + row.map { "<td>\($0)</td>" }.joined() + "</tr>\n" }
         body += "</table>\n"
     }
 
-    /// - Parameter refreshSeconds: nil for a page that stays as it is.
+    /// - Parameter refreshSeconds: nil for a page that does not reload itself.
     func html(title: String, refreshSeconds: Int? = nil) -> String {
         let refresh = refreshSeconds.map { "<meta http-equiv=\"refresh\" content=\"\($0)\">" } ?? ""
         return """

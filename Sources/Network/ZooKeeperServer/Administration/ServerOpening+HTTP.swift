@@ -4,7 +4,7 @@ import Logging
 import NIOCore
 import ReplicaEngine
 
-/// What is answered over HTTP, also while there is no replica yet.
+/// Routes HTTP requests, including those that arrive before the replica is open.
 extension ServerOpening {
     func respond(to question: HTTPQuestion, on eventLoop: any EventLoop) -> EventLoopFuture<HTTPAnswer> {
         ["/commands/snapshot", "/commands/snap"].contains(question.path)
@@ -32,7 +32,7 @@ extension ServerOpening {
             guard let server = serving else { return .text("\(Self.notServing)\n", status: 503) }
             let page = server.znodePage(question["path"] ?? "/")
             return .html(page.html, status: page.status)
-        default: return .text("there is nothing at \(path); / has an overview\n", status: 404)
+        default: return .text("not found: \(path); see / for the status page\n", status: 404)
         }
     }
 
@@ -46,7 +46,9 @@ extension ServerOpening {
 
     /// Nil if the server is ready.
     private var reasonNotToServe: String? {
-        guard let server else { return isForming ? "the other servers are waited for" : Self.notServing }
+        guard let server else {
+            return isForming ? "waiting for the other servers to bootstrap the cluster" : Self.notServing
+        }
         return server.stopReason ?? server.outage?.description
     }
 
@@ -62,20 +64,24 @@ extension ServerOpening {
         return Self.json(command.rawValue, members)
     }
 
-    /// Takes a snapshot for whoever may do everything by name, and sends it unless `streaming=false`.
+    /// Takes a snapshot for a client whose identity has all permissions in the root's ACL. Sends the file unless
+    /// `streaming=false`.
     private func takeSnapshot(for question: HTTPQuestion, on eventLoop: any EventLoop) -> EventLoopFuture<HTTPAnswer> {
         guard let server = serving else {
             return eventLoop.makeSucceededFuture(Self.json("snapshot", error: Self.notServing, status: 500))
         }
         let client = question.client?.endpoint ?? "local"
         func refuse(_ error: String, _ status: Int) -> EventLoopFuture<HTTPAnswer> {
-            server.endings.note("no snapshot was given over HTTP", error, client: client)
+            server.endings.note("HTTP snapshot request refused", error, client: client)
             return eventLoop.makeSucceededFuture(Self.json("snapshot", error: error, status: status))
         }
-        // A digest opens no door here that it does not open at the client port.
+        // A digest must not grant access here that it would not grant on the client port.
         guard configuration.servesAnybody else {
             return refuse(
-                "Not authorized: clients need a login or a certificate, which HTTP does not carry; use aviaryctl snapshot",
+                """
+                Not authorized: clients must authenticate or present a certificate, which this command does not \
+                support; use aviaryctl snapshot
+                """,
                 403)
         }
         guard let authorization = question.authorization else {
@@ -85,12 +91,14 @@ extension ServerOpening {
             return refuse("Not authenticated", 401)
         }
         guard isOwner else {
-            return refuse("Not authorized: the access list of / must give you every permission by name", 403)
+            return refuse(
+                "Not authorized: the ACL of / must grant all permissions to your identity, not only to world:anyone",
+                403)
         }
         guard configuration.givesSnapshots else { return refuse("admin.snapshot.enabled is false", 503) }
-        guard !isTakingSnapshot else { return refuse("a snapshot is being taken for somebody else", 429) }
+        guard !isTakingSnapshot else { return refuse("another snapshot request is in progress; try again later", 429) }
         isTakingSnapshot = true
-        logger.notice("a snapshot is given over HTTP", metadata: ["client": "\(client)"])
+        logger.notice("taking a snapshot requested over HTTP", metadata: ["client": "\(client)"])
         let isSent = (question["streaming"] ?? "true").lowercased() == "true"
         let promise = eventLoop.makePromise(of: HTTPAnswer.self)
         promise.futureResult.assumeIsolated().whenComplete { _ in self.isTakingSnapshot = false }

@@ -6,11 +6,11 @@ import ReplicaEngine
 import TLS
 import ZnodeTree
 
-/// The commands of ZooKeeper's admin server, with objects of the same shape.
+/// The commands of ZooKeeper's admin server, with the same JSON structure.
 extension ZooKeeperServer {
     typealias Members = [(name: String, value: JSONValue)]
 
-    /// What a command says; nil if that is too much to be listed.
+    /// The JSON members of a command's response; nil if there are too many entries to list.
     func members(of command: AdminCommand) -> Members? {
         switch command {
         case .ruok, .configuration, .environment:
@@ -19,7 +19,7 @@ extension ZooKeeperServer {
         case .stats: return serverStatistics() + connectionLists(isLong: false)
         case .connections: return connectionLists(isLong: true)
         case .monitor:
-            return figures().map { ($0.key, Self.value($0.value)) }
+            return metricValues().map { ($0.key, Self.value($0.value)) }
                 + quotaFigures().map { ("\($0.namespace)_\($0.key)", .signed($0.value)) }
         case .isReadOnly: return [("read_only", .flag(isReadOnly))]
         case .dirs:
@@ -46,8 +46,8 @@ extension ZooKeeperServer {
         }
     }
 
-    /// Whether an `Authorization: scheme credentials` is that of somebody to whom the root's access list gives every
-    /// permission; nil if it proves nothing.
+    /// Whether the header `Authorization: scheme credentials` proves an identity to which the root's ACL grants all
+    /// permissions; nil if authentication fails.
     func isOwner(_ authorization: String, from client: SocketAddress?) -> Bool? {
         let words = authorization.split(separator: " ", omittingEmptySubsequences: false)
         var identities = ClientIdentities(address: client?.addressBytes ?? [])
@@ -151,7 +151,7 @@ extension ZooKeeperServer {
         }
     }
 
-    /// A number where the text is one.
+    /// Converts text to a JSON number if it is numeric, and to a JSON string otherwise.
     static func value(_ text: String) -> JSONValue {
         if let number = Int64(text) { return .signed(number) }
         return Double(text).map { .real($0) } ?? .text(text)
@@ -159,7 +159,7 @@ extension ZooKeeperServer {
 }
 
 extension ServerConfiguration {
-    /// What a command says that needs no replica.
+    /// The JSON members of the response to a command that needs no replica.
     func members(of command: AdminCommand) -> ZooKeeperServer.Members {
         switch command {
         case .configuration:

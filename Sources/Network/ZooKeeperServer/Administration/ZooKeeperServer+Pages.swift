@@ -4,9 +4,9 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// The pages for people.
+/// The HTML status pages.
 extension ZooKeeperServer {
-    /// Who leads, who lags, what is done, and what is wrong.
+    /// The overview page: health warnings, request rates, and the role of each server.
     func overview() -> String {
         let (status, replica) = (engine.status, replicaSummary())
         var page = Page()
@@ -14,22 +14,22 @@ extension ZooKeeperServer {
         if let trouble = status.trouble { page.paragraph(html: Page.escaped(trouble), kind: "trouble") }
         if let shortage = status.shortage { page.paragraph(html: Page.escaped(shortage), kind: "trouble") }
         page.figures([
-            ("Writes a second", "\(activity.writesPerSecond)"), ("Reads a second", "\(activity.readsPerSecond)"),
-            ("Writes, p50 / p99", Self.times(statistics.writeTimes)),
-            ("Reads, p50 / p99", Self.times(statistics.readTimes)),
-            ("Disk, p50 / p99", Self.times(status.syncTimes)),
+            ("Writes per second", "\(activity.writesPerSecond)"), ("Reads per second", "\(activity.readsPerSecond)"),
+            ("Write latency, p50 / p99", Self.times(statistics.writeTimes)),
+            ("Read latency, p50 / p99", Self.times(statistics.readTimes)),
+            ("Disk sync, p50 / p99", Self.times(status.syncTimes)),
             ("Sessions", "\(replica.sessionCount)"), ("Connections", "\(connections.count)"),
             ("Znodes", "\(replica.znodeCount)"), ("Ephemerals", "\(replica.ephemeralCount)"),
             ("Watches", "\(replica.watchCount)"), ("Last zxid", hexadecimal(replica.zxid)),
-            ("Store", Self.size(replica.storeByteCount)), ("Log", Self.size(replica.logByteCount)),
-            ("Up for", Self.duration((now - startedAt) / 1_000_000_000)),
+            ("Store", Self.size(replica.storeByteCount)), ("Transaction log", Self.size(replica.logByteCount)),
+            ("Uptime", Self.duration((now - startedAt) / 1_000_000_000)),
         ])
         if engine.isClustered { addServers(to: &page) }
         return page.html(title: title, refreshSeconds: 2)
     }
 
     private var title: String {
-        guard engine.isClustered else { return "Aviary, a server that stands alone" }
+        guard engine.isClustered else { return "Aviary, standalone server" }
         let place = "Aviary, server \(configuration.serverNumber) of \(engine.members.count)"
         return mode == .leader ? "\(place), which leads" : "\(place), \(serverState)"
     }
@@ -38,21 +38,22 @@ extension ZooKeeperServer {
         page.heading("Servers")
         let silences = engine.silences
         page.table(
-            ["Server", "Votes", "Role", "Last heard of"],
+            ["Server", "Voter", "Role", "Last contact"],
             rows: engine.members.map { member in
                 let replica = member.identity.replica
                 let isOwn = engine.serverID(of: replica).rawValue == configuration.serverNumber
                 let isAway = engine.health(of: replica) == .away
                 let role =
                     isAway
-                    ? "<b>away</b>"
+                    ? "<b>unreachable</b>"
                     : engine.leader == .none
-                        ? "no leader" : replica == engine.leader ? "leads" : member.isVoter ? "follows" : "observes"
+                        ? "no leader" : replica == engine.leader ? "leader" : member.isVoter ? "follower" : "observer"
                 let heard =
-                    silences[replica].map { $0 < 10_000 ? "\($0) ms ago" : "\($0 / 1_000) s ago" } ?? "not lately"
+                    silences[replica].map { $0 < 10_000 ? "\($0) ms ago" : "\($0 / 1_000) s ago" }
+                    ?? "no recent contact"
                 return [
                     "\(engine.serverID(of: replica))\(isOwn ? " (this one)" : "")", member.isVoter ? "yes" : "no", role,
-                    isOwn ? "" : mode == .leader ? heard : "ask the leader",
+                    isOwn ? "" : mode == .leader ? heard : "see the leader's page",
                 ]
             })
     }
@@ -63,7 +64,7 @@ extension ZooKeeperServer {
     private static let shownChildCountMax = 1_000
     private static let shownByteCountMax = 65_536
 
-    /// One znode, as anybody may see it who has proven nothing.
+    /// The page of one znode, as an unauthenticated client may see it.
     func znodePage(_ path: String) -> HTTPPage {
         var page = Page()
         page.paragraph(html: Self.ancestors(of: path))
@@ -89,9 +90,9 @@ extension ZooKeeperServer {
         } catch {
             let (status, reason) =
                 switch (error as? TreeFailure).map({ code(of: $0) }) {
-                case .noAuth: (403, "not everybody may read it")
-                case .noNode, .badArguments: (404, "there is no such znode")
-                default: (500, "it cannot be read: see the server's messages")
+                case .noAuth: (403, "this page shows only world-readable znodes")
+                case .noNode, .badArguments: (404, "no such znode")
+                default: (500, "cannot read the znode; see the server log")
                 }
             page.paragraph(html: Page.escaped("\(path): \(reason)"), kind: "trouble")
             return HTTPPage(status: status, html: page.html(title: path))
@@ -102,7 +103,7 @@ extension ZooKeeperServer {
     private func addData(_ data: [UInt8], to page: inout Page) {
         guard !data.isEmpty else { return }
         var shown = data.prefix(Self.shownByteCountMax)
-        // Not in the midst of a character.
+        // Do not cut a UTF-8 character in half.
         while shown.count < data.count, let last = shown.last, last & 0xC0 == 0x80 { shown.removeLast() }
         if shown.count < data.count, let last = shown.last, last >= 0xC0 { shown.removeLast() }
         if let text = String(validating: shown, as: UTF8.self), !text.unicodeScalars.contains(where: { $0 == "\0" }) {
@@ -111,7 +112,7 @@ extension ZooKeeperServer {
             page.text(
                 shown.prefix(1_024).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined(separator: " "))
         }
-        if data.count > shown.count { page.paragraph(html: "The first \(shown.count) of \(data.count) bytes.") }
+        if data.count > shown.count { page.paragraph(html: "Showing the first \(shown.count) of \(data.count) bytes.") }
     }
 
     private func add(_ stat: Stat, to page: inout Page) {
@@ -119,7 +120,10 @@ extension ZooKeeperServer {
             ("Bytes", "\(stat.dataLength)"), ("Version", "\(stat.version)"), ("Children", "\(stat.numChildren)"),
             ("Created by zxid", hexadecimal(UInt64(bitPattern: stat.czxid))),
             ("Changed by zxid", hexadecimal(UInt64(bitPattern: stat.mzxid))),
-            ("Owner", stat.ephemeralOwner == 0 ? "none" : hexadecimal(UInt64(bitPattern: stat.ephemeralOwner))),
+            (
+                "Ephemeral owner",
+                stat.ephemeralOwner == 0 ? "none" : hexadecimal(UInt64(bitPattern: stat.ephemeralOwner))
+            ),
         ])
     }
 
@@ -128,7 +132,7 @@ extension ZooKeeperServer {
     ) throws(JuteError) {
         guard stat.numChildren > 0 else { return }
         page.heading("Children")
-        guard bytes.count > 0 else { return page.paragraph(html: "Too many to be shown here: aviaryctl ls has them.") }
+        guard bytes.count > 0 else { return page.paragraph(html: "Too many children to show; use aviaryctl ls.") }
         var (reader, names): (JuteReader, [String]) = (JuteReader(bytes.bytes), [])
         for _ in 0..<(try reader.vectorCount(elementByteCountMin: 4) ?? 0) {
             names.append(String(decoding: [UInt8](copying: try reader.requiredString()), as: UTF8.self))
@@ -137,11 +141,11 @@ extension ZooKeeperServer {
         let parent = path == "/" ? "" : path
         page.list(names.prefix(Self.shownChildCountMax).map { Page.link(toZnode: "\(parent)/\($0)", $0) })
         if names.count > Self.shownChildCountMax {
-            page.paragraph(html: "The first \(Self.shownChildCountMax) of \(names.count).")
+            page.paragraph(html: "Showing the first \(Self.shownChildCountMax) of \(names.count) children.")
         }
     }
 
-    /// A link to each znode above, and to this one.
+    /// Breadcrumb links to each ancestor and to the znode itself.
     private static func ancestors(of path: String) -> String {
         var (links, above) = ([Page.link(toZnode: "/", "/")], "")
         for name in path.split(separator: "/") {
@@ -151,13 +155,13 @@ extension ZooKeeperServer {
         return links.joined(separator: " › ")
     }
 
-    // MARK: Figures
+    // MARK: Formatting
 
     private static func times(_ times: TimeHistogram) -> String {
         guard times.count > 0 else { return "none yet" }
         return [0.5, 0.99].map { quantile in
             let microseconds = times.nanoseconds(quantile: quantile) / 1_000
-            // What is answered in the turn in which it came counts as nothing.
+            // A request that is answered in the event-loop iteration in which it arrived has a latency of zero.
             if microseconds == 0 { return "0" }
             return microseconds < 1_000
                 ? "\(microseconds) µs" : "\(microseconds / 100 / 10).\(microseconds / 100 % 10) ms"

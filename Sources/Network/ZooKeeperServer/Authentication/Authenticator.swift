@@ -2,10 +2,10 @@ internal import Cryptography
 
 /// Turns an auth packet into the identities that it proves.
 ///
-/// Schemes: `digest`, whose credentials are `user:password` and whose identity is `user:base64(hash("user:password"))`
-/// as in ZooKeeper's `DigestAuthenticationProvider` (a packet without a colon is its own user, as there), and `ip`,
-/// which proves the address that the connection has anyway. The hash is a name for a secret here, not a defence against a
-/// client that can read the ACLs.
+/// The credentials of the `digest` scheme are `user:password`, and the identity is
+/// `user:base64(hash("user:password"))`, as in ZooKeeper's `DigestAuthenticationProvider`. As there, credentials
+/// without a colon are also the user name. The hash only names a secret; it is no defense against a client that can
+/// read the ACLs. The `ip` scheme always succeeds, because every connection already has its address as an identity.
 struct Authenticator {
     private let settings: DigestSettings
 
@@ -18,7 +18,7 @@ struct Authenticator {
         case Authenticator.address:
             return true
         case Array("x509".utf8):
-            // Proven by the handshake, or not at all.
+            // Only the TLS handshake can prove this identity.
             return identities.proven.contains { $0.scheme == scheme }
         default:
             return false
@@ -52,7 +52,7 @@ struct Authenticator {
         return Array(user) + [colon] + Base64.encode(algorithm.hash(credentials))
     }
 
-    /// Whether some algorithm makes `id` of these credentials. Another server may have used another algorithm.
+    /// Whether any algorithm derives `id` from these credentials. Another server may have used a different algorithm.
     static func isDigestIdentity(_ id: [UInt8], of credentials: [UInt8]) -> Bool {
         let hashLength = id.reversed().prefix { $0 != UInt8(ascii: ":") }.count
         return algorithmsByHashLength[hashLength, default: []].contains {

@@ -1,9 +1,9 @@
 import CoreTypes
 import ZnodeTree
 
-/// Who a connection has proven to be, and from which address it comes: what access lists are checked against.
+/// A connection's authenticated identities and its address, against which ACLs are checked.
 ///
-/// Encoded once, when it changes, in the form in which every command of the connection carries it.
+/// They are encoded only when they change, in the form that every command of the connection carries.
 struct ClientIdentities {
     struct Identity: Equatable {
         /// UTF-8, at most 255 bytes.
@@ -15,7 +15,7 @@ struct ClientIdentities {
     /// 4 or 16 bytes; empty when the connection has no internet address.
     let address: [UInt8]
 
-    /// In the order in which they were proven, each once. Invariant: at most `Identities.countMax`.
+    /// In order of authentication, without duplicates. Invariant: at most `Identities.countMax`.
     private(set) var proven: [Identity] = []
 
     /// Further names of proven identities: they match ACL entries, but `whoAmI` does not list them.
@@ -31,7 +31,7 @@ struct ClientIdentities {
 
     /// Adds an identity that was proven.
     ///
-    /// - Returns: false if the connection has as many as it may have, or the identity is too long.
+    /// - Returns: false if the connection has the maximum number of identities, or the identity is too long.
     mutating func add(_ identity: Identity, isAlias: Bool = false) -> Bool {
         if proven.contains(identity) || aliases.contains(identity) { return true }
         guard
@@ -53,7 +53,7 @@ struct ClientIdentities {
 extension ClientIdentities.Identity {
     init(_ scheme: String, _ name: String) { self.init(scheme: Array(scheme.utf8), id: Array(name.utf8)) }
 
-    /// Its slot in a Java hash table of 16.
+    /// The identity's bucket in a Java hash table of size 16.
     fileprivate var javaBucket: UInt32 {
         let hash = [scheme, id].reduce(UInt32(17)) { hash, field in
             37 &* hash &+ String(decoding: field, as: UTF8.self).utf16.reduce(UInt32(0)) { 31 &* $0 &+ UInt32($1) }
@@ -61,6 +61,6 @@ extension ClientIdentities.Identity {
         return (hash ^ hash >> 16) % 16
     }
 
-    /// What may be shown of it: of a digest, which is made of a password, only the user.
+    /// The name that is safe to show. For a digest this is only the user, because the hash is derived from a password.
     var name: [UInt8] { scheme.elementsEqual("digest".utf8) ? Array(id.prefix { $0 != UInt8(ascii: ":") }) : id }
 }

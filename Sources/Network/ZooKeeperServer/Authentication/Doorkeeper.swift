@@ -6,7 +6,7 @@ internal import Synchronization
 internal import TLS
 internal import ZooKeeperWire
 
-/// Keeps what those may cost who are nobody yet within bounds, and the slow part of logins away from the event loop.
+/// Limits the resources of unauthenticated connections, and runs the slow part of authentication off the event loop.
 ///
 /// Thread: the server's event loop.
 final class Doorkeeper {
@@ -16,7 +16,7 @@ final class Doorkeeper {
         var header: RequestHeader
     }
 
-    static let budgetSpent = "its address has failed too often just now"
+    static let budgetSpent = "too many recent authentication failures from this address"
 
     let protection: Protection
     private(set) var strangers: Strangers<ClientConnection>
@@ -49,7 +49,7 @@ final class Doorkeeper {
     func passTime(_ server: ZooKeeperServer) {
         let milliseconds = server.configuration.connectTimeoutMilliseconds
         for entry in strangers.entries.prefix(while: { server.now - $0.since >= Int64(milliseconds) * 1_000_000 }) {
-            entry.connection.turnAway("no handshake or login within \(milliseconds) ms")
+            entry.connection.turnAway("the TLS handshake or authentication did not complete within \(milliseconds) ms")
         }
         guard server.now >= lookAt else { return }
         lookAt = server.now + 1_000_000_000
@@ -58,11 +58,11 @@ final class Doorkeeper {
         protection.users?.lookSoon(logger: server.logger)
     }
 
-    // MARK: Strangers
+    // MARK: Unauthenticated connections
 
-    /// A connection begins something that costs.
+    /// Registers a connection that starts a TLS handshake or an authentication, or that must authenticate.
     ///
-    /// - Returns: false if it was ended instead.
+    /// - Returns: false if the connection was closed instead.
     func admit(_ connection: ClientConnection) -> Bool {
         let (address, now) = (connection.identities.address, connection.server.now)
         guard !failures.isSpent(by: address, at: now) else {
@@ -73,11 +73,11 @@ final class Doorkeeper {
         let loser = strangers.add(connection, from: address, at: now)
         connection.login.isStranger = loser !== connection
         loser?.turnAway(
-            "too many connections have not proved who they are (aviary.maxStrangers, aviary.maxStrangersPerAddress)")
+            "too many unauthenticated connections (aviary.maxStrangers, aviary.maxStrangersPerAddress)")
         return loser !== connection
     }
 
-    /// It is somebody now, or it is gone.
+    /// Unregisters a connection that has authenticated or closed.
     func release(_ connection: ClientConnection, hasFailed: Bool) {
         guard connection.login.isStranger else { return }
         connection.login.isStranger = false
@@ -88,7 +88,8 @@ final class Doorkeeper {
 
     // MARK: Checks
 
-    /// Does the work of a login on another thread, one at a time. The connection is a stranger, and takes no request meanwhile.
+    /// Verifies credentials on another thread, one check at a time. Meanwhile the connection counts as unauthenticated
+    /// and processes no request.
     func check(_ connection: ClientConnection, _ header: RequestHeader, _ work: @escaping @Sendable () -> LoginOutcome)
     {
         waiting.append(Check(connection: connection, work: work, header: header))
@@ -97,7 +98,7 @@ final class Doorkeeper {
 
     private func beginNext(_ server: ZooKeeperServer) {
         guard running == nil else { return }
-        // Who guesses passwords waits behind everybody else.
+        // Addresses with fewer recent failures go first, so that password guessing does not delay other clients.
         let debts = waiting.map { failures.debtNanoseconds(of: $0.connection.identities.address, at: server.now) }
         guard let index = debts.min().flatMap(debts.firstIndex) else { return }
         let check = waiting.remove(at: index)
@@ -117,7 +118,7 @@ final class Doorkeeper {
     }
 }
 
-/// Who is told of a check; nobody after the stop, when the loop may be gone.
+/// The event loop that receives the results of checks; nil after `stop`, when the loop may no longer exist.
 private final class WayBack: Sendable {
     let eventLoop: Mutex<(any EventLoop)?>
 

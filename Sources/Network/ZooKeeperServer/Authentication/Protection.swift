@@ -3,7 +3,8 @@ internal import Login
 internal import PeerTransport
 internal import TLS
 
-/// What the files hold that `SecuritySettings` names: read before anything else is touched, and again when they change.
+/// The contents of the key, JAAS and user files that `SecuritySettings` names. They are loaded before the data
+/// directory is touched, and reloaded when they change.
 package struct Protection: Sendable {
     private(set) var clientKeys: WatchedFiles<TLSKeys>?
     private(set) var adminKeys: WatchedFiles<TLSKeys>?
@@ -11,12 +12,12 @@ package struct Protection: Sendable {
     private(set) var peers: PeerTLS?
     private(set) var jaas: WatchedFiles<JAASSection>?
     private(set) var users: WatchedFiles<UserFile>?
-    /// Takes the audit log, if that does not go with the other messages.
+    /// The logger for the audit log; nil if audit lines go to the server log.
     package var auditLogger: Logger?
 
     package init() {}
 
-    /// - Throws: which file cannot be used, and why.
+    /// - Throws: an error that names the unusable file and the cause.
     package init(_ configuration: ServerConfiguration) throws {
         let settings = configuration.security
         clientKeys = try settings.clientTLS.map(TLSKeys.load)
@@ -30,17 +31,20 @@ package struct Protection: Sendable {
         jaas = try Self.loadJAAS(path, settings)
         if jaas?.value.isEmpty == true, settings.requiredSchemes.contains("sasl") {
             throw LoginError(
-                "\(path): SASL is required, and no section \(settings.jaasSection) names a user or a keytab")
+                """
+                \(path): SASL is required, but no section \(settings.jaasSection) defines a user or a keytab; \
+                add one
+                """)
         }
     }
 
-    /// About files that were loaded but do not do what an operator probably expects.
+    /// Warnings about files that were loaded but probably do not do what the operator expects.
     package var warnings: [String] { (jaas?.warnings ?? []) + (users?.warnings ?? []) }
 
-    /// Until the first of this server's certificates expires.
+    /// Seconds until the first of this server's certificates expires.
     var certificateSecondsLeft: Int64? { allKeys.compactMap(\.secondsLeft).min() }
 
-    /// Until the first CA in this server's trust stores and certificate chains expires.
+    /// Seconds until the first CA in this server's trust stores and certificate chains expires.
     var authoritySecondsLeft: Int64? { allKeys.compactMap(\.authoritySecondsLeft).min() }
 
     private var allKeys: [TLSKeys] { [clientKeys, adminKeys, metricsKeys, peers?.keys].compactMap { $0?.value } }

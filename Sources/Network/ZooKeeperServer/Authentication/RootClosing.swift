@@ -8,15 +8,17 @@ internal import SystemPackage
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// Gives a root that is open to the world to a first administrator, before any client is served.
+/// Implements `aviary.closedRoot`: restricts a world-writable root to a first administrator before any client is
+/// served.
 ///
-/// 1. A password is made durable as `administrator.candidate`; one that is there is used again.
-/// 2. The root gets its digest, if its list still has the version that was seen: of servers that all try, one wins.
-/// 3. Whoever finds its digest there renames the file to `administrator`; the others remove theirs.
-/// 4. The system's znodes get the list of the root.
+/// 1. The server syncs a password to the file `administrator.candidate`, or reuses an existing file.
+/// 2. It puts the password's digest in the root's ACL, conditional on the ACL version. If several servers try, one
+///    wins.
+/// 3. The server that finds its own digest there renames the file to `administrator`. The others delete theirs.
+/// 4. The system znodes get the root's ACL.
 ///
-/// So the password is on a disk before the root needs it, wherever a crash falls. It has 128 random bits: no hash needs to be slow
-/// for that.
+/// The password is therefore on disk before the root requires it, whenever a crash occurs. It has 128 random bits, so
+/// it needs no slow hash.
 ///
 /// Thread: the server's event loop.
 final class RootClosing {
@@ -28,7 +30,7 @@ final class RootClosing {
     private let files = RealFileSystem()
     private let directory: FilePath
     private var attachment = AttachmentID.none
-    /// Opened, and not used yet.
+    /// A session that is open and has not been used yet.
     private var session: SessionID?
     private var retryAt = Int64.min
 
@@ -42,7 +44,7 @@ final class RootClosing {
 
     private var candidate: FilePath { directory.appending("administrator.candidate") }
 
-    /// Takes the next step.
+    /// Takes the next step, and returns whether the root is closed.
     func isDone(at now: Int64) -> Bool {
         guard !engine.isInstalling, engine.stopReason == nil, session != nil || now >= retryAt else { return false }
         retryAt = now + Self.retryNanoseconds
@@ -52,23 +54,23 @@ final class RootClosing {
             if let session {
                 submit(changes, in: session)
             } else if !changes.isEmpty {
-                // One that is still asked for is answered when there is a quorum.
+                // A pending session request is not repeated: it completes when there is a quorum.
                 if attachment == .none { askForSession() }
             }
             return changes.isEmpty
         } catch {
-            logger.error("the root cannot be closed, and nobody is served: \(error)")
+            logger.error("cannot apply aviary.closedRoot, so no client is served", metadata: ["reason": "\(error)"])
             return false
         }
     }
 
-    /// Requests to set access lists.
+    /// The `setACL` requests that are still needed.
     private func missingChanges() throws -> [ByteBuilder] {
         let root = try access(of: "/").list
         let isOpen = root.entries.contains(where: Self.isOpen)
         if !isOpen { try settlePassword(root) }
         if isOpen, !(try files.exists(candidate)) {
-            // No user of the server can have this name, and take its place.
+            // The users file does not allow `+` in a name, so none of its users can shadow this one.
             let line = Array("first+admin:\(randomSecret())\n".utf8)
             try files.replaceFile(candidate, with: line.span.bytes)
         }
@@ -82,7 +84,7 @@ final class RootClosing {
         }
     }
 
-    /// Whether it lets everybody do more than read.
+    /// Whether an ACL entry grants `world` more than read permission.
     private static func isOpen(_ entry: AccessEntry) -> Bool {
         entry.scheme.elementsEqual("world".utf8) && !entry.permissions.isSubset(of: .read)
     }
@@ -102,13 +104,17 @@ final class RootClosing {
         let credentials = try candidateCredentials()
         guard root.entries.contains(where: { Authenticator.isDigestIdentity($0.id, of: credentials) }) else {
             try files.remove(candidate)
-            return logger.notice("another server has closed the root: the file administrator is in its data directory")
+            return logger.notice(
+                "another server applied aviary.closedRoot: the file administrator is in that server's data directory")
         }
         let file = directory.appending("administrator")
         try files.rename(candidate, to: file)
         try files.syncDirectory(directory)
         logger.notice(
-            "the root is closed to all but its administrator; \(file) has the digest login: move it to a safe place")
+            """
+            aviary.closedRoot applied: the administrator's digest credentials are in \(file); move that file to \
+            a safe place
+            """)
     }
 
     private func access(of path: String) throws -> (list: AccessList, version: Int32) {
@@ -153,12 +159,13 @@ extension RootClosing: ClientGateway {
         guard result.kind == OpCode.setACL.rawValue else { return }
         guard result.error == .ok || result.error == .badVersion else {
             return logger.error(
-                "the root cannot be closed, and nobody is served: its access list is refused (\(result.error))")
+                "cannot apply aviary.closedRoot, so no client is served",
+                metadata: ["reason": "setACL failed: \(result.error)"])
         }
         retryAt = .min
     }
 
-    /// What was asked for is forgotten with the replica's state.
+    /// Pending requests are lost when the replica's state is replaced.
     func servingChanged(_ isServing: Bool) { (attachment, session, retryAt) = (.none, nil, .min) }
     func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {}
     func barrierReached(_ attachment: AttachmentID, token: UInt64) {}

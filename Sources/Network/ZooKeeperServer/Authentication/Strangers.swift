@@ -1,7 +1,8 @@
-/// Connections that cost something and are nobody's yet: in a handshake of TLS, in a login, or before one that is required.
+/// The connections that are in a TLS handshake, are authenticating, or have yet to complete a required authentication.
 ///
-/// Bounded in number, by address too. Where there is no room, one that has had its time gives way: so those who say nothing keep
-/// nobody out, and a crowd that comes at once does not push out those who are nearly through.
+/// Their number is limited, in total and per address. At a limit, a new connection evicts the oldest one only if that
+/// has had two seconds. Silent connections therefore cannot lock clients out, and a burst cannot evict connections that
+/// are nearly done.
 struct Strangers<Connection: AnyObject> {
     struct Entry {
         var connection: Connection
@@ -17,7 +18,8 @@ struct Strangers<Connection: AnyObject> {
     /// The oldest first.
     private(set) var entries: [Entry] = []
 
-    /// - Returns: who must go so that the bounds hold: an older one, the new one, or nobody. That one is not in the list.
+    /// - Returns: the connection to close to stay within the limits: an older one, the new one, or nil. It is not in
+    ///   the list.
     mutating func add(_ connection: Connection, from address: [UInt8], at now: Int64) -> Connection? {
         let isAddressFull = entries.count >= perAddressMax && entries.count { $0.address == address } >= perAddressMax
         var loser: Connection?
@@ -36,13 +38,13 @@ struct Strangers<Connection: AnyObject> {
     }
 }
 
-/// How often addresses have failed to become somebody: each may do so a hundred times at once, and ten times a second for ever.
+/// Rate-limits authentication failures per address: a burst of 100, then 10 per second.
 struct FailureBudget {
     private static let nanosecondsEach: Int64 = 100_000_000
     private static let burstCount: Int64 = 100
     private static let addressCountMax = 65_536
 
-    /// When all failures of an address are forgiven.
+    /// When each address will have its full budget again.
     private var forgivenAt: [[UInt8]: Int64] = [:]
 
     func debtNanoseconds(of address: [UInt8], at now: Int64) -> Int64 { max((forgivenAt[address] ?? now) - now, 0) }

@@ -1,7 +1,8 @@
 import NIOCore
 
-/// Sockets that were accepted for another loop and are neither admitted nor closed yet. The listeners, whose first handler this is,
-/// wait while there are many: no limit counts them, and they would take the descriptors that are left to the log.
+/// Tracks sockets that were accepted for a client loop and are not yet admitted or closed. It is the first handler of
+/// each listener, and pauses accepting while there are many. No other limit counts these sockets, so they could use up
+/// the file descriptors reserved for the transaction log.
 final class Arrivals: ChannelDuplexHandler, @unchecked Sendable {
     // Confined to the engine's loop.
 
@@ -29,6 +30,6 @@ final class Arrivals: ChannelDuplexHandler, @unchecked Sendable {
         while channels.count < Self.countMax, let listener = heldListeners.popLast() { listener.read() }
     }
 
-    /// Once the listeners are closed, each of these sockets is about to be.
+    /// The close futures of the tracked sockets. They all complete soon after the listeners have closed.
     var ends: [EventLoopFuture<Void>] { channels.values.map(\.closeFuture) }
 }

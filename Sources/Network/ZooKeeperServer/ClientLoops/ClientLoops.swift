@@ -3,17 +3,17 @@ import NIOPosix
 import PosixIO
 import Synchronization
 
-/// Event loops that take the clients' sockets and their TLS off the engine's loop (article *0015*).
+/// Event loops that move the clients' socket I/O and TLS off the engine's event loop (article *0015*).
 ///
-/// A connection has two ends then: a `SocketEnd` on one of these loops, and a `RelayedChannel` on the engine's. They share nothing,
-/// and tell each other everything in order, by the `Relay` of each direction.
+/// Each connection then has two ends: a `SocketEnd` on one of these loops, and a `RelayedChannel` on the engine's. The
+/// ends share no state. They exchange ordered messages through one `Relay` per direction.
 final class ClientLoops: Sendable {
-    /// Between one of these loops and the engine's.
+    /// The two relays between one client loop and the engine's loop.
     final class Line: Sendable {
         let toEngine: Relay<RelayedChannel>
         let toSockets: Relay<SocketEnd>
 
-        /// The pipes of both.
+        /// The pipe channels of both relays.
         let started: EventLoopFuture<(any Channel, any Channel)>
 
         init(sockets: any EventLoop, engine: any EventLoop) throws {
@@ -23,8 +23,8 @@ final class ClientLoops: Sendable {
         }
     }
 
-    /// None unless two of them, the engine, the log and the maintenance have processors to spare; more than four would wait for the
-    /// engine's loop.
+    /// The default number of client loops. It is zero unless there are enough CPUs for two loops, the engine, the
+    /// transaction log and maintenance. With more than four, the engine's loop is the bottleneck.
     static var usualCount: Int {
         let processorCount = min(DedicatedThread.processorCount, System.coreCount)
         return processorCount < 6 ? 0 : min(processorCount / 2 - 1, 4)
@@ -42,11 +42,12 @@ final class ClientLoops: Sendable {
         lines = try group.makeIterator().map { try Line(sockets: $0, engine: engine) }
     }
 
-    /// Prepares a channel that was accepted; on its loop.
+    /// Sets up an accepted channel. Call it on that channel's event loop.
     ///
     /// - Parameters:
-    ///   - tls: adds the handlers of TLS, if any; it is given a way to wait until the engine's loop has heard all events so far.
-    ///   - accept: prepares the channel that stands for it, or refuses it; on the engine's loop.
+    ///   - tls: adds the TLS handlers, if any. Its argument waits until the engine's loop has processed all events so
+    ///     far.
+    ///   - accept: sets up the proxy channel, or throws to reject the connection. It runs on the engine's loop.
     func relay(
         _ channel: any Channel, tls: (_ heard: @escaping () -> EventLoopFuture<Void>) throws -> Void,
         accept: @escaping @Sendable (RelayedChannel) throws -> Void
@@ -67,7 +68,7 @@ final class ClientLoops: Sendable {
         }
     }
 
-    /// How often messages went from one loop to another.
+    /// The number of message batches passed between event loops.
     var crossingCount: UInt64 {
         lines.reduce(0) {
             $0 + $1.toEngine.crossingCount.load(ordering: .relaxed)
@@ -75,10 +76,11 @@ final class ClientLoops: Sendable {
         }
     }
 
-    /// Lets leave what the engine's loop has written; on that loop.
+    /// Sends the engine loop's pending messages to the client loops. Call it on the engine's loop.
     func flush() { for line in lines { line.toSockets.flush() } }
 
-    /// Ends the loops, with the connections that they still have; behind the listeners, and before the engine's loop.
+    /// Shuts down the client loops and their remaining connections. Call it after the listeners have closed, and before
+    /// the engine's loop stops.
     func stop() async {
         for end in (try? await engine.submit { self.arrivals.ends }.get()) ?? [] { try? await end.get() }
         for line in lines { _ = try? await line.started.get() }

@@ -4,17 +4,17 @@ import PosixIO
 import Synchronization
 import SystemPackage
 
-/// Who is sent messages by a `Relay`.
+/// The recipient of a `Relay`'s messages.
 protocol RelayReceiver: AnyObject, Sendable {
     associatedtype Message: Sendable
 
     func receive(_ message: Message)
 }
 
-/// Carries messages from one event loop to another, in order; all of a turn cross together.
+/// Carries messages from one event loop to another, in order. All messages of one iteration cross as a batch.
 ///
-/// A byte in a pipe announces them, so they take their turn with the other loop's sockets. Tasks would not: a loop runs those until
-/// there are none, and under load would never hear its peers.
+/// A byte in a pipe announces each batch, so the target polls it fairly with its sockets. Tasks would be unfair: an
+/// event loop runs tasks until none are left, so under load it would never read from its peers.
 final class Relay<Receiver: RelayReceiver>: ChannelInboundHandler, @unchecked Sendable {
     // `waiting` is confined to `source`, `taken` to `target`; `sent` is guarded by `lock`.
 
@@ -28,7 +28,7 @@ final class Relay<Receiver: RelayReceiver>: ChannelInboundHandler, @unchecked Se
     /// Invariant: unless this is empty, a byte is in the pipe, or about to be written or acted upon.
     private var sent: [(Receiver, Receiver.Message)] = []
     private var taken: [(Receiver, Receiver.Message)] = []
-    /// Batches that were handed over: the only times that the two loops touch the same lock.
+    /// The number of batches passed on. The two loops share the lock only for these.
     let crossingCount = Atomic<UInt64>(0)
 
     init(from source: any EventLoop, to target: any EventLoop) throws {
@@ -39,7 +39,7 @@ final class Relay<Receiver: RelayReceiver>: ChannelInboundHandler, @unchecked Se
 
     deinit { try? pipe.writeEnd.close() }
 
-    /// Messages are delivered until the channel is closed. Once.
+    /// Starts delivering messages, until the returned channel is closed. Call it once.
     func start() -> EventLoopFuture<any Channel> {
         NIOPipeBootstrap(group: target)
             .channelOption(.maxMessagesPerRead, value: 1)
@@ -55,7 +55,7 @@ final class Relay<Receiver: RelayReceiver>: ChannelInboundHandler, @unchecked Se
         waiting.append((receiver, message))
     }
 
-    /// Does not wait for the end of the turn.
+    /// Sends the waiting messages now instead of at the end of the iteration.
     func flush() {
         guard !waiting.isEmpty else { return }
         lock.lock()
@@ -64,7 +64,7 @@ final class Relay<Receiver: RelayReceiver>: ChannelInboundHandler, @unchecked Se
         lock.unlock()
         waiting.removeAll(keepingCapacity: true)
         crossingCount.add(1, ordering: .relaxed)
-        // It fails only when the other loop has ended.
+        // The write fails only if the target loop has shut down.
         if isFirst { _ = try? withUnsafeBytes(of: UInt8(0)) { try pipe.writeEnd.write($0) } }
     }
 

@@ -1,24 +1,25 @@
 import NIOCore
 internal import TLS
 
-/// Stands on the engine's loop for a socket that lies on one of the `ClientLoops`, so that a connection's handler is the same either
-/// way: it gets input when it asks for it, and learns when the client is behind in reading.
+/// A proxy, on the engine's loop, for a socket on one of the `ClientLoops`. It lets `ClientConnection` work the same
+/// with and without client loops: it delivers input on demand, and reports when the client reads too slowly.
 final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Sendable {
     // Confined to the engine's loop: only its handler has it.
 
     enum Message {
         case input(ByteBuffer)
         case tls(TLSEvent)
-        /// To be answered with `heard`.
+        /// A request for an acknowledgement: see `SocketEnd.heard`.
         case ask
-        /// The oldest receipt that was asked for.
+        /// The result of the oldest write that asked for a receipt.
         case written(Result<Void, any Error>)
         case inputClosed
         case failed(any Error)
         case closed
     }
 
-    /// A receipt for each write would double the messages; so much may wait at the other end uncounted.
+    /// Writes ask for a receipt only once per this many bytes, because a receipt for each would double the messages. Up
+    /// to this much can be buffered at the socket without being counted.
     private static let byteCountPerReceipt = 32 << 10
 
     let localAddress: SocketAddress?
@@ -40,10 +41,10 @@ final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Send
 
     private var receipts = CircularBuffer<(byteCount: Int, promise: EventLoopPromise<Void>?)>(initialCapacity: 1)
     private var uncountedByteCount = 0
-    /// Of the receipts that are waited for.
+    /// The bytes whose write receipts have not arrived yet.
     private(set) var unwrittenByteCount = 0
 
-    /// On the socket's loop.
+    /// Call it on the socket's event loop.
     init(for channel: any Channel, _ socket: SocketEnd, _ relay: Relay<SocketEnd>) {
         (localAddress, remoteAddress) = (channel.localAddress, channel.remoteAddress)
         descriptorNumber = channel.socketNumber
@@ -88,11 +89,11 @@ final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Send
 
     func read0() {
         wantsInput = true
-        // Never from inside this call, as with a socket: the handler may be in the middle of a slot's results.
+        // Deferred, as with a real socket: the handler may be in the middle of a slot's results.
         if !isDelivering, !input.isEmpty { eventLoop.execute { self.deliver() } }
     }
 
-    /// - Parameter all: even if it is not asked for, as a socket does at the end of its input.
+    /// - Parameter all: delivers input that the handler has not asked for, as a socket does at the end of its input.
     private func deliver(all: Bool = false) {
         isDelivering = true
         defer { isDelivering = false }
@@ -113,7 +114,7 @@ final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Send
     func write0(_ data: NIOAny, promise: EventLoopPromise<Void>?) {
         guard !isClosing else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }
         var bytes = unwrapData(data, as: ByteBuffer.self)
-        // The writer uses its memory again, which may be far larger than what is counted here.
+        // Copy: the writer reuses its buffer, whose capacity may far exceed the bytes that are counted here.
         if bytes.capacity <= 1 << 16 { bytes = bytes.withUnsafeReadableBytes { ByteBuffer(bytes: $0) } }
         let byteCount = uncountedByteCount + bytes.readableBytes
         let wantsReceipt = promise != nil || byteCount >= Self.byteCountPerReceipt
@@ -132,7 +133,7 @@ final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Send
         pipeline.syncOperations.fireChannelWritabilityChanged()
     }
 
-    /// It stays active until the socket is closed: so long it counts against the limits.
+    /// The channel stays active, and counts against the limits, until the socket has closed.
     func close0(error: any Error, mode: CloseMode, promise: EventLoopPromise<Void>?) {
         if let promise { closeFuture.cascade(to: promise) }
         guard !isClosing else { return }
@@ -141,7 +142,7 @@ final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Send
     }
 }
 
-/// The rest of what a channel must have.
+/// The remaining `Channel` requirements.
 extension RelayedChannel {
     var eventLoop: any EventLoop { relay.source }
     var allocator: ByteBufferAllocator { ByteBufferAllocator() }
@@ -172,7 +173,7 @@ extension RelayedChannel {
 }
 
 extension Channel {
-    /// The number of the socket's descriptor, wherever it lies; 0 for what is no socket.
+    /// The socket's file descriptor number, on any event loop; 0 if the channel is not a socket.
     var socketNumber: Int {
         if let relayed = self as? RelayedChannel { return relayed.descriptorNumber }
         return (try? pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) { Int($0) })

@@ -2,7 +2,8 @@ import NIOCore
 internal import PeerTransport
 internal import TLS
 
-/// The last handler of a socket that lies on one of the `ClientLoops`: passes on what happens, and does what it is told.
+/// The last handler of a socket on one of the `ClientLoops`. It forwards events to its `RelayedChannel`, and executes
+/// that channel's commands.
 final class SocketEnd: ChannelDuplexHandler, RelayReceiver, @unchecked Sendable {
     // Confined to the socket's loop.
 
@@ -12,17 +13,19 @@ final class SocketEnd: ChannelDuplexHandler, RelayReceiver, @unchecked Sendable 
 
     enum Message {
         case write(ByteBuffer, wantsReceipt: Bool)
-        /// Input of this weight was taken.
+        /// The engine's loop has consumed input of this weight.
         case taken(Int)
         /// The answer to `ask`.
         case heard
         case close(CloseMode)
     }
 
-    /// Reading stops while input of this weight is not taken, so the client's own kernel holds it back as on one loop.
+    /// Reading pauses while this much input is unconsumed, so TCP flow control slows the client just as it does without
+    /// client loops.
     static let weightAheadMax = 64 << 10
 
-    /// About the memory that some input takes: a client may send byte by byte.
+    /// The approximate memory that a piece of input uses. The overhead matters, because a client may send one byte at a
+    /// time.
     static func weight(_ bytes: ByteBuffer) -> Int { bytes.readableBytes + 128 }
 
     private let channel: any Channel
@@ -39,7 +42,7 @@ final class SocketEnd: ChannelDuplexHandler, RelayReceiver, @unchecked Sendable 
         try DirectWrite.install(in: channel)
     }
 
-    /// Takes its place behind all other handlers, and makes the other end.
+    /// Adds this handler at the end of the pipeline, and creates the `RelayedChannel`.
     func attach() throws -> RelayedChannel {
         try channel.pipeline.syncOperations.addHandler(self)
         let relayed = RelayedChannel(for: channel, self, line.toSockets)
@@ -47,7 +50,8 @@ final class SocketEnd: ChannelDuplexHandler, RelayReceiver, @unchecked Sendable 
         return relayed
     }
 
-    /// Completes when all that was passed on has had its effect here; nothing is read meanwhile.
+    /// Completes when the engine's loop has processed all forwarded events and its responses have arrived. Reading
+    /// pauses meanwhile.
     func heard() -> EventLoopFuture<Void> {
         let promise = channel.eventLoop.makePromise(of: Void.self)
         question = promise
@@ -82,7 +86,7 @@ final class SocketEnd: ChannelDuplexHandler, RelayReceiver, @unchecked Sendable 
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // A copy: the channel reads into the same memory again, which may be a thousand times as large.
+        // Copy: the channel reuses its read buffer, which may be a thousand times as large.
         let bytes = unwrapInboundIn(data).withUnsafeReadableBytes { ByteBuffer(bytes: $0) }
         weightAhead += Self.weight(bytes)
         send(.input(bytes))
@@ -100,7 +104,7 @@ final class SocketEnd: ChannelDuplexHandler, RelayReceiver, @unchecked Sendable 
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { send(.failed(error)) }
 
-    /// Also of a channel that closes before it was ever active.
+    /// Also called for a channel that closes before it became active.
     func handlerRemoved(context: ChannelHandlerContext) {
         question.take()?.fail(ChannelError.alreadyClosed)
         send(.closed)

@@ -1,11 +1,11 @@
 import CoreTypes
 package import ReplicaEngine
 
-/// A ZooKeeper configuration file, read: what it asks for, and what there is to say about it.
+/// A parsed ZooKeeper configuration file: its settings, warnings and errors.
 ///
-/// A pure value: the text comes in, nothing is looked up. ZooKeeper turns every key that it does not know into a system
-/// property; here such a key is a warning, because a misspelt one is better seen. A value that makes no sense is an
-/// error that names file, line and remedy; all of them are reported together.
+/// This is a pure value that reads no files and resolves no names. ZooKeeper turns every unknown key into a system
+/// property; here it is a warning, so that typos are noticed. An invalid value is an error that names the file, the
+/// line and the remedy. All errors are reported together.
 package struct ConfigurationFile: Equatable, Sendable {
     /// `dataDir`.
     package private(set) var dataDirectory: String?
@@ -13,51 +13,51 @@ package struct ConfigurationFile: Equatable, Sendable {
     package private(set) var logDirectory: String?
     /// `datadir.autocreate`: whether missing directories are created.
     package private(set) var createsDirectories = true
-    /// What the file says of serving clients, the rest being the defaults.
+    /// The client-facing settings, with defaults for those that the file omits.
     package private(set) var server = ServerConfiguration()
     /// `autopurge.snapRetainCount`: snapshots kept.
     package private(set) var snapshotCountKept: Int?
     /// `snapCount`: commands after which a checkpoint is made.
     package private(set) var commandsPerCheckpointMax: Int?
     package private(set) var groupWaitMicroseconds: Int?
-    /// `aviary.peerLogMegabytes`: MiB of log that are kept for servers which were away.
+    /// `aviary.peerLogMegabytes`: MiB of transaction log kept for lagging servers to catch up from.
     package private(set) var peerLogMegabytes: Int?
-    /// `aviary.snapshotMegabytes`: MiB of log after which a snapshot is made.
+    /// `aviary.snapshotMegabytes`: MiB of transaction log between snapshots.
     package private(set) var snapshotMegabytes: Int?
     /// `aviary.storeGigabytes`: GiB of address space for the store.
     package private(set) var storeGigabytes: Int?
-    /// `aviary.archiveDir`: where the log is copied, to be kept for ever.
+    /// `aviary.archiveDir`: the directory in which transaction log segments are archived.
     package private(set) var archiveDirectory: String?
-    /// `enforceQuota`: what goes beyond the hard limit of a quota is refused.
+    /// `enforceQuota`: whether writes that exceed a hard quota are refused.
     package private(set) var enforcesQuotas = false
-    /// The `server.N` lines, in the order of the file. Whether they make a cluster is judged by `ClusterSettings`.
+    /// The `server.N` lines, in file order. `ClusterSettings` validates them as a cluster.
     package private(set) var servers: [ServerEntry] = []
     /// `aviary.peerSecretFile`.
     package private(set) var peerSecretFile: String?
-    /// Where `aviary.peerSecretFile` stands, for whoever cannot use it; 0 if it does not.
+    /// The line number of `aviary.peerSecretFile`, for error messages; 0 if it is not set.
     package private(set) var peerSecretLine = 0
     /// `quorumListenOnAllIPs`.
     package private(set) var listensForPeersEverywhere = false
     /// Whether `admin.serverAddress` is set.
     package private(set) var namesAdminAddress = false
-    /// Where `clientPort` stands; 0 if it does not.
+    /// The line number of `clientPort`; 0 if it is not set.
     package private(set) var clientPortLine = 0
-    /// Where `secureClientPort` stands; 0 if it does not.
+    /// The line number of `secureClientPort`; 0 if it is not set.
     private var securePortLine = 0
-    /// Where `clientPortAddress` stands, for whoever finds out that there is no such address; 0 if it does not.
+    /// The line number of `clientPortAddress`, for error messages; 0 if it is not set.
     package private(set) var clientAddressLine = 0
     /// In the order of the file.
     package private(set) var warnings: [ConfigurationNote] = []
     /// Settings that are not supported. The caller refuses them on a new data directory, and warns on an existing one.
     package private(set) var unsupported: [ConfigurationNote] = []
 
-    /// `dynamicConfigFile`: where the `server.N` lines stand, which `addServers` takes.
+    /// `dynamicConfigFile`: the file with the `server.N` lines. Pass its contents to `addServers`.
     package private(set) var dynamicConfigurationFile: String?
     package private(set) var policy = ClusterPolicy()
 
-    /// Its name, for messages.
+    /// The file's name, for messages.
     let file: String
-    /// What is being read: the file, or what stands beside it.
+    /// The origin of the entries that are being parsed: this file, the dynamic file or a source of system properties.
     private var source: String
     private var problems: [ConfigurationNote] = []
     /// By name; empty after parsing, because it holds passwords.
@@ -78,7 +78,7 @@ package struct ConfigurationFile: Equatable, Sendable {
     /// - Parameters:
     ///   - text: the whole file.
     ///   - file: its name, for messages.
-    ///   - properties: what was given beside it; the file wins, and of these the last.
+    ///   - properties: system properties. The file overrides them, and a later one overrides an earlier one.
     package init(parsing text: String, file: String, properties: [SystemProperty] = []) throws(ConfigurationError) {
         self.init(unvalidated: text, file: file, properties: properties)
         try validate(forcesAdminPort: false, ownEntry: nil)
@@ -96,7 +96,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         source = file
         for entry in PropertiesText(parsing: text).entries {
             if let earlier = lineOfKey[entry.key], !ConfigurationKey.namesServer(entry.key) {
-                warn(entry.line, "\(entry.key) stands in line \(earlier) already; this line wins")
+                warn(entry.line, "\(entry.key) is already set on line \(earlier); this line overrides it")
             }
             lineOfKey[entry.key] = entry.line
             take(entry)
@@ -118,7 +118,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         }
         judgeDeferred(forcesAdminPort: forcesAdminPort)
         if !problems.isEmpty { throw ConfigurationError(problems: problems) }
-        // Equal files are equal wherever their keys stood.
+        // Line numbers must not affect `Equatable`.
         lineOfKey = [:]
     }
 
@@ -139,27 +139,29 @@ package struct ConfigurationFile: Equatable, Sendable {
                 let text = "\(entry.key)=\(entry.value) \(setting.message)"
                 unsupported.append(ConfigurationNote(file: name, line: entry.line, text: text))
             case .policy: takePolicy(entry)
-            default: refuse(entry.line, "\(entry.key) does not belong here: write it into \(file)")
+            default:
+                refuse(entry.line, "\(entry.key) is not allowed in the dynamic configuration file: move it to \(file)")
             }
         }
-        if servers.isEmpty, problems.isEmpty { refuse(0, "it names no servers: write server.N lines into it") }
+        if servers.isEmpty, problems.isEmpty { refuse(0, "the file lists no servers: add server.N lines") }
         if !problems.isEmpty { throw ConfigurationError(problems: problems) }
     }
 
-    /// Whether clients are served without TLS: not where only an encrypted port was asked for.
+    /// Whether a plain client port is opened. It is not if only a TLS port is configured.
     ///
-    /// - Parameter isNamed: whether such a port was asked for elsewhere.
-    /// - Throws: if that leaves no port.
+    /// - Parameter isNamed: whether the command line or the `server.N` line asks for a plain port.
+    /// - Throws: if the server would have no client port at all.
     package func hasPlainPort(isNamed: Bool) throws(ConfigurationError) -> Bool {
         guard securePortLine > 0 || server.security.securePort != nil, clientPortLine == 0, !isNamed else {
             return true
         }
         if server.security.securePort != nil { return false }
-        let text = "secureClientPort needs a key: name ssl.keyStore.location or aviary.tlsDirectory"
+        let text = "secureClientPort needs a key store: set ssl.keyStore.location or aviary.tlsDirectory"
         throw ConfigurationError(problems: [ConfigurationNote(file: file, line: securePortLine, text: text)])
     }
 
-    /// What ZooKeeper's own files may say, a property may not.
+    /// Applies a system property. Keys that ZooKeeper reads only from its configuration file are ignored with a
+    /// warning.
     private mutating func take(_ property: SystemProperty) {
         source = property.source
         switch ConfigurationKey(property.name) {
@@ -167,14 +169,20 @@ package struct ConfigurationFile: Equatable, Sendable {
             .connectionCount, .listenBacklog, .quotaEnforcement, .audit, .deferred, .ignored, .unsupported:
             take(PropertiesText.Entry(line: 0, key: property.name, value: property.value))
         default:
-            warn(0, "\(property.name) is no system property that ZooKeeper reads, and ignored: write it into the file")
+            warn(
+                0,
+                """
+                \(property.name) is ignored: ZooKeeper does not read it as a system property; set it in the \
+                configuration file
+                """)
         }
     }
 
     private mutating func take(_ entry: PropertiesText.Entry) {
         let key = ConfigurationKey(entry.key)
         entries[ConfigurationKey.name(of: entry.key)] = .init(value: entry.value, file: source, line: entry.line)
-        // A blank may stand for the sign, as in Java; but a line of prose is a comment that lacks its mark.
+        // As in Java, whitespace may replace `=`. But a line with an unknown key and no `=` is probably a comment
+        // without its `#`.
         var isSlip = !entry.hasSeparator && entry.value.isEmpty
         if !entry.hasSeparator, case .unknown = key { isSlip = true }
         guard !isSlip, !entry.key.isEmpty else {
@@ -187,7 +195,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         if entry.key == "syncLimit", let ticks = Int(entry.value) { server.syncLimit = ticks }
         switch key {
         case .dataDirectory: dataDirectory = text(entry, "the directory for the store, for example /var/lib/aviary")
-        case .logDirectory: logDirectory = text(entry, "the directory for the log")
+        case .logDirectory: logDirectory = text(entry, "the directory for the transaction log")
         case .directoryCreation: createsDirectories = flag(entry)
         case .clientPort:
             number(entry, 0...65_535, "a port", into: \.clientPort)
@@ -197,7 +205,8 @@ package struct ConfigurationFile: Equatable, Sendable {
             server.clientAddress = hostWithoutBrackets(address)
             clientAddressLine = entry.line
         case .listenBacklog: number(entry, -1...65_535, "a number of connections", into: \.listenBacklog)
-        case .tickTime: number(entry, 1...3_600_000, "milliseconds, for example 2000", into: \.tickTimeMilliseconds)
+        case .tickTime:
+            number(entry, 1...3_600_000, "a number of milliseconds, for example 2000", into: \.tickTimeMilliseconds)
         case .sessionTimeoutMin: timeout(entry, into: \.sessionTimeoutMillisecondsMin)
         case .sessionTimeoutMax: timeout(entry, into: \.sessionTimeoutMillisecondsMax)
         case .connectionsPerAddress:
@@ -211,7 +220,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         case .commandsPerCheckpoint:
             commandsPerCheckpointMax = integer(entry, 2...1_000_000_000, "a number of commands")
         case .peerSecretFile:
-            peerSecretFile = text(entry, "the file with the secret that the servers share")
+            peerSecretFile = text(entry, "the path of the peer secret file")
             peerSecretLine = entry.line
         case .peerWildcard: listensForPeersEverywhere = flag(entry)
         case .peerLogMegabytes:
@@ -220,10 +229,10 @@ package struct ConfigurationFile: Equatable, Sendable {
             snapshotMegabytes = integer(entry, 1...1_048_576, "a number of megabytes, by default 256")
         case .storeGigabytes:
             storeGigabytes = integer(entry, 1...65_536, "a number of gigabytes, by default 1024")
-        case .archiveDirectory: archiveDirectory = text(entry, "the directory for what the log held")
+        case .archiveDirectory: archiveDirectory = text(entry, "the directory for archived transaction log segments")
         case .linearizableReads: server.readsAreLinearizable = flag(entry)
         case .clientLoops: number(entry, 0...64, "a number of event loops", into: \.clientLoopCount)
-        case .groupWait: groupWaitMicroseconds = integer(entry, 0...5_000_000, "microseconds")
+        case .groupWait: groupWaitMicroseconds = integer(entry, 0...5_000_000, "a number of microseconds")
         case .audit: server.isAudited = flag(entry)
         case .reconfiguration: server.isReconfigurable = flag(entry)
         case .standalone: server.voterCountMin = flag(entry) ? 2 : 1
@@ -237,7 +246,8 @@ package struct ConfigurationFile: Equatable, Sendable {
         case .unknown:
             warn(
                 entry.line,
-                "\(entry.key) is not known and ignored; known keys: \(ConfigurationKey.names.joined(separator: ", "))")
+                "\(entry.key) is not known, so it is ignored; known keys: \(ConfigurationKey.names.joined(separator: ", "))"
+            )
         }
     }
 
@@ -245,17 +255,18 @@ package struct ConfigurationFile: Equatable, Sendable {
 
     private mutating func text(_ entry: PropertiesText.Entry, _ meaning: String) -> String? {
         if !entry.value.isEmpty { return entry.value }
-        refuse(entry.line, "\(entry.key) has no value; write \(entry.key)= and \(meaning)")
+        refuse(entry.line, "\(entry.key) has no value; set it to \(meaning)")
         return nil
     }
 
-    /// ZooKeeper takes whatever is not `true` for false, and files that it starts with are to start here; but a slip may switch
-    /// something off that somebody relies on.
+    /// As in ZooKeeper, any value other than `true` is false, so that its files stay valid here. The warning catches a
+    /// typo that would silently disable a feature.
     private mutating func flag(_ entry: PropertiesText.Entry) -> Bool {
         let value = entry.value.lowercased()
         if value != "true", value != "false" {
             warn(
-                entry.line, "\(entry.key)=\(entry.value) is neither true nor false, and taken for false as in ZooKeeper"
+                entry.line,
+                "\(entry.key)=\(entry.value) is neither true nor false; it is treated as false, as in ZooKeeper"
             )
         }
         return value == "true"
@@ -269,7 +280,10 @@ package struct ConfigurationFile: Equatable, Sendable {
         if let value, range.contains(value) { return value }
         refuse(
             entry.line,
-            "\(entry.key)=\(entry.value) is not \(meaning); write a number from \(range.lowerBound) to \(range.upperBound)"
+            """
+            \(entry.key)=\(entry.value) is invalid: expected \(meaning); use a value from \(range.lowerBound) \
+            to \(range.upperBound)
+            """
         )
         return nil
     }
@@ -282,13 +296,13 @@ package struct ConfigurationFile: Equatable, Sendable {
         server[keyPath: field] = value
     }
 
-    /// -1 stands for the default, as in ZooKeeper.
+    /// -1 selects the default, as in ZooKeeper.
     private mutating func timeout(
         _ entry: PropertiesText.Entry, into field: WritableKeyPath<ServerConfiguration, Int?>
     ) {
-        guard let value = integer(entry, -1...86_400_000, "milliseconds"), value != 0 else {
+        guard let value = integer(entry, -1...86_400_000, "a number of milliseconds"), value != 0 else {
             if entry.value == "0" {
-                refuse(entry.line, "\(entry.key)=0 would end every session at once; remove the line")
+                refuse(entry.line, "\(entry.key)=0 would expire every session immediately; remove the line")
             }
             return
         }
@@ -296,12 +310,13 @@ package struct ConfigurationFile: Equatable, Sendable {
     }
 
     private mutating func takeConnectionCount(_ entry: PropertiesText.Entry) {
-        guard let value = integer(entry, 0...Limits.connectionCountMax, "a number of connections, 0 for the most")
+        guard let value = integer(entry, 0...Limits.connectionCountMax, "a number of connections, 0 for the maximum")
         else { return }
         server.connectionCountMax = value == 0 ? Limits.connectionCountMax : value
     }
 
-    /// Replies have no limit, and most who ask for more have long lists of children in mind.
+    /// A value above the maximum is only a warning: operators usually raise it for long child lists, and responses have
+    /// no limit here.
     private mutating func takeFrameByteCount(_ entry: PropertiesText.Entry) {
         let range = ServerConfiguration.frameByteCountRange
         guard let value = integer(entry, range.lowerBound...Int(Int32.max), "a number of bytes, by default 1048575")
@@ -309,14 +324,17 @@ package struct ConfigurationFile: Equatable, Sendable {
         if value > range.upperBound {
             warn(
                 entry.line,
-                "\(entry.key)=\(entry.value): a request may have \(range.upperBound) bytes at most; replies have no limit"
+                """
+                \(entry.key)=\(entry.value) exceeds the maximum: requests are limited to \(range.upperBound) \
+                bytes; responses have no limit
+                """
             )
         }
         server.frameByteCountMax = min(value, range.upperBound)
     }
 
     private mutating func takeWords(_ entry: PropertiesText.Entry) {
-        // ZooKeeper's own tools need it.
+        // `srvr` is always enabled, because ZooKeeper's own tools need it.
         var words = [FourLetterWord.srvr]
         for part in entry.value.split(separator: ",") {
             let name = part.filter { !$0.isWhitespace }
@@ -325,11 +343,11 @@ package struct ConfigurationFile: Equatable, Sendable {
             } else if let word = FourLetterWord(rawValue: name) {
                 words.append(word)
             } else if FourLetterWord.unsupported.contains(name) {
-                warn(entry.line, "the four-letter word \(name) is not answered by this server")
+                warn(entry.line, "the four-letter word \(name) is not supported")
             } else if !name.isEmpty {
                 warn(
                     entry.line,
-                    "\(entry.key): \(name) is no four-letter word, and ignored; there are "
+                    "\(entry.key): ignoring unknown four-letter word \(name); valid words are "
                         + FourLetterWord.allCases.map(\.rawValue).joined(separator: ", ") + ", and * for all of them")
             }
         }
@@ -353,12 +371,12 @@ package struct ConfigurationFile: Equatable, Sendable {
         }
     }
 
-    // MARK: Values together
+    // MARK: Settings that depend on each other
 
     private mutating func judgeDeferred(forcesAdminPort: Bool) {
         let values = SettingValues(exchange(&entries, with: [:]))
-        var judge = SecurityJudge(values)
-        server.security = judge.judge()
+        var parser = SecurityJudge(values)
+        server.security = parser.parse()
         if server.security.auditPath != nil { server.isAudited = true }
         server.administration = HTTPJudge(values: values).adminPort(isForced: forcesAdminPort)
         server.metrics = HTTPJudge(values: values).metricsPorts()
@@ -375,7 +393,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         securePortLine = lineOfKey["secureClientPort"] ?? 0
         if let line = lineOfKey["dynamicConfigFile"], let server = servers.first {
             refuse(
-                line, "dynamicConfigFile names the file for the servers, and \(server.name) stands here: write it there"
+                line, "\(server.name) is not allowed here while dynamicConfigFile is set: move it to that file"
             )
         }
         let lowest = server.sessionTimeoutMillisecondsMin ?? 2 * server.tickTimeMilliseconds
@@ -384,7 +402,7 @@ package struct ConfigurationFile: Equatable, Sendable {
             let line = max(lineOfKey["minSessionTimeout"] ?? 0, lineOfKey["maxSessionTimeout"] ?? 0)
             refuse(
                 line,
-                "minSessionTimeout (\(lowest) ms) is above maxSessionTimeout (\(highest) ms); without a line of their own "
+                "minSessionTimeout (\(lowest) ms) is greater than maxSessionTimeout (\(highest) ms); by default "
                     + "they are 2 and 20 times tickTime")
         }
     }
@@ -398,7 +416,7 @@ package struct ConfigurationFile: Equatable, Sendable {
     }
 }
 
-/// A configuration that cannot be served with; holds everything that is wrong, not only what is wrong first.
+/// An invalid configuration, with all of its errors.
 package struct ConfigurationError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Never empty; in the order of the file.
     package var problems: [ConfigurationNote]
@@ -408,10 +426,10 @@ package struct ConfigurationError: Error, Equatable, Sendable, CustomStringConve
     package var description: String { problems.map(\.description).joined(separator: "\n") }
 }
 
-/// Something about one line of a configuration file: where, what, and what to do.
+/// A warning or an error about one line of a configuration file.
 package struct ConfigurationNote: Equatable, Sendable, CustomStringConvertible {
     package var file: String
-    /// From 1; 0 when the note is about the file as a whole.
+    /// Starts at 1; 0 if the note is about the whole file.
     package var line: Int
     package var text: String
 

@@ -83,7 +83,7 @@ enum ConfigurationKey: Sendable {
     /// Without the prefix of a system property.
     static func name(of key: String) -> String { String(key.trimmingPrefix("zookeeper.")) }
 
-    /// The keys that are read, sorted: for messages. Those of TLS are summarized.
+    /// The sorted names of all supported keys, for messages. The TLS keys are abbreviated to `ssl.*`.
     static var names: [String] {
         let policy = [
             ClusterPolicy.groupPrefix + "*", ClusterPolicy.leadersKey, ClusterPolicy.neverLeadKey,

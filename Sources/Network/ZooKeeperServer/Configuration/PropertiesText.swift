@@ -1,26 +1,27 @@
 /// The format of `java.util.Properties`, in which ZooKeeper's configuration files are written.
 ///
-/// A line is `key = value` or `key: value`; `#` and `!` begin a comment; a backslash at the end of a line joins the next
-/// one to it; `\t`, `\n`, `\r`, `\f` and `\uXXXX` are escapes, and a backslash before any other character stands for that
-/// character. Java takes `key value` as well; here such a line is told apart, because a comment may look like it.
+/// A line is `key = value` or `key: value`. `#` and `!` start a comment. A backslash at the end of a line continues it
+/// on the next. `\t`, `\n`, `\r`, `\f` and `\uXXXX` are escapes, and a backslash before any other character yields that
+/// character. Java also accepts `key value`. Such entries are flagged, because a comment that lacks its `#` looks the
+/// same.
 struct PropertiesText {
     struct Entry: Equatable {
         /// The line on which the entry begins, from 1.
         var line: Int
         var key: String
         var value: String
-        /// Whether `=` or `:` stood between them.
+        /// Whether `=` or `:` separated the key from the value.
         var hasSeparator = true
     }
 
-    /// In the order of the file; a key may stand there twice.
+    /// In file order; a key may appear twice.
     private(set) var entries: [Entry] = []
 
     init(parsing text: String) {
         var pending = ""
         var firstLine = 0
         var lineNumber = 0
-        // Others that Unicode knows are none here: in a comment of another encoding they are letters.
+        // Unicode's other line breaks do not end a line: in a comment with another encoding, those bytes are letters.
         let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r" || $0 == "\r\n" }
         for rawLine in lines {
             lineNumber += 1
@@ -32,7 +33,7 @@ struct PropertiesText {
             let trailingBackslashes = line.reversed().prefix(while: { $0 == "\\" }).count
             if trailingBackslashes % 2 == 1 {
                 pending += line.dropLast()
-                // Keeps the entry open even if nothing stands before the backslash.
+                // Keeps the entry open even if nothing precedes the backslash.
                 if pending.isEmpty { pending = " " }
                 continue
             }
@@ -42,8 +43,8 @@ struct PropertiesText {
         if !pending.isEmpty { add(pending, line: firstLine) }
     }
 
-    /// The characters of a file as editors save it: UTF-8 or UTF-16 with a mark at the beginning, or without one UTF-8; what
-    /// is none of these is read as Java reads it, a character a byte.
+    /// Decodes a file. A byte order mark selects UTF-8 or UTF-16, and the default is UTF-8. A file that is not valid
+    /// UTF-8 is read as ISO 8859-1, as in Java.
     static func characters(of bytes: [UInt8]) -> String {
         if bytes.starts(with: [0xEF, 0xBB, 0xBF]) { return String(decoding: bytes.dropFirst(3), as: UTF8.self) }
         let isBigEndian = bytes.starts(with: [0xFE, 0xFF])
@@ -72,7 +73,7 @@ struct PropertiesText {
         entries.append(Entry(line: line, key: key, value: value, hasSeparator: hasSeparator))
     }
 
-    /// Reads characters, escapes resolved, up to one that ends the run and is not escaped.
+    /// Reads up to the first unescaped character for which `ends` is true, and resolves escapes.
     private static func take(_ rest: inout Substring, until ends: (Character) -> Bool) -> String {
         var result = ""
         while let character = rest.first {

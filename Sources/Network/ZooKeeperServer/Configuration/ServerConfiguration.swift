@@ -1,37 +1,37 @@
 import CoreTypes
 internal import TLS
 
-/// How clients are served.
+/// The settings for serving clients.
 package struct ServerConfiguration: Sendable, Equatable {
-    /// The address to listen on. The default reaches this machine only: whoever opens it to a network does so knowingly.
+    /// The address to listen on. The default is loopback, so exposing the server to a network is an explicit choice.
     package var clientAddress = "127.0.0.1"
-    /// 0 takes a free one.
+    /// 0 picks a free port.
     package var clientPort = 2181
-    /// False where only `SecuritySettings.securePort` is listened on.
+    /// False if the server listens only on `SecuritySettings.securePort`.
     package var hasPlainPort = true
     package var security = SecuritySettings()
     /// Connections that may wait to be accepted.
     package var listenBacklog = 1_024
-    /// The unit from which the bounds of session timeouts follow.
+    /// The unit of the default session timeout bounds.
     package var tickTimeMilliseconds = 3_000
     /// Nil: two ticks.
     package var sessionTimeoutMillisecondsMin: Int?
     /// Nil: twenty ticks.
     package var sessionTimeoutMillisecondsMax: Int?
-    /// Connections of one client address; 0 does not limit them.
+    /// The maximum number of connections from one client address; 0 means no limit.
     package var connectionsPerAddressMax = Limits.connectionsPerAddressDefault
-    /// Connections of all clients.
+    /// The maximum number of client connections in total.
     package var connectionCountMax = Limits.connectionCountMax
-    /// Bytes of one request.
+    /// The maximum size of a request.
     package var frameByteCountMax = Limits.frameByteCountDefault
-    /// Requests of all connections together that may be outstanding before a connection that has some is no longer
-    /// read from; nil leaves it to each connection's own limit and to the engine.
+    /// With this many outstanding requests in total, the server stops reading from connections that have any. If nil,
+    /// only the per-connection limit and the engine's backpressure apply.
     package var outstandingRequestCountMax: Int?
-    /// Requests of one connection that may be outstanding before it is no longer read from.
+    /// With this many outstanding requests on a connection, the server stops reading from it.
     package var outstandingRequestsPerConnectionMax = Limits.outstandingRequestsPerConnectionMax
-    /// Bytes of replies that a client may leave unread before it is cut off.
+    /// The maximum number of bytes that a client may leave unread before the server drops its connection.
     package var unreadReplyByteCountMax = Limits.unreadReplyByteCountMax
-    /// Event loops for the clients' sockets, beside the engine's.
+    /// The number of event loops for client sockets, in addition to the engine's.
     package var clientLoopCount = ClientLoops.usualCount
     /// Watches that one connection may hold.
     package var watchesPerConnectionMax = Limits.watchesPerConnectionMax
@@ -46,27 +46,28 @@ package struct ServerConfiguration: Sendable, Equatable {
     /// `initLimit` and `syncLimit`, in ticks. They are only shown by `conf`.
     package var initLimit = 10
     package var syncLimit = 5
-    /// N of `server.N`; 0 alone. Shown by `conf`.
+    /// The N of this server's `server.N` line; 0 if it is standalone. Shown by `conf`.
     package var serverNumber = 0
-    /// Where probes, monitoring and browsers are answered over HTTP; nil: nowhere.
+    /// The admin port, for probes, monitoring and browsers; nil if it is disabled.
     package var administration: HTTPPlace?
     /// Ports that serve only `/metrics`.
     package var metrics: [HTTPPlace] = []
 
-    /// Whether the administration gives snapshots to those to whom the root's access list gives everything.
+    /// `admin.snapshot.enabled`: whether the admin port serves snapshots to clients that have all permissions on the
+    /// root.
     package var givesSnapshots = true
-    /// Whether a read sees everything that was acknowledged anywhere before; a session may say otherwise.
+    /// Whether reads see every previously acknowledged write by default. A session can override this.
     package var readsAreLinearizable = false
     /// `readonlymode.enabled`: whether a server without a quorum serves read-only clients.
     package var allowsReadOnlyMode = false
     /// Whether `reconfig` is answered.
     package var isReconfigurable = false
-    /// How many voters `reconfig` must leave.
+    /// The minimum number of voters after a `reconfig`.
     package var voterCountMin = 2
-    /// Whether the log says who changed what.
+    /// Whether the audit log is enabled.
     package var isAudited = false
 
-    /// What `envi` shows beside the version: the machine and the process, as the program that starts the server knows
+    /// The host and process details that `envi` shows after the version. The program that starts the server supplies
     /// them.
     package var environment: [EnvironmentEntry] = []
 
@@ -81,7 +82,7 @@ package struct ServerConfiguration: Sendable, Equatable {
         }
     }
 
-    /// What `frameByteCountMax` may be.
+    /// The valid range of `frameByteCountMax`.
     package static let frameByteCountRange = 1_024...Limits.frameByteCountCeiling
 
     package init() {}
@@ -93,12 +94,13 @@ package struct ServerConfiguration: Sendable, Equatable {
             + (security.securePort.map { [(security.secureAddress ?? clientAddress, $0, true)] } ?? [])
     }
 
-    /// Whether a client that proves nothing is served. If not, "anyone" of an access list is not whoever asks over HTTP.
+    /// Whether unauthenticated clients are served. If not, `world:anyone` in an ACL does not cover HTTP requests
+    /// either.
     var servesAnybody: Bool {
         !security.requiresLogin && (hasPlainPort || security.clientTLS?.clientCertificate != .need)
     }
 
-    /// What clients may ask for, and the server grants, as a session's timeout.
+    /// The range of session timeouts that the server grants.
     package var sessionTimeoutMilliseconds: ClosedRange<Int> {
         let lowest = sessionTimeoutMillisecondsMin ?? 2 * tickTimeMilliseconds
         return lowest...max(lowest, sessionTimeoutMillisecondsMax ?? 20 * tickTimeMilliseconds)

@@ -60,8 +60,8 @@ final class SettingValues {
     func flag(_ key: String, default usual: Bool = false) -> Bool {
         guard let value = text(key)?.lowercased() else { return usual && entries[key] == nil }
         if value != "true", value != "false" {
-            if key.hasPrefix("aviary.") { refuse(key, "is true or false, not \(value)") }
-            warn(key, "is neither true nor false, and taken for false as in ZooKeeper")
+            if key.hasPrefix("aviary.") { refuse(key, "must be true or false, not \(value)") }
+            warn(key, "is neither true nor false; it is treated as false, as in ZooKeeper")
         }
         return value == "true"
     }
@@ -70,7 +70,7 @@ final class SettingValues {
         guard let word = text(key) else { return nil }
         let number = word.lowercased().hasPrefix("0x") ? Int(word.dropFirst(2), radix: 16) : Int(word)
         if let number, range.contains(number) { return number }
-        refuse(key, "is a number from \(range.lowerBound) to \(range.upperBound), not \(word)")
+        refuse(key, "must be a number from \(range.lowerBound) to \(range.upperBound), not \(word)")
         return nil
     }
 
@@ -79,7 +79,7 @@ final class SettingValues {
             return nil
         }
         let others = words.filter { !known.contains($0) }
-        if !others.isEmpty { warn(key, "names what is not served, and left out: \(others.joined(separator: ", "))") }
+        if !others.isEmpty { warn(key, "has unsupported values, which are ignored: \(others.joined(separator: ", "))") }
         return words.filter(known.contains)
     }
 

@@ -1,8 +1,8 @@
-/// A setting that ZooKeeper takes from the Java machine, given as `-Dname=value`.
+/// A setting that ZooKeeper reads from the JVM, given as `-Dname=value`.
 package struct SystemProperty: Equatable, Sendable {
     package var name: String
     package var value: String
-    /// Where it was given, for messages: `-D` or a variable.
+    /// The property's origin, for messages: `-D` or an environment variable.
     package var source: String
 
     /// Without `=` the value is empty, as in Java.
@@ -13,12 +13,12 @@ package struct SystemProperty: Equatable, Sendable {
         self.source = source
     }
 
-    /// Those among the flags of a Java machine, which a variable holds as a shell would write them.
+    /// Extracts the `-D` options from JVM flags that use shell quoting.
     package static func all(in flags: String, source: String) -> [SystemProperty] {
         words(of: flags).filter { $0.hasPrefix("-D") }.map { SystemProperty(String($0.dropFirst(2)), source: source) }
     }
 
-    /// Whether it is one of ZooKeeper's, and about something else than its log messages.
+    /// Whether this is a ZooKeeper server property, other than those for logging and JMX.
     var isOfServer: Bool {
         let others = [
             "zookeeper.log.", "zookeeper.root.", "zookeeper.console.", "zookeeper.tracelog.", "zookeeper.jmx.",

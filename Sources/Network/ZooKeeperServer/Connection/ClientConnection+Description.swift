@@ -7,7 +7,7 @@ import ZooKeeperWire
 extension ClientConnection {
     /// `/address:port[interest](queued=,recved=,sent=)`
     var shortDescription: String {
-        // 1: it is read from; 0: it is held back.
+        // 1: the server reads from the connection; 0: reading is paused.
         "/\(endpoint)[\(isReadHeld ? 0 : 1)](queued=\(machine.outstandingCount),recved=\(statistics.received),"
             + "sent=\(statistics.sent))"
     }
@@ -35,7 +35,7 @@ extension ClientConnection {
 }
 
 extension ClientConnection {
-    /// What the admin server's commands say of it.
+    /// The connection's JSON members for the admin commands.
     func members(isLong: Bool, now: Int64) -> ZooKeeperServer.Members {
         var members: ZooKeeperServer.Members = [
             ("remote_socket_address", .text("\(endpoint)")), ("interest_ops", .signed(isReadHeld ? 0 : 1)),

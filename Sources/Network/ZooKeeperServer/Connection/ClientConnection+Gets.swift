@@ -3,11 +3,13 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// The most frequent request takes the shortest way: gets that follow one another share the tree's lock and the counting.
+/// The fast path for `getData`, the most frequent request. Consecutive requests share one tree lock and one statistics
+/// update.
 extension ClientConnection {
-    /// Answers the frames at the beginning as `take(frame:)` would, as long as they are gets that need not wait and set no watch.
+    /// Answers the leading frames as `take(frame:)` would, while they are `getData` requests that need not wait and set
+    /// no watch.
     ///
-    /// - Returns: how many bytes were used up.
+    /// - Returns: the number of bytes consumed.
     @inline(__always)
     func answerGets(in bytes: RawSpan) -> Int {
         let codeOffset = FrameLength.byteCount + 4
@@ -35,15 +37,15 @@ extension ClientConnection {
 private struct GetRun {
     let zxid: Int64
     let frameByteCountMax: Int
-    /// Of the next frame.
+    /// The offset of the next frame.
     var offset = 0
     var count: UInt64 = 0
-    /// Of the last one.
+    /// The xid of the last answered request.
     var xid: Int32 = 0
-    /// Of all answers, without their headers.
+    /// The total size of the replies, without their headers.
     var answerByteCount = 0
 
-    /// - Returns: false if the frame is left to the usual way; then nothing was added.
+    /// - Returns: false if the frame needs the general path. The output is then unchanged.
     @inline(__always)
     mutating func answerNext(
         of bytes: RawSpan, from tree: inout ZnodeTree, identities: RawSpan, into output: ByteBuilder

@@ -6,9 +6,9 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// From bytes to requests.
+/// Decodes the input into requests.
 extension ClientConnection {
-    /// True while no more requests may be taken: reading stops, and the client's own kernel holds it back.
+    /// Whether the connection must not take more requests. Reading then pauses, and TCP flow control slows the client.
     var mustWait: Bool {
         switch machine.phase {
         case .awaitingConnect: return false
@@ -22,39 +22,39 @@ extension ClientConnection {
             || isBehindInReading
     }
 
-    /// True while the client leaves replies unread: it may not ask for more.
+    /// Whether the client has too many unread replies to send more requests.
     private var isBehindInReading: Bool {
         (directWrite.map { !$0.isEmpty } ?? mayChannelHoldOutput) && context?.channel.isWritable == false
     }
 
-    /// With so much to be sent no request is answered: a client may ask for a gigabyte with a few bytes. What it asked waits
-    /// until it has taken what it has. It is more than the channel takes before it says that it is behind: so it will say, too,
-    /// when it no longer is.
+    /// With this much pending output, the connection answers no more requests until the client has read it: a few bytes
+    /// of requests can ask for a gigabyte. The value exceeds the channel's high water mark, so a writability event is
+    /// certain to resume the connection.
     static let outputByteCountPause = 2 << 20
-    /// With more unread than the high one a client is behind, until it has less than the low one.
+    /// A client is a slow reader from when its unread bytes exceed the high mark until they fall below the low mark.
     static let unreadMarks = ChannelOptions.Types.WriteBufferWaterMark(low: 256 << 10, high: 1 << 20)
-    /// Reads that may wait for writes before them: once those are done all of them are answered at once, since the engine
-    /// does not wait with what comes behind.
+    /// The limits on reads that wait for earlier writes. When those writes complete, all waiting reads are answered at
+    /// once, because the engine does not delay later commands for them.
     private static let keptCountPause = 64
     private static let keptByteCountPause = 4 << 20
 
-    /// Reads on, if that was held back and need be no longer.
+    /// Resumes reading if it was paused and may continue.
     func resumeReading() {
         guard isReadHeld, !mustWait else { return }
         isReadHeld = false
         context?.read()
     }
 
-    /// Takes the requests that waited unread.
+    /// Processes the requests that are buffered in `unread`.
     func consumeUnread() {
         lifecycle.handle(.inputResumed)
-        // Taken out, so that nothing that happens on the way sees a buffer in use.
+        // Moved out of the property, so that re-entrant calls do not see a buffer that is in use.
         var bytes = unread
         unread = ByteBuffer()
         consume(&bytes)
         if bytes.readableBytes > 0, machine.phase != .closed {
             if bytes.capacity > 1 << 20, bytes.readableBytes < 1 << 16 {
-                // The rest of a large request does not keep its memory.
+                // Do not keep a large request's buffer for a small remainder.
                 bytes = ByteBuffer(bytes: bytes.readableBytesView)
             } else if bytes.readerIndex > 1 << 16 {
                 bytes.discardReadBytes()
@@ -66,14 +66,14 @@ extension ClientConnection {
         resumeReading()
     }
 
-    /// Takes every whole frame that may be taken, and leaves the rest.
+    /// Processes every complete frame that may be processed now, and leaves the rest in the buffer.
     func consume(_ buffer: inout ByteBuffer) {
         let consumed = buffer.withUnsafeReadableBytes { bytes in takeFrames(RawSpan(_unsafeBytes: bytes)) }
         buffer.moveReaderIndex(forwardBy: consumed)
         if isFinished { server.mark(self) }
     }
 
-    /// - Returns: how many bytes were used up; all of them if the connection is ending.
+    /// - Returns: the number of bytes consumed; all of them if the connection is closing.
     private func takeFrames(_ bytes: RawSpan) -> Int {
         var offset = 0
         var hasTaken = false
@@ -85,9 +85,9 @@ extension ClientConnection {
             case .answered: return bytes.byteCount
             }
         }
-        // Nothing is written meanwhile.
+        // This cannot change during the loop, which writes nothing to the channel.
         let isBehind = isBehindInReading
-        // All of these requests came before this moment.
+        // One lease check covers all of these requests, because they all arrived before it.
         if readsAreLinearizable { machine.readsAreLinearizable = !engine.isFreshByLease() }
         while bytes.byteCount - offset >= FrameLength.byteCount {
             switch machine.phase {
@@ -132,7 +132,7 @@ extension ClientConnection {
         return offset
     }
 
-    /// Whoever has no session yet, or lacks a login that is required, gets no memory.
+    /// The frame size limit. It is small until the client has a session and has authenticated, if that is required.
     private var frameByteCountMax: Int {
         let most = server.configuration.frameByteCountMax
         if machine.phase == .awaitingConnect { return min(most, Limits.firstFrameByteCountMax) }
@@ -148,17 +148,20 @@ extension ClientConnection {
 
     private func refuse(length: Int32) {
         let most = server.configuration.frameByteCountMax
-        if length < 0 { return cutOff("a frame of negative length \(length)") }
+        if length < 0 { return cutOff("invalid frame length \(length)") }
         cutOff(
             length > most
-                ? "a frame of \(length) bytes, more than jute.maxbuffer (\(most)) allows"
-                : "a first frame of \(length) bytes, more than any client has to say before it has a session and is logged in"
+                ? "a request of \(length) bytes exceeds jute.maxbuffer (\(most))"
+                : """
+                a frame of \(length) bytes exceeds the limit for a client that has no session or has not \
+                authenticated
+                """
         )
     }
 
-    /// A frame has begun and is not whole: what all of them may take is bounded.
+    /// Accounts for a large frame that has partly arrived. The total over all connections is limited.
     ///
-    /// - Returns: false if the connection ends instead.
+    /// - Returns: false if the connection was dropped instead.
     private func expect(frameOf byteCount: Int) -> Bool {
         guard byteCount > Limits.largeFrameByteCountMin, expectedByteCount == 0 else { return true }
         // A large read stays in memory while it waits for earlier writes or for the leader.
@@ -166,7 +169,10 @@ extension ClientConnection {
         let others = server.expectedByteCount + engine.waitingByteCount + keptByteCount
         guard others + byteCount <= Limits.largeFramesByteCountMax else {
             cutOff(
-                "a request of \(byteCount) bytes while \(others) bytes of others are under way, and all may have \(Limits.largeFramesByteCountMax)"
+                """
+                too many large requests: \(byteCount) bytes in addition to \(others) bytes in flight exceed the \
+                limit of \(Limits.largeFramesByteCountMax)
+                """
             )
             return false
         }
@@ -175,7 +181,7 @@ extension ClientConnection {
         return true
     }
 
-    /// No large frame is under way any more.
+    /// Releases the bytes that were reserved for a large frame.
     func expectNothing() {
         server.expectedByteCount -= expectedByteCount
         expectedByteCount = 0
@@ -188,7 +194,7 @@ extension ClientConnection {
         if machine.phase == .awaitingConnect { return connect(frame) }
         var reader = JuteReader(frame)
         guard let header = try? RequestHeader(from: &reader) else {
-            return cutOff("a frame of \(frame.byteCount) bytes, too short for a request")
+            return cutOff("a frame of \(frame.byteCount) bytes is too short for a request header")
         }
         take(header, body: frame.extracting(RequestHeader.byteCount..<frame.byteCount))
     }
@@ -233,7 +239,7 @@ extension ClientConnection {
         } catch {
             if let suppressed = server.reconfigNote.admit(at: server.now) {
                 server.logger.warning(
-                    "reconfig is refused: \(error.reason)",
+                    "reconfig refused: \(error.reason)",
                     metadata: ["client": "\(endpoint)", "suppressed": "\(suppressed)"])
             }
             if case .fail(let code) = machine.submitRefused(with: error.code) {
@@ -267,16 +273,16 @@ extension ClientConnection {
     private func connect(_ frame: RawSpan) {
         var reader = JuteReader(frame)
         guard let request = try? ConnectRequest(from: &reader) else {
-            return cutOff("a first frame of \(frame.byteCount) bytes that is no connect request")
+            return cutOff("the first frame (\(frame.byteCount) bytes) is not a connect request")
         }
         server.statistics.connectRequests += 1
         if login.isRequired, !server.doorkeeper.admit(self) { return }
-        // Alone there is nobody who could know more.
+        // A standalone server's reads are always linearizable.
         readsAreLinearizable = server.configuration.readsAreLinearizable && engine.isClustered
         connect(request)
     }
 
-    /// Judges the first frame; again when this replica may have applied what the client has seen.
+    /// Handles the connect request. It is called again for a held client once the replica has caught up.
     func connect(_ request: ConnectRequest) {
         var random = SystemRandomNumberGenerator()
         let action = machine.received(
@@ -294,7 +300,8 @@ extension ClientConnection {
         case .hold:
             server.hold(self, request)
         case .closeBehind:
-            server.sendAway(self, "the client has seen zxid \(request.lastZxidSeen), later than any here")
+            server.sendAway(
+                self, "the client has seen zxid \(request.lastZxidSeen), which is later than this server's last zxid")
         }
     }
 }

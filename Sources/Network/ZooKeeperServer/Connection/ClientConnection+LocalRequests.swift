@@ -4,9 +4,9 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// Requests that are answered from what this replica holds.
+/// Requests that the server answers from its local copy of the tree.
 extension ClientConnection {
-    /// Executes a request whose turn has come, and adds its reply to what leaves with this turn.
+    /// Executes a request that no longer has to wait, and appends its reply to the output.
     func execute(_ operation: OpCode, xid: Int32, body: RawSpan, receivedAt: Int64) {
         if operation == .getData { return getData(xid: xid, body: body, receivedAt: receivedAt) }
         let scratch = server.scratch
@@ -15,7 +15,7 @@ extension ClientConnection {
         reply(operation, xid: xid, with: answer, body: scratch.bytes, receivedAt: receivedAt)
     }
 
-    /// Answered in place, without a copy. Nothing else is added to the output meanwhile.
+    /// Encodes the reply directly into the output, without a copy. Nothing else may append to the output meanwhile.
     private func getData(xid: Int32, body: RawSpan, receivedAt: Int64) {
         let (start, zxid) = (output.count, engine.appliedWireZxid)
         output.append(replyTo: xid, zxid: zxid, error: .ok, bodyByteCount: 0)
@@ -41,7 +41,7 @@ extension ClientConnection {
         case .failed(let error):
             reply(operation, xid: xid, zxid: zxid, error: error, body: RawSpan(), receivedAt: receivedAt)
         case .tooManyWatches:
-            cutOff("more than \(server.configuration.watchesPerConnectionMax) watches")
+            cutOff("the connection exceeded the limit of \(server.configuration.watchesPerConnectionMax) watches")
         }
     }
 
@@ -52,7 +52,7 @@ extension ClientConnection {
             switch operation {
             case .ping: return .body
             case .sasl:
-                // What was kept of it is its answer.
+                // The buffered body of a SASL step is already its reply.
                 bytes.append(body)
                 return .body
             case .getACL: return try getACL(body, into: bytes)
@@ -74,7 +74,7 @@ extension ClientConnection {
         }
     }
 
-    /// Any failure is an answer: bytes that are no request, a refusal of the tree, a fault of the store.
+    /// Maps any failure to an error reply: a malformed request, a refusal by the tree, or a store fault.
     private func failure(_ error: any Error) -> LocalAnswer {
         if let failure = error as? TreeFailure { return .failed(server.code(of: failure)) }
         return .failed(error is JuteError ? .marshallingError : .systemError)
@@ -82,7 +82,7 @@ extension ClientConnection {
 
     // MARK: Znodes
 
-    /// Answers what may be asked alone or in a `multiRead`; nil if it is nothing of that.
+    /// Answers a read that can be sent on its own or inside a `multiRead`; nil for other operations.
     private func read(
         _ operation: OpCode, _ reader: inout JuteReader, setsWatch: Bool, into bytes: ByteBuilder
     ) throws -> LocalAnswer? {
@@ -154,7 +154,7 @@ extension ClientConnection {
         if byteCount == 0 { presentConfig(at: path, in: bytes, dataOffset: start) }
     }
 
-    /// Whether `readData` may do more for a path than ask the tree.
+    /// Whether `readData` may synthesize the reply for this path instead of only reading the tree.
     @inline(__always)
     static func hasAnswerOfItsOwn(_ path: RawSpan) -> Bool {
         path.equals(KeeperFeatures.path) || path.equals(KeeperFeatures.versionPath) || path.equals("/zookeeper/config")
@@ -165,8 +165,8 @@ extension ClientConnection {
         if path.equals("/zookeeper/config") { ConfigZnode(of: engine)?.present(in: bytes, dataOffset: dataOffset) }
     }
 
-    /// What Keeper's clients are told of this server, unless somebody has a znode of his own there. Before all servers know
-    /// Keeper's operations there is nothing to tell.
+    /// The feature flags or API version for ClickHouse Keeper's clients. A real znode at the same path takes
+    /// precedence. Nil until all servers support Keeper's operations.
     private func features(at path: RawSpan) -> [UInt8]? {
         let isOfVersion = path.equals(KeeperFeatures.versionPath)
         guard isOfVersion || path.equals(KeeperFeatures.path), engine.begins(version: CommandVersion.second)
@@ -179,7 +179,7 @@ extension ClientConnection {
 
     private func exists(_ path: RawSpan, setsWatch: Bool, into bytes: ByteBuilder) throws -> LocalAnswer {
         if path.byteCount > Limits.pathByteCountMax || path.contains(0) { return .failed(.badArguments) }
-        // Whoever asks for what is not there may wait for it to come.
+        // `exists` sets its watch on a missing znode too, so that the client learns of its creation.
         let stat = try statIfThere(path)
         if setsWatch, watch(path, .data) == .tooManyWatches { return .tooManyWatches }
         guard let stat else { return .failed(.noNode) }
@@ -233,11 +233,13 @@ extension ClientConnection {
         return .body
     }
 
-    /// Znodes behind which no further list of a request is begun.
+    /// Once a request has visited this many znodes, it may not start another list operation.
     private static let seenZnodeCountMax = 100_000
 
-    /// Each operation has a result of its own, an error included. As in ZooKeeper only data and children may be asked for, and
-    /// no watch is set, whatever they say; Keeper's clients ask for more, and read errors in another form.
+    /// Executes a `multiRead`. Each operation has its own result or error.
+    ///
+    /// As in ZooKeeper, only `getData` and `getChildren` are allowed, and their watch flags are ignored. ClickHouse
+    /// Keeper's clients may use more operations and set watches, and they expect errors in another format.
     private func multiRead(_ body: RawSpan, into bytes: ByteBuilder) throws -> LocalAnswer {
         var reader = JuteReader(body)
         let isKeeper = isOfKeeperClient
@@ -249,7 +251,7 @@ extension ClientConnection {
                 return .failed(.marshallingError)
             }
             let start = bytes.count
-            // A few bytes may ask for gigabytes, or for the whole tree again and again.
+            // A small request could otherwise ask for gigabytes, or scan the whole tree repeatedly.
             guard start <= server.configuration.unreadReplyByteCountMax,
                 server.seenZnodeCount <= Self.seenZnodeCountMax
             else { return .failed(.badArguments) }
@@ -264,7 +266,7 @@ extension ClientConnection {
             switch answer {
             case .body?: break
             case .failed(let code)?:
-                // Lists that were too long, or met something that may not be read, cost something, too.
+                // A list that failed for its size or on an ACL has also used CPU time.
                 if isKeeper, code == .badArguments { return .failed(.badArguments) }
                 let isList = header.operation == .filteredList || header.operation == .filteredListWithData
                 if code == .noAuth, isList { server.seenZnodeCount += Self.seenZnodeCountMax / 100 }
@@ -292,7 +294,7 @@ extension ClientConnection {
         return .body
     }
 
-    /// The connection's identities; of a digest only the user's name.
+    /// Lists the connection's identities. A digest identity shows only the user name.
     private func whoAmI(into bytes: ByteBuilder) -> LocalAnswer {
         let listed = identities.listed(addressText: address?.ipAddress ?? "")
         bytes.append(juteVectorCount: listed.count)
@@ -309,11 +311,11 @@ extension RawSpan {
     fileprivate func contains(_ byte: UInt8) -> Bool { withUnsafeBytes { $0.contains(byte) } }
 }
 
-/// What a local request came to: its body, if it has one, stands in the server's scratch.
+/// The outcome of a local request.
 enum LocalAnswer: Equatable {
-    /// Answered with what stands in the scratch.
+    /// Success. The reply's body, if any, is in the buffer that was passed in.
     case body
     case failed(ErrorCode)
-    /// The connection may not set as many watches: it is cut off.
+    /// The connection exceeded its watch limit, and must be dropped.
     case tooManyWatches
 }

@@ -7,30 +7,31 @@ internal import ReplicaEngine
 internal import TLS
 internal import ZooKeeperWire
 
-/// How far a connection is with proving who it is.
+/// The authentication state of a connection.
 struct LoginState {
-    /// It lacks an identity that is required: nothing but a login is answered.
+    /// The connection lacks a required identity, so only authentication requests are answered.
     var isRequired: Bool
-    /// It is in the doorkeeper's list.
+    /// The connection is in `Doorkeeper`'s list of unauthenticated connections.
     var isStranger = false
     var isEncrypted = false
     var isInHandshake = false
-    /// Another thread works on its login.
+    /// Another thread is verifying the connection's credentials.
     var isBeingChecked = false
     var certificate: ShownCertificate?
     var exchange: (any SASLExchange)?
 }
 
-/// What the work of a login came to.
+/// The result of verifying credentials.
 enum LoginOutcome: Sendable {
     case user(UserFile.User)
     case sasl(SASLStep, any SASLExchange)
     case failed(LoginError)
 }
 
-/// From certificates, passwords and tickets to identities.
+/// Authentication with certificates, passwords and Kerberos tickets.
 ///
-/// Invariant: a request is taken only when every login before it was judged, so it is checked against exactly those identities.
+/// Invariant: a request is processed only after all earlier authentications have completed, so it is checked against
+/// exactly those identities.
 extension ClientConnection {
     private var security: SecuritySettings { server.configuration.security }
 
@@ -41,7 +42,7 @@ extension ClientConnection {
         switch event {
         case .plain: break
         case .beginning:
-            // Nothing may go past TLS from now on.
+            // From now on, no read or write may bypass the TLS handler.
             descriptor = nil
             directWrite = context.flatMap { try? DirectWrite.install(in: $0.channel) }
             (login.isEncrypted, login.isInHandshake) = (true, true)
@@ -59,7 +60,7 @@ extension ClientConnection {
         }
     }
 
-    /// Takes the identity of a trusted certificate, or says why not.
+    /// Adds the identity of a trusted certificate. Returns the reason if the certificate is refused, and otherwise nil.
     private func refusal(of certificate: ShownCertificate) -> String? {
         let host =
             (try? SocketAddress(packedIPAddress: ByteBuffer(bytes: identities.address), port: 0))?.ipAddress ?? ""
@@ -70,12 +71,15 @@ extension ClientConnection {
         }
         guard let name = certificate.names(security.certificateField).first, become(.init("x509", name)) else {
             return
-                "certificate has no \(security.certificateField.rawValue) to know its holder by (aviary.x509Identity)"
+                """
+                certificate has no \(security.certificateField.rawValue) to use as the client's identity \
+                (aviary.x509Identity)
+                """
         }
         return nil
     }
 
-    /// Ends a connection that is not let in.
+    /// Closes a connection that is refused, and counts and logs the refusal.
     func turnAway(_ reason: String, holder: String? = nil) {
         guard machine.phase != .closed else { return }
         server.statistics.rejectedConnections += 1
@@ -86,7 +90,7 @@ extension ClientConnection {
 
     // MARK: Requests
 
-    /// A login, or any request before one that is required.
+    /// Handles an authentication request, or any request that arrives before a required authentication.
     func takeLogin(_ header: RequestHeader, body: RawSpan) {
         var reader = JuteReader(body)
         do throws(JuteError) {
@@ -96,22 +100,23 @@ extension ClientConnection {
                 authenticate(header, scheme: [UInt8](copying: packet.scheme), [UInt8](copying: packet.credentials))
             case .sasl:
                 guard let section = server.doorkeeper.protection.jaas?.value, !section.isEmpty else {
-                    noteFailure("sasl", LoginError("no JAAS file names a user or a keytab"))
+                    noteFailure("sasl", LoginError("SASL is not configured: no JAAS file defines a user or a keytab"))
                     return refuse(header, with: .unimplemented)
                 }
                 step(header, token: [UInt8](copying: try reader.string()), section)
             default:
                 let schemes = security.requiredSchemes.joined(separator: " or ")
-                noteFailure(schemes, LoginError("a request came before the login that is required"))
+                noteFailure(schemes, LoginError("the client sent a request before the required authentication"))
                 refuse(header, with: .sessionClosedRequireSASLAuth)
             }
         } catch {
-            cutOff("an auth packet that ends too early")
+            cutOff("truncated auth packet")
         }
     }
 
     private func authenticate(_ header: RequestHeader, scheme: [UInt8], _ credentials: [UInt8]) {
-        // No identity, but what every client can say of a session, and says again wherever it connects.
+        // `reads` is a session option, not an identity. It uses an auth packet because every client library can send
+        // one, and resends it after reconnecting.
         if scheme == ReadSetting.scheme, let reads = ReadSetting(credentials) {
             readsAreLinearizable = reads == .linearizable && engine.isClustered
             machine.readsAreLinearizable = readsAreLinearizable
@@ -119,7 +124,8 @@ extension ClientConnection {
         }
         let nameBytes = credentials.prefix { $0 != UInt8(ascii: ":") }
         let name = String(decoding: nameBytes, as: UTF8.self)
-        // Many programs know no other scheme than digest. They get no digest, which would be a quick hash of the password.
+        // Many clients support only `digest`, so it also authenticates users of the users file. They get no digest
+        // identity, which would be a fast hash of the password.
         if let users = server.doorkeeper.protection.users?.value,
             scheme.elementsEqual("user".utf8) || scheme.elementsEqual("digest".utf8) && users[name] != nil
         {
@@ -134,15 +140,17 @@ extension ClientConnection {
         }
         noteFailure(
             String(decoding: scheme.prefix(64), as: UTF8.self),
-            LoginError("the scheme is unknown, or proves nothing more"))
+            LoginError("the scheme is unknown or disabled, or the identity cannot be added"))
         refuse(header, with: .authFailed)
     }
 
-    /// Room for a ticket of Kerberos that names many groups.
+    /// Large enough for a Kerberos ticket that lists many groups.
     static let loginFrameByteCountMax = 65_536
 
     private func step(_ header: RequestHeader, token: [UInt8], _ section: JAASSection) {
-        guard token.count <= Self.loginFrameByteCountMax else { return turnAway("a token of \(token.count) bytes") }
+        guard token.count <= Self.loginFrameByteCountMax else {
+            return turnAway("a SASL token of \(token.count) bytes is too large")
+        }
         guard server.doorkeeper.admit(self) else { return }
         let exchange = login.exchange.take() ?? section.exchange(beginningWith: token, naming: security.kerberosNaming)
         check(header) { () throws(LoginError) in
@@ -163,7 +171,8 @@ extension ClientConnection {
         }
     }
 
-    /// The other thread is done; the requests behind the login are taken at the end of the turn.
+    /// Called when the other thread has verified the credentials. The requests that followed are processed at the end
+    /// of the turn.
     func checked(_ header: RequestHeader, _ outcome: LoginOutcome) {
         login.isBeingChecked = false
         guard machine.phase == .served else { return }
@@ -204,14 +213,14 @@ extension ClientConnection {
 
     // MARK: Outcomes
 
-    /// - Returns: false if the connection has as many identities as it may have.
+    /// - Returns: false if the connection already has the maximum number of identities.
     private func become(_ identity: ClientIdentities.Identity, isSuper: Bool = false) -> Bool {
         identities.add(identity)
             && (!isSuper && !security.superUsers.contains(identity) || identities.add(.init("super", "")))
     }
 
     private func noteIdentities() {
-        // A user of the server logs in as a digest does, and proves more.
+        // A `user` identity satisfies a required `digest` scheme: it uses the same packet, and is verified.
         let schemes = security.requiredSchemes.flatMap { $0 == "digest" ? [$0, "user"] : [$0] }.map { Array($0.utf8) }
         if identities.proven.contains(where: { schemes.contains($0.scheme) }) { login.isRequired = false }
         if !login.isRequired, login.exchange == nil { server.doorkeeper.release(self, hasFailed: false) }
@@ -243,7 +252,7 @@ extension ClientConnection {
     }
 }
 
-/// What a session says of its reads: `addauth reads linearizable`, or `local`.
+/// A session's read consistency, set with `addauth reads linearizable` or `addauth reads local`.
 private enum ReadSetting {
     case linearizable
     case local

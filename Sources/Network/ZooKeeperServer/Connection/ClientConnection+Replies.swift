@@ -7,20 +7,21 @@ import SystemPackage
 import ZnodeTree
 import ZooKeeperWire
 
-/// From results to bytes.
+/// Encodes and writes replies.
 extension ClientConnection {
-    /// Adds a reply to what leaves with this turn.
+    /// Appends a reply to the output, which is written in this event-loop iteration.
     func reply(
         _ operation: OpCode, xid: Int32, zxid: Int64, error: ErrorCode = .ok, body: RawSpan, receivedAt: Int64
     ) {
-        // A ping is answered with the xid of pings, whatever it came with.
+        // A reply to a ping always has the ping xid, whatever xid the request had.
         let answeredXid = operation == .ping ? SpecialXid.ping : xid
         output.append(replyTo: answeredXid, zxid: zxid, error: error, bodyByteCount: body.byteCount)
         output.append(body)
         replied(operation, xid: xid, zxid: zxid, bodyByteCount: body.byteCount, receivedAt: receivedAt)
     }
 
-    /// Counts a reply that stands in the output, or several of which this is the last.
+    /// Updates the statistics for `count` replies that are already in the output. The other arguments describe the last
+    /// one.
     @inline(__always)
     func replied(_ operation: OpCode, xid: Int32, zxid: Int64, bodyByteCount: Int, receivedAt: Int64, count: UInt64 = 1)
     {
@@ -34,19 +35,19 @@ extension ClientConnection {
         server.mark(self)
     }
 
-    /// A reply that has no body; `ok` for what succeeded and has none.
+    /// Appends a reply without a body. `error` is `ok` for a successful request that returns nothing.
     func fail(_ operation: OpCode, xid: Int32, error: ErrorCode, receivedAt: Int64) {
         let zxid: Int64
         switch (operation, error) {
         case (.auth, _), (_, .authFailed), (_, .sessionClosedRequireSASLAuth): zxid = 0
-        // As ZooKeeper answers what it does not know.
+        // ZooKeeper answers an unknown operation with zxid -1.
         case (_, .unimplemented) where RequestKind(operation) == .unknown: zxid = -1
         default: zxid = engine.appliedWireZxid
         }
         reply(operation, xid: xid, zxid: zxid, error: error, body: RawSpan(), receivedAt: receivedAt)
     }
 
-    /// The answer to the first frame.
+    /// Appends the response to the connect request.
     func answer(connect response: ConnectResponse) {
         let scratch = server.scratch
         scratch.removeAll()
@@ -57,7 +58,7 @@ extension ClientConnection {
         server.mark(self)
     }
 
-    // MARK: What the engine says
+    // MARK: Callbacks from the engine
 
     /// A command of this connection was applied.
     func applied(_ result: CommandResult, body: RawSpan) {
@@ -69,8 +70,8 @@ extension ClientConnection {
             request.operation, xid: request.xid, zxid: result.zxid.wireValue, error: result.error, body: body,
             receivedAt: request.receivedAt)
         if request.operation == .reconfig, result.error == .ok { server.holdAnswers(of: self) }
-        // Reads that waited for this reply are executed when the slot is delivered: now they would show changes whose
-        // events have not been sent.
+        // Reads that waited for this reply run after the whole slot is delivered. Running them now would show changes
+        // whose watch events have not been sent.
         if inPlace(&machine, { $0.isReady }) { server.resuming.append(self) }
         if isReadHeld { resumeReading() }
     }
@@ -81,7 +82,7 @@ extension ClientConnection {
         proceed()
     }
 
-    /// What a sync or a linearizable read waited for is applied: the one has its path echoed, the other is executed.
+    /// Called when the barrier of a `sync` or a linearizable read is reached. Answers the `sync`, or executes the read.
     func reached(token: UInt64) {
         guard let request = machine.reached(token: token) else {
             if machine.phase != .closed { cutOff("a sync was answered out of order") }
@@ -113,20 +114,21 @@ extension ClientConnection {
 
     private static let unreadAnswerByteCountMax = 1 << 30
 
-    /// Whatever waited for one moment must be answered in it: but not in one piece of memory, nor without end.
+    /// Flushes large output between replies. Reads that waited for one state of the tree must all be answered from it,
+    /// but not in one buffer, and not without a limit.
     ///
-    /// - Returns: false if the connection has ended.
+    /// - Returns: false if the connection has closed.
     private func hasRoomForAnswer() -> Bool {
-        // To write the last answers ends the connection: this one is to be among them.
+        // Flushing a finished connection would close it before this reply is appended.
         guard output.count >= Self.outputByteCountPause, !isFinished else { return true }
         flush()
         if unreadByteCount > Self.unreadAnswerByteCountMax {
-            cutOff("\(unreadByteCount) bytes of answers that were asked for at once")
+            cutOff("too much output: \(unreadByteCount) bytes of replies were requested at once")
         }
         return machine.phase != .closed
     }
 
-    /// Executes and answers the requests that waited only for those before them, then reads on.
+    /// Executes and answers the requests that waited only for earlier ones, then resumes reading.
     func proceed() {
         while let request = machine.nextReady() {
             switch request.awaits {
@@ -139,14 +141,14 @@ extension ClientConnection {
                     request.operation, xid: request.xid, body: body.span.bytes,
                     receivedAt: request.receivedAt)
             case .command, .barrier:
-                invariantBroken("a request that still waits was named ready", #fileID, #line)
+                invariantBroken("nextReady returned a request that is still waiting", #fileID, #line)
             }
         }
         if lifecycle.isPaused { server.noteInput(of: self) }
         if isReadHeld { resumeReading() }
     }
 
-    /// The session was opened or attached, or is no longer this connection's.
+    /// Called when the session was opened or attached, or no longer belongs to this connection.
     func sessionEvent(_ event: SessionEvent) {
         switch event.kind {
         case .opened, .attached:
@@ -160,32 +162,33 @@ extension ClientConnection {
             guard machine.phase == .connecting else { return }
             answer(connect: machine.refused())
         case .closed:
-            // The reply to closeSession comes after this event; anything else that closed it ends here.
-            if machine.phase != .closing { end(because: "the session was closed") }
+            // After a `closeSession` request, the reply follows this event. For any other cause, close the connection
+            // now.
+            if machine.phase != .closing { end(because: "session closed") }
         case .expired:
-            end(because: "the session expired")
+            end(because: "session expired")
         case .moved:
-            end(because: "the session moved to another connection")
+            end(because: "session moved to another connection")
         }
     }
 
     private func end(because reason: String) {
         guard machine.phase != .closed else { return }
         server.endings.note(
-            "connection ends", reason, client: "\(endpoint), session \(hexadecimal(machine.session))")
+            "connection closed", reason, client: "\(endpoint), session \(hexadecimal(machine.session))")
         flush()
         closeChannel()
     }
 
     // MARK: The channel
 
-    /// Writes what gathered; closes the channel if nothing is left to come.
+    /// Writes the pending output, and closes the channel if the connection is finished.
     func flush() {
         guard let context, !isOutputHeld else { return }
         if output.count > 0 {
             server.statistics.sentByteCount += UInt64(output.count)
             let isChannelEmpty = isChannelEmpty()
-            // It has taken all answers before these.
+            // The socket has accepted all earlier replies.
             if isChannelEmpty { answerByteCount = min(answerByteCount, output.count) }
             let written = isChannelEmpty && output.count <= Self.byteCountPastChannelMax ? writePastChannel() : 0
             if written < output.count {
@@ -201,7 +204,7 @@ extension ClientConnection {
         mayChannelHoldOutput = true
         let output = output
         var bytes = ByteBuffer()
-        // A channel that is behind keeps what it gets, and must not keep more memory than the bytes that it counts.
+        // A backlogged channel retains its buffers, so they must be no larger than the bytes that it counts.
         if isChannelEmpty, relayed == nil { swap(&bytes, &server.channelBytes) }
         bytes.clear(minimumCapacity: output.count - start)
         bytes.writeBytes(output.bytes.extracting(droppingFirst: start))
@@ -211,10 +214,10 @@ extension ClientConnection {
         if directWrite?.isEmpty != true, !context.channel.isWritable { checkUnreadReplies() }
     }
 
-    /// Most replies are small, and the socket takes them at once: then the way through the channel would cost a quarter
-    /// as much as the write itself.
+    /// Writes directly to the socket. Most replies are small and are accepted at once, and the channel pipeline would
+    /// add a quarter to the cost of the write.
     ///
-    /// - Returns: how many bytes the socket took. An error shows again when the channel writes, and ends it.
+    /// - Returns: the number of bytes written. After an error, the channel's own write fails too and closes it.
     private func writePastChannel() -> Int {
         guard let descriptor else { return 0 }
         let output = output
@@ -224,7 +227,7 @@ extension ClientConnection {
     private static let keptByteCountMax = 1 << 16
     private static let byteCountPastChannelMax = 1 << 14
 
-    /// Whether everything has left that the channel was given: only then may others write to the socket.
+    /// Whether the channel has written all of its output. Only then may a write bypass it.
     private func isChannelEmpty() -> Bool {
         if let directWrite { return directWrite.isEmpty }
         guard mayChannelHoldOutput else { return true }
@@ -232,7 +235,7 @@ extension ClientConnection {
         return !mayChannelHoldOutput
     }
 
-    /// Gives what gathered to `wide` to write, if there is little of it and nothing else to be done with the channel.
+    /// Passes the pending output to `wide` if it is small and the channel is idle. Returns whether it did.
     func hasHandedOver(to wide: WideWrite<ClientConnection>) -> Bool {
         let output = output
         let byteCount = output.count
@@ -246,14 +249,14 @@ extension ClientConnection {
         return true
     }
 
-    /// The socket did not take this: it goes the usual way.
+    /// Takes back the bytes that `WideWrite` could not write, so that the channel writes them.
     func takeBack(_ rest: ByteBuffer) {
         server.statistics.sentByteCount -= UInt64(rest.readableBytes)
         output.append(rest.readableBytesSpan)
         isMarked = true
     }
 
-    /// What the channel holds because the client does not take it.
+    /// The bytes that the channel buffers because the client is not reading.
     private var unreadByteCount: Int {
         if let relayed { return relayed.unwrittenByteCount }
         return (try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)) ?? 0
@@ -261,9 +264,9 @@ extension ClientConnection {
 
     private func checkUnreadReplies() {
         let unreadByteCount = unreadByteCount
-        // Answers are as many as there were requests, and no more are taken.
+        // Only watch events count against the limit. Replies are bounded, because a slow reader's requests are paused.
         if unreadByteCount - answerByteCount > server.configuration.unreadReplyByteCountMax {
-            cutOff("\(unreadByteCount) bytes were left unread")
+            cutOff("the client is reading too slowly: \(unreadByteCount) bytes are unread")
         }
     }
 }
@@ -282,9 +285,9 @@ extension ByteBuilder {
         }
     }
 
-    /// Puts the length before a reply whose body was not known when it was begun.
+    /// Fills in the length of a reply whose body size was unknown when its header was appended.
     ///
-    /// - Returns: how many bytes the body has.
+    /// - Returns: the size of the body.
     @inline(__always)
     func endReply(at start: Int) -> Int {
         overwrite(at: start, bigEndian: Int32(truncatingIfNeeded: count - start - 4))

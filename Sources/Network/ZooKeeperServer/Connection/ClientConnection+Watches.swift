@@ -6,7 +6,7 @@ import ZooKeeperWire
 
 /// Requests about watches.
 extension ClientConnection {
-    /// Sets a watch, unless the connection has as many as it may have.
+    /// Sets a watch, unless the connection has reached its limit.
     func watch(_ path: RawSpan, _ kind: WatchKind) -> LocalAnswer {
         guard engine.watches.count(of: attachment) < server.configuration.watchesPerConnectionMax else {
             return .tooManyWatches
@@ -15,10 +15,11 @@ extension ClientConnection {
         return .body
     }
 
-    /// What a client that was away waits for: told at once if it has happened, watched for again if not.
+    /// Restores the watches of a client that has reconnected. A watch whose event it missed fires immediately, and the
+    /// others are set again.
     ///
-    /// All events of the request precede its reply, and carry zxid -1, as in ZooKeeper. What persistent watches missed is
-    /// not told, as there. Of a znode that the client may not read nothing is told.
+    /// As in ZooKeeper, these events precede the reply and carry zxid -1, and missed events of persistent watches are
+    /// not sent. No event is sent for a znode that the client may not read.
     func setWatches(_ body: RawSpan, hasPersistent: Bool) throws -> LocalAnswer {
         var request = try SetWatchesRequest(body, hasPersistent: hasPersistent)
         let seen = request.relativeZxid
@@ -54,7 +55,7 @@ extension ClientConnection {
         let request = try PathNumberRequest(from: &reader)
         if request.path.byteCount > Limits.pathByteCountMax { return .failed(.badArguments) }
         guard let mode = AddWatchMode(rawValue: request.number) else { return .failed(.marshallingError) }
-        // ZooKeeper answers with an error record of no error.
+        // ZooKeeper's reply is an error record with the code OK.
         bytes.append(bigEndian: ErrorCode.ok.rawValue)
         switch mode {
         case .persistent: return watch(request.path, .persistent)
@@ -76,7 +77,7 @@ extension ClientConnection {
         return engine.watches.remove(attachment, type, path: request.path) ? .body : .failed(.noWatcher)
     }
 
-    /// Adds an event to what leaves with this turn, before any reply that comes after it.
+    /// Appends a watch event to the output, ahead of any later reply.
     func tell(_ type: WatchEventType, path: RawSpan, zxid: Int64) {
         guard machine.phase != .closed else { return }
         output.append(event: type, path: path, zxid: zxid)

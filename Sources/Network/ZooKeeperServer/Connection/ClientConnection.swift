@@ -7,36 +7,36 @@ import SystemPackage
 internal import TLS
 import ZooKeeperWire
 
-/// One client's connection: the last handler of its channel, from bytes to requests and from results to bytes.
+/// One client connection: the last handler of its channel, which decodes requests and encodes replies.
 ///
-/// The rules of order live in `ConnectionStateMachine`; this class moves bytes and does what that value says. Requests
-/// are decoded where they were read; what is copied is a command's body, once, into the engine's batch. Replies gather
-/// in `output` and leave in one write: for each read from the socket, or at the end of the event loop's turn.
+/// `ConnectionStateMachine` holds the ordering rules; this class moves bytes and executes its decisions. Requests are
+/// decoded in place. Only a command's body is copied, once, into the engine's batch. Replies accumulate in `output` and
+/// leave in one write, either after each socket read or at the end of the turn (the event-loop iteration).
 ///
-/// What each request touches is not checked at run time for overlapping accesses, which took a tenth of the server's time: those are
-/// values whose methods call nobody, so none can overlap.
+/// Run-time exclusivity checks are off for the properties that every request touches, because they are expensive. These
+/// properties are values whose methods make no callbacks, so accesses cannot overlap.
 ///
-/// Thread: the event loop of the channel, which is the server's and drives the engine.
+/// Thread: the channel's event loop, which is the server's and drives the engine.
 final class ClientConnection: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
     let server: ZooKeeperServer
-    /// The server's, and its tree: from here a request has them without retaining them.
+    /// Cached from `server` to avoid retain/release on every request.
     let engine: ReplicaEngine
     let tree: SharedTree
     let address: SocketAddress?
     @exclusivity(unchecked) var identities: ClientIdentities
-    /// That of `identities`, which stays the same object: from here a request has it without retaining it.
+    /// Cached from `identities`, where it never changes, to avoid retain/release on every request.
     let encodedIdentities: ByteBuilder
     @exclusivity(unchecked) var login: LoginState
     @exclusivity(unchecked) var machine = ConnectionStateMachine()
     @exclusivity(unchecked) var lifecycle = ConnectionLifecycle()
-    /// The name under which this connection holds its session; none before the first frame.
+    /// Binds this connection to its session; `.none` before the connect request.
     @exclusivity(unchecked) var attachment = AttachmentID.none
     @exclusivity(unchecked) var statistics = ConnectionStatistics()
-    /// Where this connection stands in the server's list. Kept by the list.
+    /// The connection's index in `ConnectionList`, which maintains it.
     var listIndex = 0
     /// When it was accepted, in nanoseconds of the monotonic clock.
     let acceptedAt: Int64
@@ -44,41 +44,42 @@ final class ClientConnection: ChannelDuplexHandler {
     @exclusivity(unchecked) var lastContactAt: Int64 = 0
 
     var context: ChannelHandlerContext?
-    /// The channel was given something to write, and may still have it.
+    /// The channel was given output and may not have written all of it.
     @exclusivity(unchecked) var mayChannelHoldOutput = false
-    /// Of the socket, as long as there is a context; nil for what is no socket, and with TLS.
+    /// The socket, for reads and writes that bypass the channel. Nil without a context, without a real socket, and with
+    /// TLS.
     @exclusivity(unchecked) var descriptor: SystemPackage.FileDescriptor?
-    /// With TLS: what writes the encrypted bytes.
+    /// With TLS: the handler that writes the encrypted bytes.
     var directWrite: DirectWrite?
-    /// The channel, if its socket lies on another loop.
+    /// The proxy channel, if the socket is on a client loop.
     private(set) var relayed: RelayedChannel?
-    /// The bytes of a frame that is not whole yet, or of requests that must wait unread.
+    /// Buffered input: an incomplete frame, or requests that must wait.
     var unread = ByteBuffer()
-    /// Bytes of a large frame of which that is the beginning, as counted by the server; else 0.
+    /// The size of the large frame that starts in `unread`, as counted in the server's total; otherwise 0.
     @exclusivity(unchecked) var expectedByteCount = 0
     /// Replies and events that have not been written to the channel.
     let output = ByteBuilder(capacity: 0)
-    /// Bodies of requests that wait for their turn.
+    /// The bodies of requests that wait for earlier ones.
     @exclusivity(unchecked) var kept = KeptRequests()
     /// `sync` requests that have not been answered yet.
     var pendingSyncCount = 0
     /// The engine's batch that took this connection's last command or barrier.
     @exclusivity(unchecked) var lastBatchNumber: UInt64 = 0
-    /// The connection is in the server's list of those that have something to write, or are to end, at the end of the turn; or
-    /// it is being read from, and sees to that itself.
+    /// The server will flush or close the connection at the end of the turn. Also set while the connection processes
+    /// input, after which it flushes itself.
     @exclusivity(unchecked) var isMarked = false
-    /// The connection is in the server's list of those whose requests are taken at the end of the turn.
+    /// The server will process the connection's input at the end of the turn.
     @exclusivity(unchecked) var hasInput = false
-    /// The channel wanted to read on, and was held back.
+    /// A read that the channel requested was deferred.
     @exclusivity(unchecked) var isReadHeld = false
-    /// Of answers since the client had last taken everything, or nearly.
+    /// The approximate size of the replies produced since the client last caught up with reading.
     @exclusivity(unchecked) var answerByteCount = 0
     private var endTimer: Scheduled<Void>?
-    /// It asked what a server can do beyond ZooKeeper's protocol, and was told.
+    /// The client has read ClickHouse Keeper's feature flags or API version.
     var isOfKeeperClient = false
-    /// Whether its reads are to see all that was acknowledged anywhere before.
+    /// Whether reads must see every previously acknowledged write.
     @exclusivity(unchecked) var readsAreLinearizable = false
-    /// Nothing leaves for now: an answer to `reconfig` is among it.
+    /// The output is held back, because it contains a reply to `reconfig`.
     @exclusivity(unchecked) var isOutputHeld = false
 
     init(server: ZooKeeperServer, address: SocketAddress?, now: Int64) {
@@ -117,7 +118,7 @@ final class ClientConnection: ChannelDuplexHandler {
         server.noteInput(of: self)
     }
 
-    /// Takes the requests in what was read from the socket, and keeps a copy of the rest.
+    /// Processes the requests in the bytes that were just read, and buffers a copy of the rest.
     func take(input incoming: inout ByteBuffer) {
         server.statistics.receivedByteCount += UInt64(incoming.readableBytes)
         let wasMarked = isMarked
@@ -133,15 +134,16 @@ final class ClientConnection: ChannelDuplexHandler {
         if !wasMarked { answerInput() }
     }
 
-    /// Replies leave at once, while socket and bytes are in the cache, and the client goes on while others are read from. Unless
-    /// the server has a reason to wait for the end of the turn; and client loops are handed all replies together.
+    /// Flushes the replies immediately if possible: the socket and the bytes are still in the CPU cache, and the client
+    /// can continue while others are read. The server may defer them to the end of the turn, and always does with
+    /// client loops.
     private func answerInput() {
         isMarked = false
         guard output.count > 0 || isFinished else { return }
         if relayed == nil, server.takeAnswerAtOnce() { flush() } else { server.mark(self) }
     }
 
-    /// The channel wants to read on. It waits while as many requests are under way as may be.
+    /// Defers the channel's next read while the connection must not take more requests.
     func read(context: ChannelHandlerContext) {
         if mustWait, !lifecycle.discardsInput { isReadHeld = true } else { context.read() }
     }
@@ -149,16 +151,16 @@ final class ClientConnection: ChannelDuplexHandler {
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         guard context.channel.isWritable else { return }
         answerByteCount = output.count
-        // Not here: the bytes that the channel is taking may still be in use.
+        // Deferred, because the bytes that the channel is writing may still be in use.
         if lifecycle.isPaused { server.noteInput(of: self) }
-        // Whoever takes its answers lives, though what it says may wait unread.
+        // A client that reads its replies is alive, even if its pings are waiting unread.
         server.heard(from: machine.session, attachment)
         lastContactAt = server.now
         resumeReading()
     }
 
-    /// The client sends no more. It still gets what it was promised: the answer to a four-letter word, or to the end of its
-    /// session, behind which the channel closes by itself.
+    /// Handles TLS events and half-closure. A half-closed client still gets the response to a four-letter word or to
+    /// `closeSession`, after which the channel closes.
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if let event = event as? TLSEvent { return take(event) }
         guard case .inputClosed? = event as? ChannelEvent else { return context.fireUserInboundEventTriggered(event) }
@@ -179,25 +181,26 @@ final class ClientConnection: ChannelDuplexHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        server.logger.debug("connection failed", metadata: ["client": "\(endpoint)", "error": "\(error)"])
+        server.logger.debug(
+            "connection failed", metadata: ["client": "\(endpoint)", "error": "\(socketErrorText(error))"])
         context.close(promise: nil)
     }
 
-    // MARK: Ends
+    // MARK: Closing
 
     var isFinished: Bool { inPlace(&machine) { $0.isFinished } }
 
     var endpoint: String { address?.endpoint ?? "local" }
 
-    /// Cuts the connection off: what is outstanding is not answered.
+    /// Drops the connection without answering its outstanding requests.
     func cutOff(_ reason: String) {
         guard machine.phase != .closed else { return }
         server.statistics.droppedConnections += 1
-        server.endings.note("connection cut off", reason, client: endpoint)
+        server.endings.note("connection dropped", reason, client: endpoint)
         closeChannel()
     }
 
-    /// Closes the channel behind what was written to it.
+    /// Discards the buffered requests and closes the channel.
     func closeChannel() {
         machine.closed()
         kept.removeAll()
@@ -206,24 +209,25 @@ final class ClientConnection: ChannelDuplexHandler {
         context?.close(promise: nil)
     }
 
-    /// Closes the channel behind the last reply.
+    /// Closes the channel after the last reply has been written.
     func endChannel(_ context: ChannelHandlerContext) {
         guard lifecycle.handle(.lastResponseQueued) else { return }
         if login.isInHandshake { return context.close(promise: nil) }
         endTimer = context.eventLoop.assumeIsolated().scheduleTask(in: Self.patienceWithReader) {
             context.close(promise: nil)
         }
-        // Behind all that was written before.
+        // The empty write completes after all earlier writes.
         context.writeAndFlush(wrapOutboundOut(ByteBuffer())).assumeIsolated().whenComplete { _ in
             if self.lifecycle.handle(.lastResponseWritten) { self.linger() } else { context.close(promise: nil) }
         }
     }
 
-    /// Bytes that nobody has read would make the system throw the answer away: so the client closes first, if it does soon.
+    /// Half-closes, and gives the client a moment to close first. Closing with unread input would reset the connection
+    /// and discard the response.
     private func linger() {
         guard let context else { return }
         context.close(mode: .output, promise: nil)
-        // With TLS that is the end, if the client has said farewell already.
+        // With TLS, the channel has closed fully if the client already sent close_notify.
         guard self.context != nil else { return }
         endTimer?.cancel()
         endTimer = context.eventLoop.assumeIsolated().scheduleTask(in: Self.patienceAfterAnswer) {
@@ -232,13 +236,13 @@ final class ClientConnection: ChannelDuplexHandler {
     }
 
     private static let patienceAfterAnswer = TimeAmount.seconds(1)
-    /// How long a slow reader may take for an answer.
+    /// How long a slow client may take to read its last replies.
     private static let patienceWithReader = TimeAmount.seconds(30)
 
-    /// The channel is gone: the session waits for its timeout or for another attachment.
+    /// Cleans up after the channel has closed. The session lives until it times out or the client reconnects.
     private func end() {
         endTimer?.cancel()
-        // Requests that came together with the end still count: one of them may close the session.
+        // Process requests that arrived together with the close: one of them may be `closeSession`.
         if hasInput { consumeUnread() }
         lifecycle.handle(.channelClosed)
         machine.closed()
@@ -246,7 +250,7 @@ final class ClientConnection: ChannelDuplexHandler {
         unread = ByteBuffer()
         expectNothing()
         output.removeAll(keepingAtMost: 0)
-        // Who asked with a four-letter word, or got no session here, has done nothing wrong.
+        // A four-letter word, or a connection that got no session here, is not an authentication failure.
         server.doorkeeper.release(self, hasFailed: login.isInHandshake || machine.session != .none)
         server.connectionClosed(self)
     }

@@ -1,23 +1,23 @@
 import Logging
 
-/// Connections that the server ended, to be told of together: what happens to a thousand clients at once is one line, and what
-/// goes on for an hour one a minute.
+/// Aggregates log messages about connections that the server closed. A thousand simultaneous disconnections produce one
+/// line, and a continuing cause produces one line a minute.
 struct ConnectionEndings {
     private struct Entry {
         var message: Logger.Message
-        /// Of the first; those of the others may have other numbers in it.
+        /// The reason of the first occurrence. Later ones may differ in their numbers.
         var reason: String
-        /// Whom an operator may look for.
+        /// The first affected client, as an example.
         var client: String
         var level: Logger.Level
-        /// Not told of yet.
+        /// The number of occurrences that have not been logged yet.
         var count = 1
-        /// Nothing is told of before.
+        /// The earliest time at which this entry is logged again.
         var quietUntil: Int64 = .min
     }
 
     private var entries: [Entry] = []
-    /// Further ones are counted with the last.
+    /// Reasons beyond this number are counted in the last entry.
     private static let reasonCountMax = 32
     private static let quietNanoseconds: Int64 = 60_000_000_000
 
@@ -36,9 +36,9 @@ struct ConnectionEndings {
         entries[index].count += 1
     }
 
-    /// Writes what gathered; a line for each reason.
+    /// Logs one line for each reason that is due.
     ///
-    /// - Parameter isLast: nothing is kept for later.
+    /// - Parameter isLast: logs all pending entries, whether or not they are due.
     mutating func write(to logger: Logger, at now: Int64, isLast: Bool = false) {
         guard !entries.isEmpty else { return }
         for index in entries.indices where entries[index].count > 0 && (isLast || now >= entries[index].quietUntil) {

@@ -2,26 +2,27 @@ import NIOCore
 import SystemPackage
 import ZooKeeperWire
 
-/// Reads the sockets of a busy server past their channels, turn after turn: the way through the event loop and a channel costs
-/// a seventh of the time for eight small requests.
+/// Reads the sockets of a busy server directly, bypassing their channels, for several turns (event-loop iterations) in
+/// a row. The event loop and the channel pipeline cost about a seventh of the time for eight small requests.
 ///
-/// *Nothing is lost or out of order.* Both ways are on one thread, a channel hands on at once what it reads, and the loop asks the
-/// system anew before it lets a channel read. So each byte is read once, one way or the other, in the order of its socket.
+/// No input is lost or reordered. Both paths run on one thread, a channel delivers what it reads immediately, and the
+/// event loop polls again before it lets a channel read. Each byte is therefore read once, in socket order.
 ///
-/// *No client is passed over.* All connections are asked in each turn, as the loop would ask them. If one has something that only
-/// its channel can take (TLS, a first frame), the loop takes that turn, and after an end the next. A turn is a task of the loop, so
-/// its other tasks and its timers run in between. New connections, pages, and a socket that takes output again wait for
-/// `nanosecondsMax` and one turn at most.
+/// No client starves. Every turn polls all connections, as the event loop would. If one has input that only its channel
+/// can process (TLS, a connect request), the event loop runs that turn; after a socket has closed, it runs the next
+/// one. Each turn is a task, so other tasks and timers run in between. New connections, HTTP requests and sockets that
+/// become writable wait for at most `nanosecondsMax` plus one turn.
 ///
-/// Not in a cluster, whose peers must be heard before its clients.
+/// A cluster member does not use this, because it must read from its peers before its clients.
 ///
-/// Thread: the server's event loop. Unchecked as in `ClientConnection`.
+/// Thread: the server's event loop. Exclusivity checks are off for the reason given in `ClientConnection`.
 final class DirectReads {
-    /// The loop itself looks at all sockets after so long.
+    /// The event loop polls all sockets itself after this long.
     static let nanosecondsMax: Int64 = 1_000_000
-    /// To ask a socket costs a small part of what a read saves: of so many connections one must have been answered.
+    /// Polling a socket costs a small fraction of what a direct read saves. At least one in this many connections must
+    /// have been answered in the last turn.
     static let connectionCountPerAnswer = 16
-    /// As much as a channel reads at once.
+    /// The same as a channel's maximum read size.
     private static let byteCountMax = 65_536
 
     /// In nanoseconds of the monotonic clock.
@@ -29,31 +30,32 @@ final class DirectReads {
     @exclusivity(unchecked) private var isTurnDue = false
     @exclusivity(unchecked) private var buffer = ByteBuffer()
 
-    /// The loop has looked at all sockets, and found one that could be read directly.
+    /// Called when the event loop has polled all sockets and read one that is eligible for direct reads.
     func channelWasRead(at now: Int64) { deadline = now + Self.nanosecondsMax }
 
-    /// Whether `read` is to be called behind this turn: while several clients are answered the first of them ask again.
+    /// Whether to call `read` after this turn. While several clients are being answered, the first ones already send
+    /// their next requests.
     func takeTurn(afterAnswering count: Int, of allCount: Int, at now: Int64) -> Bool {
         guard now < deadline, !isTurnDue else { return false }
         isTurnDue = count >= max(2, allCount / Self.connectionCountPerAnswer)
         return isTurnDue
     }
 
-    /// Reads once from each that may ask for more, or from none.
+    /// Reads once from each connection that may take requests. Reads from none if any connection needs its channel.
     func read(_ readable: [ClientConnection], _ server: ZooKeeperServer) {
         isTurnDue = false
         guard readable.allSatisfy({ $0.isReadHeld || $0.descriptor != nil && $0.machine.phase == .served }) else {
             deadline = 0
             return
         }
-        // What one asks for may end another.
+        // One connection's requests can close another, so the conditions are checked again.
         for connection in readable where !connection.isReadHeld && !connection.mustWait {
             guard let descriptor = connection.descriptor else { continue }
             buffer.clear(minimumCapacity: Self.byteCountMax)
             let byteCount = buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: 0) {
                 (try? descriptor.read(into: $0)) ?? 0
             }
-            // After an error a socket has ended, too: its channel will find that.
+            // End of input or an error: let the channel detect it.
             guard byteCount > 0 else {
                 deadline = 0
                 continue

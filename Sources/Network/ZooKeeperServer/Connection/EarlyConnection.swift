@@ -1,16 +1,16 @@
 import CoreTypes
 import NIOCore
 
-/// A connection that came before there is a replica: a first start waits for the other servers, and whoever starts them
-/// may wait for this one to say that it lives. Four-letter words are answered, everybody else is closed at once, so that
-/// clients try the next server.
+/// Handles a connection that arrives before the replica is open. A bootstrapping server waits for its peers, and an
+/// orchestrator may start those only after this one reports that it is alive. Four-letter words are answered. Other
+/// connections are closed immediately, so that clients try the next server.
 final class EarlyConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
     private let configuration: ServerConfiguration
     private var received = ByteBuffer()
-    /// Ends a connection that says nothing.
+    /// Closes a connection that stays silent.
     private var timeout: Scheduled<Void>?
 
     private static let patience = TimeAmount.seconds(1)

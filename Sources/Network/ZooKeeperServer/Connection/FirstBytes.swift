@@ -2,19 +2,19 @@ import CoreTypes
 import NIOCore
 import ZooKeeperWire
 
-/// What the first four bytes of a connection are.
+/// Classifies the first four bytes of a connection.
 ///
-/// ZooKeeper reads them as a length; as such, letters mean half a gigabyte and more, far above any limit, so nothing is
-/// ambiguous.
+/// The protocol reads them as a frame length. Four letters would mean at least half a gigabyte, far above any limit, so
+/// the cases cannot be confused.
 enum FirstBytes: Equatable {
     /// The length of the first frame.
     case frame(FrameLength)
     case word(FourLetterWord)
     /// A four-letter word of ZooKeeper's that this server does not answer.
     case unsupportedWord(String)
-    /// Perhaps a request of HTTP: `isHTTP` tells, once there are eight bytes.
+    /// Possibly an HTTP request. `isHTTP` decides once eight bytes have arrived.
     case perhapsHTTP
-    /// A hello of TLS: somebody took the port for an encrypted one.
+    /// A TLS ClientHello, sent to a plain port by mistake.
     case tls
 
     init(_ bytes: UInt32, frameByteCountMax: Int) {
@@ -32,10 +32,10 @@ enum FirstBytes: Equatable {
         }
     }
 
-    /// How the methods of HTTP begin.
+    /// The first four bytes of each HTTP method.
     private static let methods = ["GET ", "HEAD", "POST", "PUT ", "DELE", "CONN", "OPTI", "TRAC", "PATC", "PRI "]
 
-    /// Whether the first eight bytes are those of a request of HTTP: a method and the beginning of a target.
+    /// Whether the first eight bytes start an HTTP request: a method and the start of a target.
     static func isHTTP(_ bytes: UInt64) -> Bool {
         let letters = stride(from: UInt64(56), through: 0, by: -8).map { UInt8(bytes >> $0 & 0xFF) }
         return beginnings.contains { letters.starts(with: $0.utf8.prefix(8)) }
@@ -53,19 +53,19 @@ enum FirstBytes: Equatable {
     }
 }
 
-/// Answers those who speak another protocol, and four-letter words.
+/// Answers four-letter words, and clients that speak another protocol.
 extension ClientConnection {
-    /// What the first bytes of a connection came to.
+    /// The result of inspecting a connection's first bytes.
     enum Recognition {
-        /// They are frames.
+        /// The client speaks the ZooKeeper protocol.
         case frames
-        /// There are too few of them to tell.
+        /// More bytes are needed to decide.
         case needsMore
-        /// They were answered, and the connection ends.
+        /// A response was sent, and the connection is closing.
         case answered
     }
 
-    /// Looks at the first bytes, at least four.
+    /// Inspects the first bytes. There must be at least four.
     func recognise(_ bytes: RawSpan) -> Recognition {
         let word = bytes.integer(bigEndianAt: 0, UInt32.self)
         switch FirstBytes(word, frameByteCountMax: server.configuration.frameByteCountMax) {
@@ -75,7 +75,7 @@ extension ClientConnection {
         case .perhapsHTTP:
             guard bytes.byteCount >= 8 else { return .needsMore }
             let eight = bytes.integer(bigEndianAt: 0, UInt64.self)
-            // Other letters are taken as the length of a frame, which is beyond any limit.
+            // Any other text is treated as a frame length, which exceeds every limit.
             guard FirstBytes.isHTTP(eight) else {
                 lifecycle.handle(.framesDetected)
                 return .frames
@@ -115,6 +115,6 @@ extension ClientConnection {
             + "Content-Length: \(text.utf8.count)\r\nConnection: close\r\n\r\n\(text)"
     }()
 
-    /// A fatal alert, "protocol_version": what a TLS client shows as an error of its own at once (RFC 8446, §6.2).
+    /// A fatal `protocol_version` alert, which makes a TLS client fail immediately with a clear error (RFC 8446, §6.2).
     private static let answerToTLS: [UInt8] = [0x15, 0x03, 0x01, 0x00, 0x02, 0x02, 0x46]
 }

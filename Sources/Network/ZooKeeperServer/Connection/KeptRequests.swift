@@ -1,8 +1,9 @@
-/// The bodies of requests that wait for their turn, first in, first out; one run of bytes for all of them.
+/// A FIFO queue of the bodies of waiting requests, stored in one contiguous buffer.
 struct KeptRequests {
-    /// Each behind its length. An array, since the checks of a `ByteBuffer` cost as much as a read of a znode.
+    /// Each body is preceded by its length. This is an array because `ByteBuffer`'s checks cost as much as reading a
+    /// znode.
     private var bytes: [UInt8] = []
-    /// Where the first one stands.
+    /// The offset of the first entry.
     private var offset = 0
     private(set) var count = 0
 
@@ -18,7 +19,6 @@ struct KeptRequests {
         body.withUnsafeBytes { bytes.append(contentsOf: $0) }
     }
 
-    /// Takes the first one out.
     mutating func popFirst() -> ArraySlice<UInt8> {
         count -= 1
         let start = offset + 4

@@ -1,10 +1,10 @@
 import NIOCore
 
 extension SocketAddress {
-    /// The 4 or 16 bytes of an internet address, empty for any other kind. An IPv4 address in IPv6's clothes, as a
-    /// socket for both families reports it, is told by its 4 bytes.
+    /// The 4 or 16 bytes of an IP address; empty for a Unix domain socket. An IPv4-mapped IPv6 address, as a dual-stack
+    /// socket reports it, yields its 4 bytes.
     var addressBytes: [UInt8] {
-        // In every sockaddr of either family the address lies at these offsets.
+        // The offsets of the address in `sockaddr_in` and `sockaddr_in6`.
         let range: Range<Int>
         switch self {
         case .v4: range = 4..<8

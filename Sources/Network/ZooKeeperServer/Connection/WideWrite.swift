@@ -3,12 +3,12 @@ import PosixIO
 import Synchronization
 import SystemPackage
 
-/// Writes a little to each of many connections, on two threads: a change that thousands watch, an answer to all who write.
+/// Writes small outputs to many connections on two threads, for example when thousands of clients watch one znode.
 ///
-/// The system takes ten microseconds and more for a write to a socket, and nothing else is worth doing before all have left.
-/// So the event loop shares this work with a thread, and waits for its end. That makes it safe to write past the channels:
-/// none of them does anything meanwhile, and none had anything to write before. What a socket does not take goes to its
-/// channel, behind which everything is as if that had written all of it.
+/// A socket write takes ten microseconds or more, and nothing is more urgent than finishing these writes. The event
+/// loop therefore shares them with a helper thread and waits for it. That makes bypassing the channels safe: they are
+/// idle meanwhile, and had no pending output. Bytes that a socket does not accept go to its channel, which continues as
+/// if it had done the whole write.
 ///
 /// Thread: the server's event loop.
 final class WideWrite<Connection> {
@@ -17,17 +17,17 @@ final class WideWrite<Connection> {
     /// Longer output is left to its channel.
     static var outputByteCountMax: Int { 4_096 }
 
-    /// Of the round that is being gathered.
+    /// The jobs of the round that is being collected.
     private var jobs: [WideRound.Job] = []
     private var bytes = ByteBuffer()
     private var connections: [Connection] = []
-    /// Those that the other thread may have begun with.
+    /// The rounds that the helper thread may have started.
     private var given: [(round: WideRound, connections: [Connection])] = []
 
     private let meeting = WideRounds()
     private var helper: DedicatedThread?
 
-    /// Takes what a connection is to write. Until `run` is over nothing may be done with its channel.
+    /// Queues a connection's output. Its channel must not be used until `run` returns.
     func add(_ output: RawSpan, of connection: Connection, to descriptor: SystemPackage.FileDescriptor) {
         let start = bytes.writerIndex
         bytes.writeBytes(output)
@@ -47,9 +47,9 @@ final class WideWrite<Connection> {
         meeting.add(round)
     }
 
-    /// Writes what is not written yet.
+    /// Writes all queued output, and waits for the helper thread.
     ///
-    /// - Parameter handBack: is given what a socket did not take.
+    /// - Parameter handBack: receives the bytes that a socket did not accept.
     func run(_ handBack: (Connection, ByteBuffer) -> Void) {
         if !jobs.isEmpty { give() }
         for (round, _) in given { round.work() }
@@ -60,7 +60,7 @@ final class WideWrite<Connection> {
         given.removeAll(keepingCapacity: true)
     }
 
-    /// Ends the thread.
+    /// Stops the helper thread.
     func end() {
         meeting.end()
         helper?.join()
@@ -68,7 +68,7 @@ final class WideWrite<Connection> {
     }
 }
 
-/// Some of the work, for both threads: its jobs do not change, and each thread takes the next few that nobody has.
+/// An immutable batch of writes that both threads share. Each thread claims the next few unclaimed jobs.
 private final class WideRound: Sendable {
     struct Job {
         var descriptor: SystemPackage.FileDescriptor
@@ -91,10 +91,10 @@ private final class WideRound: Sendable {
 
     var isTaken: Bool { taken.load(ordering: .relaxed) >= jobs.count }
     var isDone: Bool { done.load(ordering: .acquiring) == jobs.count }
-    /// What sockets did not take, by the numbers of the jobs.
+    /// The bytes that sockets did not accept, with the index of each job.
     var rest: [(job: Int, rest: ByteBuffer)] { refused.withLock { $0 } }
 
-    /// Works until every job is taken.
+    /// Executes jobs until all are claimed.
     func work() {
         while !isTaken {
             let first = taken.wrappingAdd(Self.share, ordering: .relaxed).oldValue
@@ -108,7 +108,7 @@ private final class WideRound: Sendable {
     private func write(_ number: Int) {
         let job = jobs[number]
         let written = bytes.withUnsafeReadableBytes { all in
-            // If it fails, its channel will find the same error, and end.
+            // After an error, the channel's own write fails too and closes it.
             (try? job.descriptor.write(UnsafeRawBufferPointer(rebasing: all[job.bytes]))) ?? 0
         }
         guard written < job.bytes.count,
@@ -118,7 +118,7 @@ private final class WideRound: Sendable {
     }
 }
 
-/// Where the two threads meet.
+/// The queue of rounds, and the signals between the event loop and the helper thread.
 private final class WideRounds: Sendable {
     private let rounds = Mutex<[WideRound]>([])
     private let isEnded = Atomic<Bool>(false)
@@ -130,13 +130,13 @@ private final class WideRounds: Sendable {
         begun.signal()
     }
 
-    /// Waits for what the other thread has begun.
+    /// Waits until the helper thread has finished the jobs that it claimed.
     func finish() {
         while rounds.withLock({ $0.contains { !$0.isDone } }) { finished.wait() }
         rounds.withLock { $0.removeAll() }
     }
 
-    /// Helps until the end.
+    /// The helper thread's main loop.
     func help() {
         while !isEnded.load(ordering: .acquiring) {
             begun.wait()

@@ -1,28 +1,29 @@
-/// A question in plain text: the first four bytes of a connection, answered in plain text, then closed.
+/// A plain-text command in the first four bytes of a connection. The server responds in plain text and closes the
+/// connection.
 package enum FourLetterWord: String, CaseIterable, Sendable {
-    /// Is it alive?
+    /// Liveness check.
     case ruok
     /// Statistics of the server.
     case srvr
-    /// The same, and the connections.
+    /// Statistics of the server and a list of connections.
     case stat
-    /// The same and more, for machines.
+    /// All metrics, in a machine-readable format.
     case mntr
-    /// Its configuration.
+    /// The server's configuration.
     case conf
     /// The connections in detail.
     case cons
     /// Version and environment.
     case envi
-    /// Does it take writes?
+    /// Whether the server is read-only.
     case isro
-    /// The size of its directories.
+    /// The sizes of the data and log directories.
     case dirs
     /// How many watches there are.
     case wchs
-    /// Who watches what, by session.
+    /// Watches by session.
     case wchc
-    /// The same, by path.
+    /// Watches by path.
     case wchp
     /// Sessions, and their ephemerals.
     case dump
@@ -36,10 +37,10 @@ package enum FourLetterWord: String, CaseIterable, Sendable {
 }
 
 extension FourLetterWord {
-    /// ZooKeeper's words for a word that is not in the white list.
+    /// ZooKeeper's response to a word that is not in the whitelist.
     static func refusal(of word: String) -> String { "\(word) is not executed because it is not in the whitelist.\n" }
 
-    /// ZooKeeper's words for a word that needs a serving replica.
+    /// ZooKeeper's response to a word that needs a running replica.
     static let notServing = "This ZooKeeper instance is not currently serving requests\n"
 
     /// ZooKeeper's response to `isro` from a server that accepts no sessions.
@@ -58,7 +59,7 @@ package struct FourLetterWordSet: Equatable, Sendable {
         for word in words { bits |= FourLetterWordSet.bit(of: word) }
     }
 
-    /// Words separated by commas, `*` for all of them; nil if one is no word of this server's.
+    /// Parses comma-separated words, or `*` for all; nil if a word is unsupported.
     package init?(parsing text: String) {
         var words: [FourLetterWord] = []
         for part in text.split(separator: ",") {
@@ -74,7 +75,7 @@ package struct FourLetterWordSet: Equatable, Sendable {
         self.init(words)
     }
 
-    /// What is answered unless the configuration says otherwise: nothing that changes or lists what clients do.
+    /// The default set. It has no word that changes state or lists sessions and watches.
     package static let standard = FourLetterWordSet([.ruok, .srvr, .stat, .mntr, .envi, .isro, .conf])
 
     package static let all = FourLetterWordSet(FourLetterWord.allCases)

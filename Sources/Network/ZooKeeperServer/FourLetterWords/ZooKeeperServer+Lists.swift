@@ -6,17 +6,18 @@ import ZooKeeperWire
 
 /// Lists of sessions, ephemerals and watches, in ZooKeeper's formats.
 extension ZooKeeperServer {
-    /// More than this is not listed: nobody reads it, and everybody would wait for it.
+    /// Longer lists are refused: they would be unreadable, and building them would block all clients.
     static let listedCountMax = 100_000
 
-    /// Whether a path is named to those who ask for lists and figures. They prove nothing, so they learn what any client could.
+    /// Whether lists and metrics may include a path. Their readers are not authenticated, so they see only what any
+    /// client could.
     func shows(_ path: [UInt8]) -> Bool {
         if configuration.security.showsAllNames { return true }
         return configuration.servesAnybody
             && engine.read { (try? $0.isVisible(path.span.bytes, identities: RawSpan())) == true }
     }
 
-    /// Sessions of this server that watch something, and what; nil if it is too much.
+    /// The watched paths of each session on this server; nil if there are too many.
     func watchedPaths() -> [(session: UInt64, paths: [String])]? {
         guard let byPath = watchingSessions() else { return nil }
         var paths: [UInt64: [String]] = [:]
@@ -26,7 +27,7 @@ extension ZooKeeperServer {
         return paths.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
     }
 
-    /// Paths that sessions of this server watch, and which; nil if it is too much.
+    /// The sessions on this server that watch each path; nil if there are too many.
     func watchingSessions() -> [(path: String, sessions: [UInt64])]? {
         guard engine.watches.count <= Self.listedCountMax else { return nil }
         return engine.watches.watched.filter { path, _ in shows(path) }.map { path, watchers in
@@ -35,7 +36,7 @@ extension ZooKeeperServer {
         }.sorted { $0.path < $1.path }
     }
 
-    /// Open sessions, and their ephemerals; nil if it is too much.
+    /// The open sessions and their ephemeral znodes; nil if there are too many.
     func openSessions() -> [(session: Session, ephemerals: [String])]? {
         let sessions: [(Session, [[UInt8]])]? = engine.read { tree in
             guard tree.sessionCount + tree.ephemeralCount <= Self.listedCountMax else { return nil }
@@ -46,7 +47,7 @@ extension ZooKeeperServer {
         }
     }
 
-    static let tooMuch = "more than \(listedCountMax) are not listed; wchs and mntr have their numbers\n"
+    static let tooMuch = "too many entries to list (more than \(listedCountMax)); use wchs or mntr for the counts\n"
 
     // MARK: Words
 
@@ -62,7 +63,8 @@ extension ZooKeeperServer {
         }.joined() + "\n"
     }
 
-    /// When a session ends is known to the leader alone: said is when it would end if its client fell silent now.
+    /// The response to `dump`. Only the leader knows real expiry times, so this shows when each session would expire if
+    /// its client went silent now.
     func dump() -> String {
         guard let sessions = openSessions() else { return Self.tooMuch }
         let groups = Dictionary(grouping: sessions.map(\.session), by: \.timeoutMilliseconds).sorted { $0.key < $1.key }
@@ -85,11 +87,11 @@ extension ZooKeeperServer {
         return text
     }
 
-    /// As Java writes a date.
+    /// Formats the time `milliseconds` from now as Java's `Date.toString` does.
     private static func date(inMilliseconds milliseconds: Int) -> String {
         let seconds = (Int(WallClock.now.rawValue) + milliseconds) / 1_000
         let (days, second) = (seconds / 86_400, seconds % 86_400)
-        // In years that begin with March, so that a leap day is the last.
+        // The calculation uses years that start in March, so that the leap day comes last.
         let shifted = days + 719_468
         let (era, dayOfEra) = (shifted / 146_097, shifted % 146_097)
         let yearOfEra = (dayOfEra - dayOfEra / 1_460 + dayOfEra / 36_524 - dayOfEra / 146_096) / 365

@@ -4,14 +4,14 @@ import PosixIO
 import ReplicaEngine
 import ZnodeTree
 
-/// `mntr`: one `zk_key<tab>value` a line.
+/// `mntr`: one `zk_key<tab>value` per line.
 extension ZooKeeperServer {
     func monitor() -> String {
         let quotas = quotaFigures().map { (key: "\($0.namespace)_\($0.key)", value: "\($0.value)") }
-        return (figures() + quotas).map { "zk_\($0.key)\t\($0.value)\n" }.joined()
+        return (metricValues() + quotas).map { "zk_\($0.key)\t\($0.value)\n" }.joined()
     }
 
-    /// Of the first thousand quotas, summed by the znode right below the root that they are in, as ZooKeeper does it.
+    /// Metrics for the first thousand quotas, summed by top-level znode, as in ZooKeeper.
     func quotaFigures() -> [(key: String, namespace: String, value: Int64)] {
         let quotas =
             (try? engine.shared.withLock { tree throws(TreeFailure) in try tree.quotas(countMax: 1_000) }) ?? []
@@ -24,7 +24,7 @@ extension ZooKeeperServer {
             return figures.reduce(0) { $0.addingReportingOverflow($1).overflow ? .max : $0 + $1 }
         }
         return namespaces.sorted { $0.key < $1.key }.flatMap { name, quotas in
-            // One that lies in another is counted there.
+            // A nested quota's usage is already included in the outer one.
             let outermost = quotas.filter { quota in
                 !quotas.contains {
                     $0.path.count < quota.path.count && quota.path.starts(with: $0.path + [UInt8(ascii: "/")])
@@ -39,8 +39,8 @@ extension ZooKeeperServer {
         }
     }
 
-    /// Keys without ZooKeeper's prefix, and values, most of them numbers.
-    func figures() -> [(key: String, value: String)] {
+    /// All metrics, without the `zk_` prefix. Most values are numbers.
+    func metricValues() -> [(key: String, value: String)] {
         let replica = replicaSummary()
         var pairs: [(key: String, value: String)] = [
             ("version", ServerConfiguration.versionLine),
@@ -97,7 +97,7 @@ extension ZooKeeperServer {
         return pairs + replica.more
     }
 
-    /// What ZooKeeper says in a cluster alone.
+    /// The metrics that ZooKeeper reports only in a cluster.
     private func ofCluster() -> [(key: String, value: String)] {
         guard engine.isClustered else { return [] }
         let state =

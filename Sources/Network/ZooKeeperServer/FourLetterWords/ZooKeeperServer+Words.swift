@@ -82,11 +82,11 @@ extension ZooKeeperServer {
 
 /// The four-letter words that need no replica.
 extension ServerConfiguration {
-    /// What stands where ZooKeeper prints its own version: clients parse the number to know what they may ask for, so it
-    /// is that of the ZooKeeper whose protocol is served, with this server's name behind it.
+    /// The version that the server reports. Clients parse the number to detect features, so it is the ZooKeeper release
+    /// whose protocol is implemented, with Aviary's name as a suffix.
     static let versionLine = "3.9.4-aviary, built on 2025-08-19 19:53 UTC"
 
-    /// What is said while there is no replica that serves: not yet, or not any more.
+    /// The response while no replica is running, either before it opens or after it has stopped.
     func answerWithoutReplica(to word: FourLetterWord) -> String {
         guard fourLetterWords.contains(word) else { return FourLetterWord.refusal(of: word.rawValue) }
         switch word {

@@ -9,7 +9,7 @@ import PosixIO
 import ReplicaEngine
 import SystemPackage
 
-/// A replica's part in its cluster, on the server's event loop: its member, and the network that carries for it.
+/// Connects the replica's `ClusterMember` to the peer transport.
 ///
 /// Thread: confined to the event loop that drives the engine.
 final class ClusterPeers {
@@ -20,13 +20,13 @@ final class ClusterPeers {
     private let member: ClusterMember
     private var transport: PeerTransport?
     private var observerWait: Scheduled<Void>?
-    /// Called when messages were taken in: the turn must end.
+    /// Called after peer messages were received, so that the server schedules the end of its turn.
     private var onInput: () -> Void = {}
     private let opened: EventLoopPromise<NIOLoopBound<ReplicaEngine>>
 
     /// - Parameters:
-    ///   - state: what the data directory says; see `DataDirectory.prepareMember`.
-    ///   - openEngine: called once, when it is known what cluster the replica belongs to.
+    ///   - state: the state of the data directory; see `DataDirectory.prepareMember`.
+    ///   - openEngine: called once, when the replica's cluster is known.
     init(
         settings: ClusterSettings, tls: PeerTLS?, isReconfigurable: Bool, state: DirectoryState,
         eventLoop: any EventLoop,
@@ -41,7 +41,7 @@ final class ClusterPeers {
             let configured = ConfiguredMembers(
                 voters: settings.members.filter { !$0.isObserver }.map(\.replica),
                 observers: settings.members.filter(\.isObserver).map(\.replica))
-        else { throw EngineError(.directoryNotUsable, "the configured servers can be no cluster") }
+        else { throw EngineError(.directoryNotUsable, "the configured servers do not form a valid cluster") }
         var terms = ClusterMember.Terms(servers: settings.servers)
         terms.isOnLoopbackOnly = settings.secret == nil && tls?.isDialled != true
         terms.mayBeAhead = isReconfigurable || settings.listPath != nil
@@ -52,11 +52,12 @@ final class ClusterPeers {
         member.onServers = { [unowned self] in writeBack($0) }
     }
 
-    // MARK: Life
+    // MARK: Starting and stopping
 
-    /// Listens for peers and looks for them.
+    /// Listens for peers and connects to them.
     ///
-    /// - Returns: completes when the cluster is formed and the engine is open; fails if that can never be.
+    /// - Returns: a future that completes when the cluster has bootstrapped and the engine is open, and fails if that
+    ///   is impossible.
     func start() -> EventLoopFuture<NIOLoopBound<ReplicaEngine>> {
         let (opened, eventLoop) = (opened, eventLoop)
         let isToConnect = member.prepare(self) { result in
@@ -81,16 +82,16 @@ final class ClusterPeers {
         return opened.futureResult
     }
 
-    /// Whether the cluster is still to be founded, or this replica to learn of it.
+    /// Whether the cluster has yet to bootstrap, or this replica has yet to learn of it.
     var isForming: Bool { member.cluster == nil }
 
-    /// Nobody waits for the engine any more.
+    /// Cancels the wait for the engine to open.
     func giveUp() {
         observerWait?.cancel()
         opened.fail(CancellationError())
     }
 
-    /// From now on `onInput` is called when messages were taken in.
+    /// Sets the closure to call after peer messages were received.
     func connect(onInput: @escaping () -> Void) { self.onInput = onInput }
 
     /// Reports the members of other clusters that dial this server while it is the only voter of its own.
@@ -105,7 +106,8 @@ final class ClusterPeers {
         return transport?.stop() ?? eventLoop.makeSucceededVoidFuture()
     }
 
-    /// Nothing depends on the file but a start with an empty directory, and where this server listens.
+    /// Writes the server list to `dynamicConfigFile`. The file only determines where this server listens, and how it
+    /// starts with an empty data directory.
     private func writeBack(_ list: ServerList) {
         guard let path = settings.listPath else { return }
         let head =
@@ -116,11 +118,14 @@ final class ClusterPeers {
             let file = path.contains("/") ? FilePath(path) : FilePath("./" + path)
             try RealFileSystem().replaceFile(file, with: bytes.span.bytes)
         } catch {
-            logger.warning("the list of servers counts, but is not written to dynamicConfigFile: \(error)")
+            logger.warning(
+                "cannot write dynamicConfigFile; the new server list is in effect anyway",
+                metadata: ["reason": "\(error)"])
         }
     }
 
-    /// The own line also says where to listen: what the list leaves open stays as it was.
+    /// Formats one entry. This server's own line also sets its listening addresses, so it keeps the configured values
+    /// that the list leaves open.
     private func line(of entry: ServerEntry) -> String {
         guard entry.member.replica == settings.ownReplica, let own = settings.servers?[settings.ownReplica] else {
             return entry.text

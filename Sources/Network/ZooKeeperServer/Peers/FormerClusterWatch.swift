@@ -108,7 +108,7 @@ private final class Listener: PeerTransportDelegate {
             """)
     }
 
-    // No peer is ever welcomed.
+    // No peer is ever accepted.
     func peerDisconnected(_ replica: ReplicaID) {}
     func peerReceived(_ body: RawSpan, from identity: ReplicaIdentity) {}
     func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {}

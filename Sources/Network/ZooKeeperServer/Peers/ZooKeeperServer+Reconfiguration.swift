@@ -7,11 +7,12 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// Changes of the servers, as clients ask for them by `reconfig`, and `aviaryctl` over the control socket.
+/// Reconfiguration, requested by clients with `reconfig` or by `aviaryctl` over the control socket.
 extension ZooKeeperServer {
-    /// What a request asks for, as a command. The tree checks the ACL when it applies the command.
+    /// Converts a `reconfig` request to a command. The tree checks the ACL when it applies the command.
     ///
-    /// Some lists are invalid here but valid in ZooKeeper. So an unauthorized client is never told that its list is invalid.
+    /// Some lists are invalid here but valid in ZooKeeper. So an unauthorized client is never told that its list is
+    /// invalid.
     func reconfiguration(_ body: RawSpan, identities: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
         do throws(ServerChangeRefusal) {
             return try command(forReconfig: body, identities: identities)
@@ -36,15 +37,15 @@ extension ZooKeeperServer {
 
     private func command(forReconfig body: RawSpan, identities: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
         guard configuration.isReconfigurable else {
-            throw ServerChangeRefusal(.reconfigDisabled, "the configuration lacks reconfigEnabled=true")
+            throw ServerChangeRefusal(.reconfigDisabled, "reconfig is disabled; set reconfigEnabled=true")
         }
-        // Before the text is taken apart: anybody may send one.
+        // Checked before parsing, because any client can send this request.
         guard body.byteCount <= 2 * Limits.serverListByteCountMax else {
-            throw ServerChangeRefusal(.badArguments, "the request is longer than any list of servers")
+            throw ServerChangeRefusal(.badArguments, "the request exceeds the maximum size of a server list")
         }
         var reader = JuteReader(body)
         guard let request = try? ReconfigRequest(from: &reader) else {
-            throw ServerChangeRefusal(.marshallingError, "the request cannot be read")
+            throw ServerChangeRefusal(.marshallingError, "the request is malformed")
         }
         var change = ServerChange(joining: Self.items(request.joining), leaving: Self.items(request.leaving))
         change.needsAllPorts = true
@@ -70,8 +71,9 @@ extension ZooKeeperServer {
             .map { $0.filter { !$0.isWhitespace } }.filter { !$0.isEmpty }
     }
 
-    /// Who has the answer to a `reconfig` may switch off those who left: so it waits until the votes have moved. If that takes so
-    /// long that the client would give up, it is not told that all is done, but loses its connection.
+    /// Holds back the reply to a `reconfig` until the new membership is active, because the client may then shut down
+    /// the removed servers. If that takes a third of the session timeout, the server drops the connection rather than
+    /// report success.
     func holdAnswers(of connection: ClientConnection) {
         guard !connection.isOutputHeld else { return }
         connection.isOutputHeld = true
@@ -82,7 +84,7 @@ extension ZooKeeperServer {
                 && !self.engine.learners.contains { self.engine.health(of: $0) == .current }
         }
         .assumeIsolated().whenComplete { _ in
-            if !isDone() { connection.cutOff("the servers are changed, and the votes have not moved yet") }
+            if !isDone() { connection.cutOff("the server list changed, but the new membership is not active yet") }
             connection.isOutputHeld = false
             self.mark(connection)
         }
@@ -90,7 +92,7 @@ extension ZooKeeperServer {
 
     // MARK: Leaving
 
-    /// A server that was removed keeps its clients for so long: those who watch the list must read it to know where to go.
+    /// A removed server keeps its clients for this long, so that those that watch the server list can read the new one.
     private static let noticeNanoseconds: Int64 = 500_000_000
 
     private var listAgeNanoseconds: Int64 {
@@ -98,13 +100,15 @@ extension ZooKeeperServer {
         return now - seenList.at
     }
 
-    /// Whether a server that is not listed may still have clients. It looks at them ten times a second.
+    /// Whether a removed server may still have clients. The margin allows for its connection check, which runs every
+    /// 100 ms.
     private var areClientsMoving: Bool {
         listAgeNanoseconds < Self.noticeNanoseconds + 300_000_000
             && engine.serverStates.contains { $0.entry == nil && $0.health != .away }
     }
 
-    /// What clients have asked is answered; then they look for another server.
+    /// On a removed server, answers the outstanding requests and then closes each connection, so that clients move to
+    /// another server.
     func sendAllAwayIfLeftOut() {
         guard listAgeNanoseconds >= Self.noticeNanoseconds, engine.isLeftOut else { return }
         for connection in connections.all where connection.machine.phase == .served {
@@ -115,15 +119,16 @@ extension ZooKeeperServer {
 
     // MARK: The control socket
 
-    /// The list, and each server as this one sees it.
+    /// The server list, and the state of each server as this one sees it.
     func describeCluster() -> ControlMessage {
         noteTime()
-        guard let list = engine.servers else { return .failure("this server stands alone") }
+        guard let list = engine.servers else { return .failure("this server is standalone, not part of a cluster") }
         var fields = [("own", "\(engine.identity.serverID)"), ("version", "\(list.version)")]
         if engine.leader != .none { fields.append(("leader", "\(engine.serverID(of: engine.leader))")) }
         let isAnyCurrent = engine.serverStates.contains { $0.health == .current }
         let clusterOutage = isAnyCurrent || sessionRefusal == nil ? nil : outage
-        if let awaited = engine.changeUnderWay ?? (areClientsMoving ? "clients move to those who stay" : nil) {
+        if let awaited = engine.changeUnderWay ?? (areClientsMoving ? "clients to move to the remaining servers" : nil)
+        {
             fields.append(("waiting", clusterOutage == nil ? awaited : "a working quorum"))
         }
         if let clusterOutage { fields.append(("outage", "\(clusterOutage)")) }
@@ -135,7 +140,8 @@ extension ZooKeeperServer {
         return ControlMessage(fields + list.policy.lines.map { ("policy", $0) })
     }
 
-    /// Says what a change would do. With the version that it was planned for, it makes it.
+    /// Returns the plan for a change. If the request has the list version that it was planned for, executes the change
+    /// instead.
     func changeCluster(_ question: ControlMessage) -> EventLoopFuture<ControlMessage> {
         var change = ServerChange(joining: question.values("joining"), leaving: question.values("leaving"))
         change.risksOutage = question["risk"] == "outage"
@@ -144,14 +150,15 @@ extension ZooKeeperServer {
         do throws(ServerChangeRefusal) {
             plan = try engine.plan(change)
         } catch {
-            let hint = error.code == .newConfigNoQuorum ? "; or give --risk-outage" : ""
+            let hint = error.code == .newConfigNoQuorum ? "; or pass --risk-outage" : ""
             return eventLoop.makeSucceededFuture(.failure(error.reason + hint))
         }
         guard change.fromVersion != nil else {
             return eventLoop.makeSucceededFuture(
                 ControlMessage([("version", "\(plan.present.version)")] + plan.steps.map { ("step", $0) }))
         }
-        logger.notice("aviaryctl changes the servers: \(plan.steps.joined(separator: "; "))")
+        logger.notice(
+            "reconfiguration requested by aviaryctl", metadata: ["steps": "\(plan.steps.joined(separator: "; "))"])
         var sendAt = now
         return wait(nanoseconds: 10_000_000_000) { [self] in
             guard engine.listedVersion == plan.present.version else { return true }
@@ -161,11 +168,12 @@ extension ZooKeeperServer {
             return false
         }.assumeIsolated().map { [self] in
             guard engine.listedVersion != plan.present.version else {
-                return .failure("no quorum has taken the change yet; it may still: see aviaryctl cluster status")
+                return .failure(
+                    "the change has not been committed by a quorum yet, but may still be: see aviaryctl cluster status")
             }
             return engine.servers?.lines == plan.next.lines
                 ? ControlMessage()
-                : .failure("somebody else changed the servers meanwhile: see aviaryctl cluster status")
+                : .failure("the server list was changed concurrently: see aviaryctl cluster status")
         }.nonisolated()
     }
 }

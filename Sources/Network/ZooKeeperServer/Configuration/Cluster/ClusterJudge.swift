@@ -2,7 +2,7 @@ internal import Consensus
 internal import CoreTypes
 import ReplicaEngine
 
-/// The rules of what a configuration may say of a cluster, one a function.
+/// Validates the cluster configuration. Each function checks one rule.
 struct ClusterJudge {
     private let sources: ClusterSources
     private(set) var warnings: [ConfigurationNote] = []
@@ -10,20 +10,22 @@ struct ClusterJudge {
 
     init(_ sources: ClusterSources) { self.sources = sources }
 
-    /// Collects warnings and problems; the settings count if there is no problem.
-    mutating func judge() -> ClusterSettings? {
+    /// Collects warnings and errors. The result is valid only if `problems` is empty.
+    mutating func validate() -> ClusterSettings? {
         guard let first = sources.servers.first else {
             if let option = sources.replicaOption {
                 refuse(
                     "--replica", 0,
-                    "\(option) is the number of a replica among others, and none are named: add --server or server.N "
-                        + "lines, or leave it out")
+                    "\(option) is a server ID, but no servers are configured: add --server or server.N "
+                        + "lines, or omit the option")
             }
             return nil
         }
         checkVoters(first)
         guard sources.isCluster else {
-            warn(first, "\(first.name) is the only server: it stands alone, and no more than its client port counts")
+            warn(
+                first,
+                "\(first.name) is the only server: it runs standalone, and only the client port of this line is used")
             return nil
         }
         checkNumbers()
@@ -47,11 +49,14 @@ struct ClusterJudge {
     private mutating func checkVoters(_ first: ServerEntry) {
         let voterCount = sources.servers.count { !$0.member.isObserver }
         if voterCount == 0 {
-            refuse(first, "every server is an observer, and somebody must vote: make one a participant")
+            refuse(first, "every server is an observer, but a cluster needs a voter: make one a participant")
         } else if sources.isCluster, voterCount % 2 == 0 {
             warn(
                 first,
-                "\(voterCount) servers vote, which survives no more failures than \(voterCount - 1): make it an odd number"
+                """
+                \(voterCount) voters tolerate no more failures than \(voterCount - 1): use an odd number of \
+                voters
+                """
             )
         }
     }
@@ -64,14 +69,14 @@ struct ClusterJudge {
                     refuse(entry, reason)
                     continue
                 }
-                let place = earlier.line > 0 ? "stands in line \(earlier.line) already" : "was given already"
-                refuse(entry, "\(entry.name) \(place): give every server a number of its own")
+                let place = earlier.line > 0 ? "is already defined on line \(earlier.line)" : "is defined twice"
+                refuse(entry, "\(entry.name) \(place): give every server a unique ID")
             }
         }
         if servers.count > Membership.memberCountMax {
             refuse(
                 servers[Membership.memberCountMax],
-                "\(servers.count) servers are named, and a cluster has at most \(Membership.memberCountMax)")
+                "\(servers.count) servers are listed, but a cluster can have at most \(Membership.memberCountMax)")
         }
     }
 
@@ -85,12 +90,20 @@ struct ClusterJudge {
             }) {
                 refuse(
                     entry,
-                    "\(entry.name) has host and peer port of \(earlier.name): give each server a peer port of its own")
+                    """
+                    \(entry.name) has the same host and peer port as \(earlier.name): give each server its own \
+                    peer port
+                    """)
             }
         }
         let onLoopback = servers.filter(\.member.isOnLoopback)
         if let first = onLoopback.first, onLoopback.count < servers.count {
-            warn(first, "\(first.name) is on \(first.member.host), where servers on other machines do not reach it")
+            warn(
+                first,
+                """
+                \(first.name) is on \(first.member.host), a loopback address that servers on other machines cannot \
+                reach
+                """)
         }
     }
 
@@ -102,7 +115,7 @@ struct ClusterJudge {
                     + entry.unusedHosts.joined(separator: ", "))
         }
         guard let first = sources.servers.first(where: { $0.electionPort != nil }) else { return }
-        warn(first, "election ports are not needed, and ignored: everything goes over the first port")
+        warn(first, "election ports are ignored: all traffic between servers uses the first port")
     }
 
     // MARK: This server
@@ -113,18 +126,20 @@ struct ClusterJudge {
         guard let number = sources.replicaOption ?? fromFile else {
             refuse(
                 sources.myidPath, 0,
-                "the file is missing that says which server this is: write the N of its server.N line into it, or give "
-                    + "--replica N")
+                "the file is missing, so the server ID is unknown: write the N of this server's server.N line "
+                    + "into it, or pass --replica N")
             return nil
         }
         if let option = sources.replicaOption, let fromFile, option != fromFile {
-            refuse("--replica", 0, "\(option) is given, and \(sources.myidPath) says \(fromFile): make them the same")
+            refuse(
+                "--replica", 0,
+                "the option is \(option), but \(sources.myidPath) contains \(fromFile): make them the same")
             return nil
         }
         guard let entry = sources.servers.first(where: { $0.member.id.rawValue == number }) else {
             let numbers = sources.servers.map { "\($0.member.id)" }.joined(separator: ", ")
             let file = sources.replicaOption == nil ? sources.myidPath : "--replica"
-            refuse(file, 0, "there is no server \(number): the servers are \(numbers)")
+            refuse(file, 0, "there is no server \(number): the configured servers are \(numbers)")
             return nil
         }
         return entry.member.replica
@@ -135,7 +150,7 @@ struct ClusterJudge {
         if let number = Int(text) { return number }
         refuse(
             sources.myidPath, 1,
-            "\"\(text.prefix(20))\" is not the number of a server: write the N of its server.N line")
+            "\"\(text.prefix(20))\" is not a server ID: write the N of this server's server.N line")
         return nil
     }
 
@@ -143,7 +158,10 @@ struct ClusterJudge {
         for entry in servers where entry.member.isWildcard && entry.member.replica != own {
             refuse(
                 entry,
-                "\(entry.name): \(entry.member.host) is no address to connect to: name the one that it is reached by")
+                """
+                \(entry.name): cannot connect to the wildcard address \(entry.member.host): use that server's \
+                real address
+                """)
         }
     }
 
@@ -155,9 +173,9 @@ struct ClusterJudge {
         }
         refuse(
             open,
-            "\(open.name) is reached over a network, so the servers must share a secret: write 16 random bytes or more "
-                + "into a file of mode 0600, the same on each, and name it by aviary.peerSecretFile or --peer-secret-file"
-                + "; or give them certificates: see aviaryctl certificates --help"
+            "\(open.name) is reached over a network, so the servers must share a secret: write at least 16 random "
+                + "bytes to a file with mode 0600, copy it to every server, and set aviary.peerSecretFile or "
+                + "--peer-secret-file; or use TLS: see aviaryctl certificates --help"
         )
     }
 

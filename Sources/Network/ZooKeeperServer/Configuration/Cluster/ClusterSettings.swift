@@ -1,20 +1,21 @@
 package import CoreTypes
 package import ReplicaEngine
 
-/// The cluster that a replica is to be a member of, as its configuration has it: checked, and nothing looked up.
+/// The validated cluster configuration. Host names are not resolved.
 ///
-/// After the first start the membership in the log counts, and after the first change the cluster's own list of servers.
+/// After the first start, the membership in the transaction log takes precedence. After the first reconfiguration, the
+/// cluster's own server list does too.
 package struct ClusterSettings: Equatable, Sendable {
     package var ownReplica: ReplicaID
-    /// By rising number, none twice, at least one with a vote, `ownReplica` among them.
+    /// Sorted by ID, without duplicates. It includes `ownReplica` and at least one voter.
     package var members: [ConfiguredServer]
-    /// Nil only if every member is on loopback, or known by its certificate.
+    /// Nil only if every member is on loopback or authenticates with a certificate.
     package var secret: PeerSecret?
-    /// An operator vouches that there was no cluster before; see the article *Formation*.
+    /// `--initialize`: the operator asserts that this cluster never existed before; see the article *Formation*.
     package var isInitializing = false
     /// The members with all their ports, and the policy.
     package var servers: ServerList?
-    /// `dynamicConfigFile`, into which the cluster's list is written.
+    /// `dynamicConfigFile`, to which the server writes the cluster's server list.
     package var listPath: String?
 
     package var ownID: ServerID { members.first { $0.replica == ownReplica }?.id ?? ServerID(ownReplica) }
@@ -22,30 +23,30 @@ package struct ClusterSettings: Equatable, Sendable {
     /// This server and the members that it dials.
     var addressedMembers: [ConfiguredServer] { members.filter { !$0.onlyDials || $0.replica == ownReplica } }
 
-    /// Where clients are served if nothing says it: a cluster of several machines has clients on others, too, and serves them
-    /// as ZooKeeper does.
+    /// The default client address. A cluster that spans machines has remote clients too, so it listens on all
+    /// addresses, as ZooKeeper does.
     package var clientAddress: String {
         let members = addressedMembers
         if members.allSatisfy(\.isOnLoopback) { return ServerConfiguration().clientAddress }
         return members.contains { $0.host.contains(":") } ? "::" : "0.0.0.0"
     }
 
-    /// Judges what the configuration says.
+    /// Validates the cluster configuration.
     ///
-    /// - Parameter warnings: what there is to say that is no error is added.
-    /// - Returns: nil if the server stands alone.
-    /// - Throws: everything that is wrong.
+    /// - Parameter warnings: receives the warnings.
+    /// - Returns: nil for a standalone server.
+    /// - Throws: all errors that were found.
     package static func make(
         from sources: ClusterSources, warnings: inout [ConfigurationNote]
     ) throws(ConfigurationError) -> ClusterSettings? {
-        var judge = ClusterJudge(sources)
-        let settings = judge.judge()
-        warnings += judge.warnings
-        if !judge.problems.isEmpty { throw ConfigurationError(problems: judge.problems) }
+        var validator = ClusterJudge(sources)
+        let settings = validator.validate()
+        warnings += validator.warnings
+        if !validator.problems.isEmpty { throw ConfigurationError(problems: validator.problems) }
         return settings
     }
 
-    /// What is wrong with where clients are to be served, given where this replica listens for its peers; nil if nothing.
+    /// An error message if the client port collides with this server's peer port; otherwise nil.
     package func clash(withClientsAt address: String, port: Int) -> String? {
         guard let own = members.first(where: { $0.replica == ownReplica }), own.peerPort == port else { return nil }
         guard own.host == address || own.isWildcard || ConfiguredServer.isWildcard(address) else { return nil }
@@ -53,50 +54,49 @@ package struct ClusterSettings: Equatable, Sendable {
     }
 }
 
-/// Where clients are served may stand in two places.
+/// The client address and port can also be set in the `server.N` line.
 extension ConfigurationFile {
-    /// What is wrong when this server's own entry says something else than `clientPort` or `clientPortAddress`; nil if
-    /// nothing is.
+    /// An error if this server's `server.N` line contradicts `clientPort` or `clientPortAddress`; otherwise nil.
     package func conflict(with own: ServerEntry) -> ConfigurationNote? {
         if let port = own.clientPort, clientPortLine > 0, port != server.clientPort {
-            return note(clientPortLine, "clientPort is \(server.clientPort), and \(own.name) says \(port)")
+            return note(clientPortLine, "clientPort is \(server.clientPort), but \(own.name) has \(port)")
         }
         if let address = own.clientAddress, clientAddressLine > 0, address != server.clientAddress,
             !ConfiguredServer.isWildcard(server.clientAddress)
         {
             return note(
-                clientAddressLine, "clientPortAddress is \(server.clientAddress), and \(own.name) says \(address)")
+                clientAddressLine, "clientPortAddress is \(server.clientAddress), but \(own.name) has \(address)")
         }
         return nil
     }
 
     private func note(_ line: Int, _ text: String) -> ConfigurationNote {
-        ConfigurationNote(file: file, line: line, text: "\(text): say it once, or the same")
+        ConfigurationNote(file: file, line: line, text: "\(text): make them the same, or remove one")
     }
 }
 
-/// Everything that says something about a cluster: read, and not judged yet.
+/// All inputs to the cluster configuration, before validation.
 ///
-/// The files that a cluster needs (`myid`, the secret) are read by the caller, and only if `isCluster` says so.
+/// The caller reads `myid` and the peer secret, and only if `isCluster` is true.
 package struct ClusterSources: Equatable, Sendable {
-    /// In the order in which they stand there.
+    /// In configuration order.
     package var servers: [ServerEntry] = []
     /// `--replica`.
     package var replicaOption: Int?
     /// The path of `myid`, for messages.
     package var myidPath = "myid"
-    /// What is in it; nil if there is no such file.
+    /// The contents of `myid`; nil if the file does not exist.
     package var myid: String?
     package var secret: PeerSecret?
-    /// The servers are known by their certificates.
+    /// Whether the servers authenticate each other with certificates.
     package var hasTLS = false
     package var policy = ClusterPolicy()
-    /// A server that is the only one named listens for others, and does not stand alone.
+    /// Whether a single configured server listens for peers instead of running standalone.
     package var isClusterOfOne = false
 
     package init() {}
 
-    /// Whether there are other replicas, or may be.
+    /// Whether the server has peers or can get some.
     package var isCluster: Bool { servers.count > (isClusterOfOne ? 0 : 1) }
 
     /// This server's entry: the only one, or the one that `--replica` or `myid` names. Nothing is validated.
@@ -106,13 +106,13 @@ package struct ClusterSources: Equatable, Sendable {
     }
 }
 
-/// What all replicas of a cluster know and nobody else: they prove it to each other, and never send it.
+/// The secret that all servers of a cluster share. They prove to each other that they know it, and never send it.
 package struct PeerSecret: Equatable, Sendable, CustomStringConvertible, CustomDebugStringConvertible {
     package let bytes: [UInt8]
 
-    /// From what is in a file. The end of its last line is no part of it, because an editor adds it and another does not.
+    /// Reads the secret from a file's contents. A trailing newline is ignored, because only some editors add one.
     ///
-    /// - Returns: nil if it is shorter or longer than `Limits` allow.
+    /// - Returns: nil if the secret is shorter or longer than `Limits` allows.
     package init?(fileContent: [UInt8]) {
         var secret = fileContent
         if secret.last == UInt8(ascii: "\n") { secret.removeLast() }
@@ -121,7 +121,7 @@ package struct PeerSecret: Equatable, Sendable, CustomStringConvertible, CustomD
         bytes = secret
     }
 
-    /// Not the secret: it must not get into messages.
+    /// Omits the secret, which must not appear in messages.
     package var description: String { "a secret of \(bytes.count) bytes" }
 
     package var debugDescription: String { description }

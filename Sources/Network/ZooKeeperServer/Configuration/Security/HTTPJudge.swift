@@ -54,7 +54,9 @@ struct HTTPJudge {
         let className = values.text("metricsProvider.className")
         let isEnabled = className?.contains("Prometheus") == true
         if className != nil, !isEnabled {
-            values.warn("metricsProvider.className", "is ignored: only Prometheus' format is served, and mntr")
+            values.warn(
+                "metricsProvider.className",
+                "is ignored: metrics are available only in the Prometheus format and through mntr")
         }
         // -1 disables a port.
         let securePort = isEnabled ? values.number("metricsProvider.httpsPort", -1...65_535) ?? -1 : -1

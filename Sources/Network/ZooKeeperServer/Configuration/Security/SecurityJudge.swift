@@ -3,7 +3,8 @@ internal import Login
 internal import TLS
 internal import ZnodeTree
 
-/// Makes `SecuritySettings` of the keys that concern them. What asks for a protection that it would not get is refused.
+/// Builds `SecuritySettings` from the configuration. A setting that asks for a protection that would not take effect is
+/// an error.
 struct SecurityJudge {
     static let jaasKey = "java.security.auth.login.config"
 
@@ -12,7 +13,7 @@ struct SecurityJudge {
 
     init(_ values: SettingValues) { self.values = values }
 
-    mutating func judge() -> SecuritySettings {
+    mutating func parse() -> SecuritySettings {
         judgeClientPorts()
         judgePeerPort()
         judgeIdentities()
@@ -23,7 +24,7 @@ struct SecurityJudge {
         settings.requiresPeerAuthentication = values.flag("quorum.auth.serverRequireSasl")
         settings.showsAllNames = values.flag("aviary.showAllNames")
         settings.auditPath = values.text("aviary.auditFile")
-        // ZooKeeper's -1 is no limit, and there is always one.
+        // In ZooKeeper -1 means no limit. Aviary always has one, so it keeps the default.
         for key in ["outstandingHandshake.limit", "netty.server.outstandingHandshake.limit"] {
             if let count = values.number(key, -1...65_536), count > 0 { settings.strangerCountMax = count }
         }
@@ -44,16 +45,21 @@ struct SecurityJudge {
         guard port != nil || isUnified else { return }
         let cause = port == nil ? "client.portUnification" : "secureClientPort"
         guard var tls = TLSKeyFamily("ssl.", values).settings() else {
-            return values.warn(cause, "is not served without a key: name ssl.keyStore.location or aviary.tlsDirectory")
+            return values.warn(
+                cause, "has no effect without a key store: set ssl.keyStore.location or aviary.tlsDirectory")
         }
         if let word = values.text("ssl.clientAuth") {
             let wish = TLSSettings.ClientCertificate(rawValue: word.lowercased())
-            if wish == nil { values.refuse("ssl.clientAuth", "is none, want or need, not \(word)") }
+            if wish == nil { values.refuse("ssl.clientAuth", "must be none, want or need, not \(word)") }
             tls.clientCertificate = wish ?? .need
         }
         if tls.trust == nil, tls.clientCertificate != .none {
             values.refuse(
-                cause, "needs ssl.trustStore.location, to know the clients' certificates by; or ssl.clientAuth=none")
+                cause,
+                """
+                needs a trust store to verify client certificates: set ssl.trustStore.location, or \
+                ssl.clientAuth=none
+                """)
         }
         tls.checksHost = values.flag("ssl.clientHostnameVerification") && tls.checksHost
         (settings.clientTLS, settings.securePort, settings.unifiesClientPort) = (tls, port, isUnified)
@@ -75,10 +81,12 @@ struct SecurityJudge {
     private mutating func judgeIdentities() {
         if let word = values.text("aviary.x509Identity") {
             let field = ShownCertificate.Field(rawValue: word.lowercased())
-            if field == nil { values.refuse("aviary.x509Identity", "is subject, cn, dns, uri or email, not \(word)") }
+            if field == nil {
+                values.refuse("aviary.x509Identity", "must be subject, cn, dns, uri or email, not \(word)")
+            }
             settings.certificateField = field ?? .subject
         }
-        // Java takes a URL, and a second equals sign for "no other file".
+        // Java accepts a URL, and a second equals sign that means "use only this file".
         settings.jaasPath = values.text(Self.jaasKey).map { String($0.trimmingPrefix("=").trimmingPrefix("file:")) }
         settings.jaasSection = values.text("sasl.serverconfig") ?? settings.jaasSection
         settings.kerberosNaming.removesHost = values.flag("kerberos.removeHostFromPrincipal")
@@ -120,7 +128,8 @@ struct SecurityJudge {
         settings.digest.isEnabled = values.flag(enabledKey, default: true)
         if !settings.digest.isEnabled, settings.closesRoot {
             values.refuse(
-                enabledKey, "is false, and aviary.closedRoot gives the root to a digest login: remove one of the two")
+                enabledKey,
+                "is false, but aviary.closedRoot needs digest authentication: remove one of the two settings")
         }
         if let name = values.text(algorithmKey) {
             if let algorithm = Digest(javaName: name) {
@@ -172,13 +181,15 @@ struct SecurityJudge {
         for scheme in settings.requiredSchemes {
             switch scheme {
             case "sasl" where settings.jaasPath == nil:
-                values.refuse(cause, "asks for SASL: name a JAAS file by \(Self.jaasKey)")
+                values.refuse(cause, "requires SASL: set \(Self.jaasKey) to a JAAS file")
             case "user" where settings.usersPath == nil:
-                values.refuse(cause, "asks for users: name them by aviary.usersFile")
+                values.refuse(cause, "requires the user scheme: set aviary.usersFile")
             case "x509" where ![.want, .need].contains(settings.clientTLS?.clientCertificate):
-                values.refuse(cause, "asks for certificates: add secureClientPort, with ssl.clientAuth want or need")
+                values.refuse(
+                    cause, "requires client certificates: add secureClientPort, with ssl.clientAuth want or need")
             case "digest", "ip":
-                values.warn(cause, "keeps nobody out with \(scheme): everybody can have such an identity")
+                values.warn(
+                    cause, "does not restrict access with the scheme \(scheme): any client can obtain such an identity")
             default: break
             }
         }

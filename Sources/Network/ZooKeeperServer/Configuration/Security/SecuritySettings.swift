@@ -2,15 +2,16 @@ internal import Login
 internal import TLS
 package import ZnodeTree
 
-/// Who gets in, and how, as a configuration says it. `Protection` has what the files hold.
+/// The TLS, authentication and access settings of the configuration. `Protection` holds the contents of the files that
+/// they name.
 package struct SecuritySettings: Equatable, Sendable {
-    /// The port that serves TLS alone.
+    /// The TLS-only client port.
     package var securePort: Int?
     /// Nil: the address of the plain port.
     package var secureAddress: String?
     /// Whether the plain port serves TLS, too.
     var unifiesClientPort = false
-    /// Nil unless one of the two does.
+    /// Nil unless a client port serves TLS.
     var clientTLS: TLSSettings?
     var peerTLS: TLSSettings?
     /// `sslQuorum`.
@@ -20,35 +21,35 @@ package struct SecuritySettings: Equatable, Sendable {
     /// `quorum.auth.serverRequireSasl`: even servers on loopback need a secret or certificates.
     package var requiresPeerAuthentication = false
 
-    /// What of a certificate is its holder's `x509` identity.
+    /// The certificate field that becomes the client's `x509` identity.
     var certificateField = ShownCertificate.Field.subject
     var digest = DigestSettings()
     var jaasPath: String?
     var jaasSection = "Server"
     var kerberosNaming = Kerberos.Naming()
     var usersPath: String?
-    /// Whom access lists do not bind.
+    /// The identities that are exempt from all ACLs.
     var superUsers: [ClientIdentities.Identity] = []
-    /// Of the SASL user `super`.
+    /// The password of the SASL user `super`.
     var superPassword: Password?
-    /// If there are any, a client is served only with an identity of one of them.
+    /// If not empty, a client must authenticate with one of these schemes.
     var requiredSchemes: [String] = []
     var keepsFailedSASLClients = false
 
     package var aclSetting = ACLSetting.check
     var closesRoot = false
-    /// Whether monitoring names paths that not everybody may see.
+    /// Whether monitoring output includes paths that are not world-readable.
     var showsAllNames = false
     var strangerCountMax = 1_024
     var strangersPerAddressMax = 256
-    /// Where the audit log goes; nil: with the other messages.
+    /// The audit log's file; nil if audit lines go to the server log.
     package var auditPath: String?
 
     /// As in ZooKeeper every connection has an `ip` identity from the start.
     var requiresLogin: Bool { !requiredSchemes.isEmpty && !requiredSchemes.contains("ip") }
 }
 
-/// Text that must not get into messages.
+/// A string that must not appear in messages.
 struct Password: Equatable, Sendable, CustomReflectable {
     let text: String
 

@@ -10,7 +10,7 @@ struct TLSKeyFamily {
         self.values = values
     }
 
-    /// Nil without a key.
+    /// Nil if no key store is configured.
     func settings() -> TLSSettings? {
         let folder = values.text("aviary.tlsDirectory")
         guard let keys = store(prefix + "keyStore.", otherwise: folder.map { $0 + "/key.pem" }) else { return nil }
@@ -21,14 +21,17 @@ struct TLSKeyFamily {
         if values.flag(prefix + "crl"), tls.revocationPath == nil {
             values.refuse(
                 prefix + "crl",
-                "is true, and nothing is fetched here: name a file with revocation lists by \(prefix)crl.location")
+                """
+                is true, but revocation lists are never downloaded: set \(prefix)crl.location to a file that \
+                contains them
+                """)
         }
         judgeProtocols(&tls)
         return tls
     }
 
     private func store(_ prefix: String, otherwise: String?) -> TLSSettings.Store? {
-        // What is in the file says it.
+        // The type is detected from the file's contents. Reading the key only marks it as used.
         _ = values.text(prefix + "type")
         guard let path = values.text(prefix + "location") ?? otherwise else { return nil }
         return TLSSettings.Store(
@@ -51,7 +54,7 @@ struct TLSKeyFamily {
         if tls.ciphers.isEmpty, !tls.allowsVersion13 {
             values.refuse(
                 suites == nil || versions.isEmpty ? versionsKey : suitesKey,
-                "leaves nothing of TLSv1.2 or TLSv1.3: remove the line")
+                "disables both TLSv1.2 and TLSv1.3: remove the line")
         }
     }
 }
