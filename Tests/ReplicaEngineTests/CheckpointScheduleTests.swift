@@ -3,13 +3,13 @@ import Testing
 
 @testable import ReplicaEngine
 
-@Suite("When a checkpoint and when a snapshot is due")
+@Suite("Checkpoint and snapshot scheduling")
 struct CheckpointScheduleTests {
     private let options = EngineOptions()
     private func tick(_ milliseconds: UInt64) -> Tick { Tick(rawValue: milliseconds) }
     private let second: UInt64 = 1_000_000_000
 
-    @Test("by the time a replay would take, and writers wait when as much has come on top")
+    @Test("the estimated replay time triggers a checkpoint, and writers wait when as much again accumulates")
     func replayTime() {
         var schedule = CheckpointSchedule()
         schedule.noteApplied(commands: 1, bytes: 1, deltaByteCount: 1, nanoseconds: 90_000_000)
@@ -24,7 +24,7 @@ struct CheckpointScheduleTests {
         #expect(!schedule.mustWait(options) && schedule.isCheckpointDue(now: tick(2), options: options))
     }
 
-    @Test("lonely writes count with the blocks that they fill, so that the log does not grow to gigabytes")
+    @Test("unbatched writes count with their padded size, so that the log does not grow to gigabytes")
     func blocksOnDisk() {
         var (schedule, count) = (CheckpointSchedule(), 0)
         while !schedule.isSnapshotDue(now: tick(1), storeByteCount: 0, options: options), count < 100_000 {
@@ -38,7 +38,7 @@ struct CheckpointScheduleTests {
         #expect(count * 4_096 == options.logByteCountPerSnapshot && schedule.checkpointSlot.rawValue == count)
     }
 
-    @Test("what was looked up beforehand counts as others took that were not, and before those as nothing")
+    @Test("prefetched commands count with the average time of measured ones, or as zero before any measurement")
     func prefetched() {
         var schedule = CheckpointSchedule()
         schedule.noteApplied(commands: 1_000, bytes: 1, deltaByteCount: 1, nanoseconds: nil)
@@ -53,7 +53,7 @@ struct CheckpointScheduleTests {
         schedule.noteApplied(commands: 0, bytes: 1, deltaByteCount: 1, nanoseconds: 1)
     }
 
-    @Test("after a failure the same delta is tried again, and what came after it is not forgotten")
+    @Test("a failed checkpoint is retried with the same delta, and another one follows for later changes")
     func failure() {
         var schedule = CheckpointSchedule()
         schedule.noteApplied(commands: 5, bytes: 1, deltaByteCount: 1, nanoseconds: second)
@@ -69,7 +69,7 @@ struct CheckpointScheduleTests {
         #expect(schedule.isCheckpointDue(now: tick(2_002), options: options))
     }
 
-    @Test("of a large store not more is changed than a checkpoint should copy; a small one is as well copied whole")
+    @Test("a large store limits the pages changed per checkpoint; a small store may be copied completely")
     func pages() {
         let most = Limits.pagesPerCheckpointMax
         let cases = [
@@ -83,13 +83,13 @@ struct CheckpointScheduleTests {
                 commands: min(commands - 1, options.commandsPerCheckpointMax - 1), bytes: 1, deltaByteCount: 1,
                 nanoseconds: 1)
             #expect(!schedule.isCheckpointDue(now: tick(1), options: options))
-            // 1 - exp(-1.4) of twice as many pages are half as many again: more than should be copied.
+            // In a store of twice the page limit, these commands change more pages than a checkpoint should copy.
             schedule.noteApplied(commands: most / 10, bytes: 1, deltaByteCount: 1, nanoseconds: 1)
             #expect(schedule.isCheckpointDue(now: tick(1), options: options))
         }
     }
 
-    @Test("after a replay that was cut in two both halves are written, and the first writers wait for neither")
+    @Test("both halves of a split replay are checkpointed, and the first writers wait for neither")
     func cutReplay() {
         var schedule = CheckpointSchedule()
         schedule.noteReplayed(commands: 9, nanoseconds: second, deltaByteCount: 1, isCut: true)
@@ -105,7 +105,7 @@ struct CheckpointScheduleTests {
         #expect(!schedule.isCheckpointDue(now: tick(3), options: options))
     }
 
-    @Test("a checkpoint lets others go first until writers would wait for it, and then is told to hurry, once")
+    @Test("a checkpoint runs at idle priority until writers would wait for it, and is then hurried once")
     func pressing() {
         var schedule = CheckpointSchedule()
         schedule.noteApplied(commands: 5, bytes: 1, deltaByteCount: 1, nanoseconds: second)
@@ -126,7 +126,7 @@ struct CheckpointScheduleTests {
         #expect(givesWayAgain && mustHurry)
     }
 
-    @Test("one that does not get on is told to hurry though nobody presses, and for a while none lets others go first")
+    @Test("a slow checkpoint is hurried even without pressure, and the next ones avoid idle priority for a while")
     func late() {
         var schedule = CheckpointSchedule()
         var givesWay = [schedule.checkpointBegan(now: tick(5), isNew: true)]
@@ -141,7 +141,7 @@ struct CheckpointScheduleTests {
         #expect(mustHurry == [false, true, false])
     }
 
-    @Test("one that somebody asked for, or that is tried again, waits for nobody")
+    @Test("a requested or retried checkpoint does not use idle priority")
     func awaited() {
         var schedule = CheckpointSchedule()
         schedule.isRequested = true
@@ -153,7 +153,7 @@ struct CheckpointScheduleTests {
     }
 
     @Test(
-        "one that is under way when somebody asks for one, or waits for its end, is told to hurry",
+        "a running checkpoint is hurried when another is requested or an operation waits for it",
         arguments: [true, false])
     func askedFor(isAwaited: Bool) {
         var schedule = CheckpointSchedule()
@@ -163,7 +163,7 @@ struct CheckpointScheduleTests {
         #expect(mustHurry)
     }
 
-    @Test("copies for somebody do not put off the directory's own snapshots; a failed one is tried again")
+    @Test("exported snapshots do not postpone scheduled ones, and a failed snapshot is retried")
     func snapshots() {
         var schedule = CheckpointSchedule()
         schedule.checkpointSlot = Slot(rawValue: 9)

@@ -10,7 +10,7 @@ import ZooKeeperWire
 
 @Suite("Several replicas")
 struct ClusterTests {
-    @Test("a leader is elected, and every replica's client writes what all replicas hold", arguments: [3, 5])
+    @Test("a leader is elected, and writes through any replica reach all replicas", arguments: [3, 5])
     func writes(count: Int) throws {
         let cluster = try TestCluster.serving(count: count)
         for replica in cluster.replicas { replica.create("/r\(replica.identity.replica.rawValue)") }
@@ -20,7 +20,7 @@ struct ClusterTests {
         for replica in cluster.replicas { #expect((1...count).allSatisfy { replica.has("/r\($0)") }) }
     }
 
-    @Test("nothing is answered before a quorum has it on disk")
+    @Test("no write is acknowledged before a quorum has synced it")
     func durableAtQuorum() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -34,7 +34,7 @@ struct ClusterTests {
         cluster.expectAgreement()
     }
 
-    @Test("drivers that write the log themselves do so for single commands, and leave more to its thread")
+    @Test("a driver syncs single commands itself, and leaves larger groups to the log's thread")
     func driversWrite() throws {
         let cluster = try TestCluster.serving()
         for replica in cluster.replicas { replica.writesLog = true }
@@ -65,12 +65,12 @@ struct ClusterTests {
         #expect(follower.outbox.isEmpty)
         engine.processCompletions()
         #expect(follower.outbox.map(\.receiver) == [leader.identity.replica])
-        // With nothing to write there is nothing to go on with.
+        // With nothing to write, no completions are due.
         let isDueAgain = engine.endOfInput(writesLog: true)
         #expect(!isDueAgain)
     }
 
-    @Test("replicas with clients are told what is chosen before the leader's own client is answered")
+    @Test("replicas with clients learn of a chosen slot before the leader responds to its own client")
     func othersFirst() throws {
         let cluster = try TestCluster.serving()
         cluster.settle()
@@ -87,7 +87,7 @@ struct ClusterTests {
         #expect(leader.unhurried.isEmpty && leader.later.isEmpty)
     }
 
-    @Test("a read behind a message that says what is chosen sees it, before the turn ends")
+    @Test("a read sees a slot that was announced as chosen earlier in the same iteration")
     func readsSeeWhatIsKnown() throws {
         let cluster = try TestCluster.serving()
         cluster.settle()
@@ -101,7 +101,7 @@ struct ClusterTests {
         #expect(follower.has("/new"))
     }
 
-    @Test("when the leader dies, the others' clients lose nothing and do nothing twice")
+    @Test("when the leader crashes, writes through other replicas are applied exactly once")
     func leaderDies() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -120,7 +120,7 @@ struct ClusterTests {
         #expect(leader.has("/\(others[0].identity.replica.rawValue)-20"))
     }
 
-    @Test("a replica that was away catches up from the others' logs")
+    @Test("a disconnected replica catches up from its peers' logs")
     func catchUp() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -137,7 +137,7 @@ struct ClusterTests {
         cluster.expectAgreement()
     }
 
-    @Test("a replica whose disk is full takes no values, and is as the others again once there is room")
+    @Test("a replica with a full disk accepts no values, and catches up once space is freed")
     func fullDisk() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -158,7 +158,7 @@ struct ClusterTests {
         cluster.expectAgreement()
     }
 
-    @Test("a leader whose disk is full lets another one lead")
+    @Test("a leader with a full disk transfers leadership")
     func fullLeader() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -175,7 +175,7 @@ struct ClusterTests {
         cluster.expectAgreement()
     }
 
-    @Test("two replicas ask for one session at once: both get it, one after the other")
+    @Test("two replicas that attach to one session concurrently both succeed, one after the other")
     func attachRace() throws {
         let cluster = try TestCluster.serving()
         let session = cluster.replicas[0].session
@@ -189,7 +189,7 @@ struct ClusterTests {
         #expect(cluster.replicas.filter { $0.sessionEvents.last == .attached }.count == 1)
     }
 
-    @Test("who loses the lead goes on knowing when it was last confirmed")
+    @Test("a former leader remembers when a quorum last confirmed it")
     func formerLeader() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -200,7 +200,7 @@ struct ClusterTests {
         #expect((leader.engine?.unconfirmedMilliseconds ?? .max) < 500)
     }
 
-    @Test("all replicas die at once, and come back with everything that was answered")
+    @Test("acknowledged writes survive a simultaneous crash of all replicas")
     func allDie() throws {
         let cluster = try TestCluster.serving()
         let writer = cluster.replicas[2]
@@ -213,13 +213,13 @@ struct ClusterTests {
         for replica in cluster.replicas { #expect((0..<50).allSatisfy { replica.has("/n\($0)") }) }
     }
 
-    @Test("sync sees what was answered elsewhere before it")
+    @Test("sync sees writes that another replica acknowledged earlier")
     func syncBarrier() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
         let others = cluster.replicas.filter { $0 !== leader }
         let (writer, reader) = (others[0], others[1])
-        // The reader hears of nothing that is chosen, until it asks.
+        // The isolated reader does not learn that the write is chosen.
         cluster.isolated = [reader.identity.replica]
         writer.create("/seen")
         cluster.settle()
@@ -247,7 +247,7 @@ struct ClusterTests {
         }
     }
 
-    @Test("a sync is told before a write that was submitted behind it, however late the leader's answer is")
+    @Test("a sync completes before a later write, even if the leader's read index never arrives")
     func syncBeforeWrite() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -260,14 +260,14 @@ struct ClusterTests {
         }
         follower.create("/before")
         follower.sync(1)
-        // The connection lets its next command into another slot, as the server does.
+        // Put the connection's next command into another slot, as the server does.
         follower.engine?.endBatch()
         follower.create("/behind")
         cluster.pass(milliseconds: 100)
         #expect(follower.replies == ["executed 0", "sync 1", "executed 0"])
     }
 
-    @Test("syncs of one connection are told in their order, when the answer to the first one is lost")
+    @Test("one connection's syncs complete in order when the response to the first is lost")
     func syncsInOrder() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -287,7 +287,7 @@ struct ClusterTests {
         #expect(follower.replies == ["sync 1", "sync 2"])
     }
 
-    @Test("a sync is not told before a write of the same turn that was submitted before it")
+    @Test("a sync does not complete before an earlier write of the same iteration")
     func syncBehindWrite() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -299,7 +299,7 @@ struct ClusterTests {
         cluster.wait("answers") { follower.replies == ["executed 0", "sync 1"] }
     }
 
-    @Test("messages that get lost cost time, and nothing else")
+    @Test("lost messages only delay writes")
     func losses() throws {
         let cluster = try TestCluster.serving()
         var generator = SplitMix64(seed: 3)
@@ -314,7 +314,7 @@ struct ClusterTests {
         cluster.expectAgreement()
     }
 
-    @Test("who comes to lead and is still fetching what the others have lets one of them lead")
+    @Test("a new leader that is still catching up transfers leadership")
     func leaderBehind() throws {
         let cluster = try TestCluster.serving()
         let writer = try #require(cluster.leader)
@@ -325,7 +325,7 @@ struct ClusterTests {
             cluster.pass(milliseconds: 10)
         }
         cluster.isolated = []
-        // Its link is too slow for values.
+        // Drop all values sent to it, as a very slow link would.
         cluster.loses = { _, receiver, body in
             guard receiver == late.identity.replica,
                 case .consensus(let message)? = try? PeerWire.decode(body.span.bytes).message
@@ -357,7 +357,7 @@ struct ClusterTests {
         #expect(!to.has("/refused"))
     }
 
-    @Test("an attempt to attach that turns up twice is not taken for the answer to the next one")
+    @Test("a duplicated attach attempt is not mistaken for the response to the next attempt")
     func repeatedAttempt() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -386,7 +386,7 @@ struct ClusterTests {
         cluster.wait("the session", milliseconds: 20_000) { to.session == session }
     }
 
-    @Test("a session of which no replica hears ends, and its ephemerals go; one that is heard of anywhere lives")
+    @Test("an inactive session expires with its ephemerals, and a session active on any replica survives")
     func expiry() throws {
         let cluster = try TestCluster.serving()
         for replica in cluster.replicas {
@@ -419,7 +419,7 @@ struct ClusterTests {
         cluster.expectAgreement()
         let leader = try #require(cluster.leader)
         let third = try #require(cluster.replicas.dropLast().last { $0 !== leader })
-        // Two voters of three are a quorum; one voter and the observer are none.
+        // Two of three voters are a quorum; one voter and the observer are not.
         cluster.isolated = Set(cluster.replicas.dropLast().map(\.identity.replica))
             .subtracting([leader.identity.replica])
         observer.forgetReplies()
@@ -430,7 +430,7 @@ struct ClusterTests {
         cluster.wait("the write") { observer.replies == ["executed 0"] }
     }
 
-    @Test("the lead is handed over, and writes under way are answered once")
+    @Test("writes in flight during a leadership transfer are answered exactly once")
     func handOver() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)

@@ -13,8 +13,8 @@ struct CrashTests {
         var description: String
     }
 
-    /// Opens the engine on a crashed disk: what was answered is there, and the tree is exactly as it was at some slot.
-    /// Then the disk crashes once more, and the same is found.
+    /// Opens the engine on a crashed disk, and checks that all acknowledged writes exist and that the tree matches its
+    /// state at some slot. Then crashes the disk again, and checks that recovery reaches the same slot.
     private func recover(
         _ moment: CrashMoment, _ image: DiskImage, _ mode: SyncMode, _ expected: [Slot: ExpectedState]
     ) throws {
@@ -47,7 +47,7 @@ struct CrashTests {
     func everyWriteCampaign() throws { try everyWrite(mode: .syncCall) }
 
     @Test(
-        "what is found after a crash at any write is what was answered, whole, and found again",
+        "recovery from a crash at any write is consistent, repeatable, and keeps acknowledged writes",
         arguments: [SyncMode.direct])
     func everyWrite(mode: SyncMode) throws {
         let workload = try CrashWorkload(mode)

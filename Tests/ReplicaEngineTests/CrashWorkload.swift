@@ -8,31 +8,31 @@ import ZooKeeperWire
 
 @testable import ReplicaEngine
 
-/// A disk at a moment of a run, with what had been answered by then.
+/// The state of the disk at one moment of a run, with the last slot acknowledged by then.
 struct CrashMoment {
     var image: DiskImage
     var base: ModelZnodeBase
-    /// Every slot up to here was answered.
+    /// Every slot up to this one was acknowledged.
     var answered: Slot
 }
 
-/// What the tree must be once it stands at a slot.
+/// The expected state of the tree at a slot.
 struct ExpectedState: Equatable {
     var digest: TreeDigest
     var zxid: Zxid
 }
 
-/// A short run of an engine, with the disk of every moment at which it changed, and the tree at every slot.
+/// A short engine run that records the disk after every change and the tree after every slot.
 ///
-/// Creates of all kinds, sets, deletes, multis that succeed and that fail, a second session with ephemerals that is
-/// closed, checkpoints, and enough large data to go through several segments.
+/// The run has creates of all kinds, sets, deletes, successful and failing multis, a second session with ephemerals
+/// that is closed, checkpoints, and enough data to fill several segments.
 final class CrashWorkload {
     private let driver: EngineDriver
     private let recorder: Recorder
     private(set) var expected: [Slot: ExpectedState] = [:]
     var moments: [CrashMoment] { recorder.moments }
 
-    /// Called in the middle of every call of the file system, by the thread that makes it.
+    /// Records the disk during every file system call, on the calling thread.
     private final class Recorder: @unchecked Sendable {
         // Used by one thread at a time: the run waits while the maintenance thread works, and that one writes no files.
         var moments: [CrashMoment] = []
@@ -105,7 +105,7 @@ final class CrashWorkload {
         }
     }
 
-    /// One turn, whose slots are answered at its end.
+    /// Runs one iteration, whose slots are acknowledged at its end.
     private func turn(_ body: () -> Void) {
         body()
         driver.settle()

@@ -8,16 +8,16 @@ import ZooKeeperWire
 
 @testable import ReplicaEngine
 
-@Suite("Replicas with damaged logs")
+@Suite("Replicas with corrupt logs")
 struct DamagedLogTests {
-    @Test("who cannot read any more what a new leader needs of it stops, and says so after its next start")
+    @Test("a replica that cannot read a value needed by a new leader stops, and reports the loss after a restart")
     func unreadableForLeader() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
         let others = cluster.replicas.filter { $0 !== leader }
         let (holder, other) = (others[0], others[1])
         cluster.isolated = [other.identity.replica]
-        // It accepts, and does not hear that this is chosen.
+        // The holder accepts the value, but does not learn that it is chosen.
         cluster.loses = { sender, _, body in
             guard sender == leader.identity.replica,
                 case .consensus(.accept)? = try? PeerWire.decode(body.span.bytes).message
@@ -32,11 +32,11 @@ struct DamagedLogTests {
         cluster.isolated = []
         cluster.loses = { _, _, _ in false }
         holder.failLogReads(true)
-        // What the start read is forgotten, too.
+        // The values read during startup are no longer cached.
         #expect(holder.engine?.readChosen(Slot(rawValue: 1)) == nil)
         other.engine?.campaign()
         cluster.pass(milliseconds: 1_000)
-        #expect(holder.engine?.stopReason?.contains("cannot be read any more") == true)
+        #expect(holder.engine?.stopReason?.contains("cannot be read from the log") == true)
         #expect(!other.has("/only-here"))
         holder.crash()
         #expect(holder.damageLog(at: "/only-here"))
@@ -47,7 +47,7 @@ struct DamagedLogTests {
     }
 
     @Test(
-        "what was accepted before the chosen value is never sent in its place, also if that is damaged while the log is open"
+        "a superseded value is never sent in place of the chosen one, even if that becomes corrupt at run time"
     )
     func supersededValue() throws {
         let cluster = try TestCluster.serving()
@@ -61,7 +61,7 @@ struct DamagedLogTests {
         leader.create("/chosen")
         cluster.isolated = []
         cluster.wait("the chosen value") { former.has("/chosen") }
-        // Behind a checkpoint, in a segment that is full, the log forgets where the records lie.
+        // The log drops its index of a full segment once a checkpoint covers it.
         for number in 0..<60 {
             leader.submit(.create) { $0.append(createRequest: "/n\(number)", data: Array(repeating: 7, count: 8_000)) }
             cluster.settle()
@@ -78,7 +78,7 @@ struct DamagedLogTests {
         #expect(answers.contains(.consensus(.unavailable(firstSlot: slot.next))), "\(answers)")
     }
 
-    @Test("values that nobody's log gives any more come with a snapshot")
+    @Test("values that no peer can read from its log arrive in a snapshot")
     func unreadableForEverybody() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -96,7 +96,7 @@ struct DamagedLogTests {
         cluster.expectAgreement()
     }
 
-    @Test("a damaged value is fetched from the others, whoever leads", arguments: [0, 1, 2], ["/n3", "/n29"])
+    @Test("a corrupt value is fetched from a peer, whichever replica leads", arguments: [0, 1, 2], ["/n3", "/n29"])
     func damage(place: Int, path: String) throws {
         let cluster = try TestCluster.serving()
         let writer = cluster.replicas[2]
@@ -112,7 +112,7 @@ struct DamagedLogTests {
         cluster.wait("a leader") { cluster.leader != nil }
         cluster.expectAgreement()
         for replica in cluster.replicas { #expect((0..<30).allSatisfy { replica.has("/n\($0)") }) }
-        // It was not only read from a peer, but is whole on disk again.
+        // Restart again to check that the fetched value was also written to the local log.
         for replica in cluster.replicas { replica.crash() }
         for replica in cluster.replicas { try replica.start(now: cluster.now) }
         cluster.wait("a leader") { cluster.leader != nil }

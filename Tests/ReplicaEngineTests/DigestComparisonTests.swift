@@ -37,7 +37,7 @@ struct DigestComparisonTests {
         return verdicts
     }
 
-    @Test("a quorum decides, with this replica or against it; an observer counts for nothing")
+    @Test("a quorum of voters decides for or against this replica, and observers do not count")
     func quorum() {
         #expect(verdicts(own: 5, [(2, 5)]) == [.undecided, .agreed])
         #expect(verdicts(own: 5, [(2, 6), (3, 5)]) == [.undecided, .undecided, .agreed])
@@ -48,7 +48,7 @@ struct DigestComparisonTests {
         #expect(verdicts(own: 6, [(1, 5), (2, 5)], replica: 4) == [.undecided, .undecided, .differs])
     }
 
-    @Test("a peer that is ahead is remembered until this replica is there, and slots that were judged are not again")
+    @Test("a peer's digest is kept until this replica reaches its slot, and a decided slot is not compared again")
     func order() {
         var comparison = DigestComparison()
         let (slot, own) = (Slot(rawValue: 8), Self.replica(1))
@@ -57,7 +57,7 @@ struct DigestComparisonTests {
         #expect(comparison.note(6, of: Self.replica(3), at: slot, in: Self.membership, own: own) == .undecided)
     }
 
-    @Test("replicas that hold the same agree; one that holds something else takes a snapshot of another one")
+    @Test("equal replicas agree, and a diverged replica installs a peer's snapshot")
     func engines() throws {
         let cluster = try TestCluster.serving(digestPeriodSlotCount: 4)
         let writer = cluster.replicas[0]

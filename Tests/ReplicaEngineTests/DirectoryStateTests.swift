@@ -6,7 +6,7 @@ import Testing
 
 @testable import ReplicaEngine
 
-@Suite("The file identity")
+@Suite("The identity file")
 struct DirectoryStateTests {
     private static let cluster = ClusterID(Identifier128(high: 1, low: 0xABC))
     private static let own = identity(2)
@@ -25,7 +25,7 @@ struct DirectoryStateTests {
             ]))
     }
 
-    /// Every kind of state, and its file, byte for byte as it was when its format was fixed: read for ever.
+    /// Every kind of state with the exact bytes of its file. These formats must remain readable forever.
     private static func golden() throws -> [(state: DirectoryState, text: String)] {
         let alone = DirectoryIdentity(cluster: cluster, incarnation: own.incarnation, replica: own.replica)
         var member = alone
@@ -94,7 +94,7 @@ struct DirectoryStateTests {
         ]
     }
 
-    /// Those whose logs may hold commands of a later version than the first.
+    /// The states whose logs may hold command versions above 1.
     private static func upgraded(
         _ alone: DirectoryIdentity, _ member: DirectoryIdentity
     ) -> [(state: DirectoryState, text: String)] {
@@ -132,7 +132,7 @@ struct DirectoryStateTests {
         ]
     }
 
-    @Test("is written byte for byte as it was when its format was fixed, and read back")
+    @Test("matches the golden files byte for byte, and round-trips")
     func goldens() throws {
         for (state, text) in try Self.golden() {
             #expect(state.text == text)
@@ -140,7 +140,7 @@ struct DirectoryStateTests {
         }
     }
 
-    @Test("the most members fit into it")
+    @Test("fits the largest membership")
     func manyMembers() throws {
         let members = (1...Membership.memberCountMax).map { number in
             Member(identity: Self.identity(UInt8(number + 190)), isVoter: number == 1)
@@ -154,7 +154,7 @@ struct DirectoryStateTests {
         #expect(try DirectoryState(text, file: "f") == .founded(full))
     }
 
-    @Test("whatever is wrong with it is said")
+    @Test("reports every kind of corruption")
     func damage() throws {
         for (_, text) in try Self.golden() {
             let first = try #require(text.split(separator: "\n").first)
@@ -175,7 +175,7 @@ struct DirectoryStateTests {
         }
     }
 
-    /// What kind of error a text is; nil if it is taken.
+    /// The kind of error that parsing a text throws; nil if the text is valid.
     private func kind(of text: String) -> EngineError.Kind? {
         do throws(EngineError) {
             _ = try DirectoryState(text, file: "f")
@@ -192,7 +192,7 @@ struct DirectoryStateTests {
         try DataDirectory("/data", logDirectory: nil, fileSystem: fileSystem)
     }
 
-    @Test("an empty directory draws its incarnation once, keeps it, and joins a cluster once")
+    @Test("an empty directory generates its incarnation once, keeps it, and joins a cluster once")
     func joining() throws {
         let fileSystem = MemoryFileSystem()
         try fileSystem.createDirectory("/data")
@@ -225,7 +225,7 @@ struct DirectoryStateTests {
         directory.release()
     }
 
-    @Test("every start has a number of its own, also after the file that counts them was damaged")
+    @Test("every start gets a unique run number, even if the counter file is corrupt")
     func lives() throws {
         let fileSystem = MemoryFileSystem()
         try fileSystem.createDirectory("/data")
@@ -246,7 +246,7 @@ struct DirectoryStateTests {
         directory.release()
     }
 
-    @Test("a directory whose identity was taken away, and whose log has a promise, draws no new one")
+    @Test("a directory whose identity file was deleted gets no new identity if its log has a promise")
     func identityTakenAway() throws {
         let driver = try EngineDriver()
         driver.open()

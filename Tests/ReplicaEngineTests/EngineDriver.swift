@@ -8,7 +8,7 @@ import ZooKeeperWire
 
 @testable import ReplicaEngine
 
-/// Drives an engine by hand over a file system in memory: nothing happens that the test does not step.
+/// Drives an engine manually on an in-memory file system. Nothing happens unless the test steps it.
 final class EngineDriver: ClientGateway {
     let fileSystem: MemoryFileSystem
     let base: ModelZnodeBase
@@ -18,7 +18,7 @@ final class EngineDriver: ClientGateway {
     private(set) var attachment = AttachmentID.none
     private(set) var sessionEvents: [SessionEvent.Kind] = []
     private(set) var stopReason: String?
-    /// Whether the ends of slots are among the replies.
+    /// Whether `slotEnded` calls are recorded in `replies`.
     var notesSlotEnds = false
     var nextSequence: UInt64 { sequence + 1 }
     private var sequence: UInt64 = 0
@@ -41,7 +41,7 @@ final class EngineDriver: ClientGateway {
     ) throws(EngineError) {
         self.fileSystem = fileSystem
         self.base = base
-        // The image in memory has no root: what lies at its top is made by hand.
+        // The in-memory file system has no root directory, so top-level directories must be created explicitly.
         try? fileSystem.createDirectory("/data")
         engine = try ReplicaEngine.open(
             "/data", options: options, fileSystem: fileSystem, openStore: { _ in SimulatedStore(base, fileSystem) },
@@ -49,7 +49,7 @@ final class EngineDriver: ClientGateway {
         engine.register(self)
     }
 
-    /// Ends a turn: what was submitted is made durable, applied and answered.
+    /// Ends an iteration, and syncs, applies and answers the submitted commands.
     func settle() {
         engine.endOfInput()
         while engine.log.stepWriter() {}

@@ -9,12 +9,12 @@ import ZooKeeperWire
 
 @Suite("Writes on their way to the leader")
 struct ForwardTests {
-    /// What a follower is sent behind a write that gets lost.
+    /// The requests that a follower receives after a write is lost.
     enum Sequel: CaseIterable {
         case nothing
-        /// They are applied.
+        /// Other clients open sessions, which are applied.
         case sessionsOfOthers
-        /// They are refused: one before them is missing.
+        /// The same session sends more writes, which are rejected as gaps.
         case writesOfTheSame
     }
 
@@ -50,18 +50,20 @@ struct ForwardTests {
         return follower.replies.first
     }
 
-    @Test("a small one that is lost comes again, whatever else happens", arguments: Sequel.allCases, [false, true])
+    @Test("a lost small write is resent, whatever other traffic follows", arguments: Sequel.allCases, [false, true])
     func small(sequel: Sequel, isLinkBusy: Bool) throws {
         #expect(try lose(byteCount: 10, then: sequel, isLinkBusy: isLinkBusy) == "executed 0")
     }
 
-    @Test("so does a large one, unless it may still be on a busy link", arguments: Sequel.allCases, [false, true])
+    @Test(
+        "a lost large write is resent, unless it may still be in transit on a busy link", arguments: Sequel.allCases,
+        [false, true])
     func large(sequel: Sequel, isLinkBusy: Bool) throws {
         let reply = try lose(byteCount: 17_000, then: sequel, isLinkBusy: isLinkBusy)
         #expect(reply == (isLinkBusy && sequel == .nothing ? nil : "executed 0"))
     }
 
-    @Test("what left before a batch was sent again does not overtake it")
+    @Test("commands sent before a resend do not count as overtaking the batch")
     func sentAgain() {
         var outstanding = OutstandingBatches()
         for number in 1...3 {
@@ -79,7 +81,7 @@ struct ForwardTests {
         while outstanding.nextUnsent() != nil {}
         outstanding.noteGap()
         #expect(outstanding.mayBeInTransfer)
-        // More than can have been under way: the copy is lost, too.
+        // More gaps than commands were in flight, so the resent copy was lost too.
         for _ in 0..<3 { outstanding.noteGap() }
         #expect(!outstanding.mayBeInTransfer)
     }

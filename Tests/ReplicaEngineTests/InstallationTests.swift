@@ -7,9 +7,9 @@ import ZnodeTree
 @testable import PeerWire
 @testable import ReplicaEngine
 
-@Suite("A replica too far behind for values")
+@Suite("A replica too far behind to catch up from the log")
 struct InstallationTests {
-    /// Logs that reach back hardly further than the newest snapshot, and snapshots that take many messages.
+    /// Configures logs that retain little before the newest snapshot, and snapshots that need many messages.
     static func shortLogs(_ options: inout EngineOptions) {
         options.commandsPerCheckpointMax = 40
         options.logByteCountPerSnapshot = 1
@@ -17,7 +17,7 @@ struct InstallationTests {
         options.cluster?.snapshotPieceByteCount = 8_000
     }
 
-    /// A cluster of which one replica, which does not lead, was cut off until the others' logs began after its last slot.
+    /// A cluster with one follower that was isolated until the other replicas' logs no longer held its next slot.
     static func leftBehind(
         count: Int = 3, adjust: @escaping (inout EngineOptions) -> Void = shortLogs
     ) throws -> (TestCluster, TestReplica) {
@@ -47,7 +47,7 @@ struct InstallationTests {
     private func isHere(_ away: TestReplica) -> Bool { away.has("/n499") && away.engine?.isInstalling == false }
 
     @Test(
-        "takes a snapshot of another one, sends its clients away meanwhile, and goes on with values", arguments: [3, 5])
+        "installs a peer's snapshot, serves no clients meanwhile, and then continues from the log", arguments: [3, 5])
     func installs(count: Int) throws {
         let (cluster, away) = try Self.leftBehind(count: count)
         cluster.isolated = []
@@ -61,7 +61,7 @@ struct InstallationTests {
         cluster.wait("its write") { cluster.replicas.allSatisfy { $0.has("/after") } }
     }
 
-    @Test("and it stays so over a restart, and it leads like any other")
+    @Test("keeps the installed snapshot across a restart, and can lead")
     func restart() throws {
         let (cluster, away) = try Self.leftBehind()
         cluster.isolated = []
@@ -78,7 +78,7 @@ struct InstallationTests {
         cluster.wait("its write") { cluster.replicas.allSatisfy { $0.has("/led") } }
     }
 
-    @Test("though every third message of the transfer is lost, and some come twice")
+    @Test("installs a snapshot even if every third message of the transfer is lost")
     func losses() throws {
         let (cluster, away) = try Self.leftBehind()
         var count = 0
@@ -94,11 +94,11 @@ struct InstallationTests {
         cluster.expectAgreement()
     }
 
-    @Test("from another one if the first dies in the middle")
+    @Test("switches to another donor if the first crashes during the transfer")
     func donorDies() throws {
         let (cluster, away) = try Self.leftBehind(count: 5)
         var pieces: [ReplicaID] = []
-        // Silent from its fourth piece on.
+        // The first donor's pieces are lost from the fourth on.
         cluster.loses = { sender, _, body in
             guard body[0] == PeerMessageKind.snapshotPiece.rawValue else { return false }
             pieces.append(sender)
@@ -113,7 +113,7 @@ struct InstallationTests {
         #expect(pieces.contains { $0 != donor })
     }
 
-    @Test("whatever step of it is the last one before it dies")
+    @Test("recovers from a crash at any step of the installation")
     func receiverDiesCampaign() throws {
         var bases: Set<String> = []
         for step in stride(from: 1, to: 1_000, by: 11) {
@@ -133,7 +133,7 @@ struct InstallationTests {
         #expect(bases.count >= 2, "\(bases)")
     }
 
-    @Test("and a snapshot that is damaged where it lies is not passed on")
+    @Test("is not sent a snapshot that is corrupt on the donor's disk")
     func damaged() throws {
         let (cluster, away) = try Self.leftBehind()
         for replica in cluster.replicas where replica !== away { #expect(replica.damageSnapshots()) }
@@ -143,7 +143,7 @@ struct InstallationTests {
             return false
         }
         cluster.isolated = []
-        // A replica that finds its snapshot damaged takes a new one.
+        // A donor that finds its snapshot corrupt writes a new one.
         cluster.wait("the snapshot", milliseconds: 60_000) { isHere(away) }
         #expect(refusals > 0)
         cluster.expectAgreement()

@@ -6,13 +6,13 @@ import ZooKeeperWire
 
 @testable import ReplicaEngine
 
-/// What is large is done in steps, and a tick does no more of them than its time allows.
+/// Large jobs are split into steps, and the elapsed time limits the steps that a tick performs.
 @Suite("Long work")
 struct LongWorkTests {
     /// A tick of this many milliseconds does 500 steps.
     private let period: UInt64 = 5
 
-    /// No checkpoint comes between.
+    /// Opens an engine that takes no time-based checkpoint during the test.
     private func open(after former: EngineDriver? = nil) throws(EngineError) -> EngineDriver {
         var options = EngineDriver.options()
         options.checkpointIntervalMilliseconds = 24 * 3_600_000
@@ -25,7 +25,7 @@ struct LongWorkTests {
         driver.settle()
     }
 
-    /// Sessions that nobody holds, beside the driver's own.
+    /// Opens sessions that no client keeps alive.
     private func openSessions(_ driver: EngineDriver, count: Int, timeoutMilliseconds: UInt32 = 4_000) {
         for number in 1...count {
             let attachment = driver.engine.makeAttachment(for: driver)
@@ -35,7 +35,7 @@ struct LongWorkTests {
         }
     }
 
-    @Test("sessions that were there before are found piece by piece, and none expires before its time")
+    @Test("existing sessions are tracked incrementally, and none expires early")
     func findsSessions() throws {
         let first = try open()
         openSessions(first, count: 1_200)
@@ -54,7 +54,7 @@ struct LongWorkTests {
         try driver.engine.close()
     }
 
-    @Test("sessions whose time is over together end a few at a time, by what they own")
+    @Test("sessions that time out together expire a few at a time, weighted by their ephemerals")
     func expiresByWeight() throws {
         let driver = try open()
         pass(driver, milliseconds: 1)
@@ -69,7 +69,7 @@ struct LongWorkTests {
             driver.settle()
         }
         #expect(driver.engine.read { $0.ephemeralCount } == 1_200)
-        // To the moment before they come due, and then step by step.
+        // Advance to just before the sessions are due, and then tick by tick.
         let due = driver.engine.now.adding(milliseconds: 2_500).rawValue / 500 * 500
         pass(driver, milliseconds: due - 1 - driver.engine.now.rawValue)
         #expect(driver.engine.read { $0.ephemeralCount } == 1_200)
@@ -80,7 +80,7 @@ struct LongWorkTests {
         try driver.engine.close()
     }
 
-    @Test("a session with many ephemerals ends in one step, and finding them takes many turns of every replica")
+    @Test("a session with many ephemerals closes atomically, after a lookup spread over many iterations")
     func findsBeforeItDeletes() throws {
         let cluster = try TestCluster.serving { $0.ephemeralCountPerTurn = 10 }
         let owner = cluster[1]
@@ -95,7 +95,7 @@ struct LongWorkTests {
         func ephemeralCounts() -> [Int?] { cluster.replicas.map { $0.engine?.read { $0.ephemeralCount } } }
         #expect(ephemeralCounts() == [600, 600, 600])
         #expect(cluster.replicas.allSatisfy { $0.engine?.endingSearch != nil })
-        // What comes behind it waits.
+        // Later writes wait for the close.
         cluster[2].create("/behind")
         var seen: Set<Int?> = []
         for _ in 0..<40 {
@@ -109,7 +109,7 @@ struct LongWorkTests {
         cluster.expectAgreement()
     }
 
-    @Test("a leader that deletes very many ephemerals goes on to say that it is there, and misses nobody afterwards")
+    @Test("a leader keeps sending heartbeats while it deletes many ephemerals, and stays the leader")
     func keepsInTouch() throws {
         let clock = TestReplica.Clock()
         let cluster = try TestCluster.serving { options in
@@ -123,7 +123,7 @@ struct LongWorkTests {
         }
         cluster.settle()
         leader.submit(.closeSession) { _ in }
-        // Each look at the clock shows more than the time between two heartbeats.
+        // Advance the clock by more than the heartbeat interval.
         clock.time = WallClockTime(rawValue: Int64(cluster.now.rawValue) + 60_000)
         var heartbeats = 0
         cluster.loses = { sender, _, body in
@@ -133,14 +133,14 @@ struct LongWorkTests {
         cluster.settle()
         #expect(leader.engine?.read { $0.ephemeralCount } == 0)
         #expect(heartbeats >= 2)
-        // As if that had taken a second for everybody.
+        // Simulate that the deletion took a second on every replica.
         cluster.skip(milliseconds: 1_000)
         cluster.pass(milliseconds: 50)
         #expect(leader.isServing)
         #expect(cluster.replicas.allSatisfy { $0.engine?.counters.leaderChanges == 1 })
     }
 
-    @Test("containers that are empty again are deleted soon, a few at a time")
+    @Test("containers that become empty are deleted promptly, a few at a time")
     func reaps() throws {
         let driver = try open()
         driver.open(timeoutMilliseconds: 600_000)
@@ -160,7 +160,7 @@ struct LongWorkTests {
         try driver.engine.close()
     }
 
-    @Test("the watches of a connection that is gone are cleared away piece by piece, and nobody hears by them")
+    @Test("a closed connection's watches are removed incrementally, and no longer fire")
     func clearsWatches() throws {
         let driver = try open()
         driver.open(timeoutMilliseconds: 600_000)
@@ -181,7 +181,7 @@ struct LongWorkTests {
         try driver.engine.close()
     }
 
-    @Test("a driver that was held up does not make up for it in one turn")
+    @Test("a delayed driver does not catch up in a single tick")
     func heldUp() throws {
         let first = try open()
         let stepCountMax = Int(ReplicaEngine.stepMillisecondsMax) * ReplicaEngine.stepCountPerMillisecond

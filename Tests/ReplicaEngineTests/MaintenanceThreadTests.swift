@@ -6,9 +6,9 @@ import Testing
 
 @testable import ReplicaEngine
 
-@Suite("The thread for work that can wait")
+@Suite("The maintenance thread")
 struct MaintenanceThreadTests {
-    /// Policies that jobs saw, and signals between them and the test.
+    /// The scheduling policies that jobs observed, and signals between the jobs and the test.
     private final class Seen: Sendable {
         let policies = Mutex<[Int?]>([])
         let isUnderWay = WakeSignal()
@@ -20,12 +20,12 @@ struct MaintenanceThreadTests {
         }
     }
 
-    @Test("a job gives way to all others until it is told to hurry, and the next one does not unless it asks for it")
+    @Test("a job runs at idle priority until it is hurried, and later jobs only if they request it")
     func givesWay() {
         let seen = Seen()
         let done = WakeSignal()
         let thread = MaintenanceThread(name: "maintenance", niceness: 5, givesWay: true) { done.signal() }
-        // What a thread has that gives way to nobody; 0 but for a process that was started as another one.
+        // The normal scheduling policy; 0 unless the process was started with another one.
         let usual = SchedulingClass.policy
         let idle = IdleClass.isAllowed(niceness: 5) ? 5 : usual
         thread.start()
@@ -52,11 +52,11 @@ struct MaintenanceThreadTests {
         thread.stop()
         #expect(seen.policies.withLock { $0 } == [idle, usual, usual, usual, idle, idle])
         #expect(thread.takeOutcomes().count == 3)
-        // Once it was told, it gives way no longer.
+        // The second call of `hurry` finds no job at idle priority.
         #expect(hurried == (idle != usual, false))
     }
 
-    @Test("a job that waits for its turn when the thread is told to hurry does not give way either")
+    @Test("hurrying also ends idle priority for queued jobs")
     func hurriesWaiting() {
         let seen = Seen()
         let done = WakeSignal()

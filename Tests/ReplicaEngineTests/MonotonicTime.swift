@@ -1,7 +1,7 @@
 import CoreTypes
 import PosixIO
 
-/// Engines take their first tick from the machine's clock; later ones come from the test and must not lie before it.
+/// An engine takes its first tick from the machine's clock, so the ticks that a test supplies must be later.
 enum MonotonicTime {
     static var start: Tick { MonotonicClock.tick.adding(milliseconds: 10_000) }
 }

@@ -10,7 +10,7 @@ import ZnodeTree
 
 @Suite("Ordinary accidents")
 struct OutageTests {
-    /// Lets two replicas accept a write that nobody learns to be chosen, and crashes all.
+    /// Lets two replicas accept a write that none learns to be chosen, and crashes all replicas.
     private func crashDuringWrite(_ cluster: TestCluster, _ path: String) throws -> (
         holders: [TestReplica], TestReplica
     ) {

@@ -6,12 +6,12 @@ import ZnodeTree
 
 @testable import ReplicaEngine
 
-@Suite("Clocks that differ")
+@Suite("Clock skew")
 struct PeerClocksTests {
     private static let year: Int64 = 365 * 24 * 3_600_000
     private static let start: Int64 = 1_700_000_000_000
 
-    /// A cluster whose clocks are right, and go on with the time that it spends.
+    /// A cluster whose clocks are all correct.
     private func cluster() throws -> (TestCluster, leader: TestReplica) {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -26,7 +26,7 @@ struct PeerClocksTests {
         }
     }
 
-    /// How far replicated time is from the right one behind a write.
+    /// Performs a write, and returns the difference between replicated time and the correct time.
     private func error(_ name: String, by writer: TestReplica, _ cluster: TestCluster) throws -> Int64 {
         writer.create(name)
         cluster.wait(name) { writer.has(name) }
@@ -35,14 +35,14 @@ struct PeerClocksTests {
     }
 
     @Test(
-        "a leader whose clock is set a year ahead does not take replicated time along, nor one that is behind hold it up"
+        "a leader whose clock is a year ahead or behind does not affect replicated time"
     )
     func wrongLeader() throws {
         let (cluster, leader) = try cluster()
         #expect(try error("/right", by: leader, cluster) == 0)
         for (name, wrong) in [("/ahead", Self.year), ("/behind", -Self.year)] {
             set(cluster) { $0 === leader ? wrong : 0 }
-            // At once, and also when all have compared their clocks again.
+            // Check immediately, and again after the replicas have compared their clocks.
             for part in ["", "-later"] {
                 #expect(abs(try error(name + part, by: leader, cluster)) <= 5_000, "\(name + part)")
                 cluster.pass(milliseconds: 2_100)
@@ -50,7 +50,7 @@ struct PeerClocksTests {
         }
     }
 
-    @Test("a clock that was wrong from the start does not count either")
+    @Test("a clock that is wrong from startup does not affect replicated time")
     func wrongStart() throws {
         let cluster = try TestCluster(count: 3)
         set(cluster) { $0 === cluster[1] ? Self.year : 0 }
@@ -64,7 +64,7 @@ struct PeerClocksTests {
         }
     }
 
-    @Test("nor does one that is wrong at a start, if what the others told is lost and it leads at once")
+    @Test("a wrong clock has no effect even if its replica leads before it has received the other clocks")
     func leadsBeforeItHears() throws {
         let (cluster, leader) = try cluster()
         #expect(try error("/right", by: leader, cluster) == 0)
@@ -85,7 +85,7 @@ struct PeerClocksTests {
         #expect(abs(try error("/later", by: leader, cluster)) <= 5_000)
     }
 
-    @Test("when all clocks are put right, replicated time follows")
+    @Test("replicated time follows when all clocks are corrected together")
     func allJump() throws {
         let (cluster, leader) = try cluster()
         set(cluster) { _ in Self.year }
@@ -93,7 +93,7 @@ struct PeerClocksTests {
         #expect(try error("/later", by: leader, cluster) == Self.year)
     }
 
-    @Test("who hears of no other clock takes its own, and so does who differs by seconds")
+    @Test("a replica uses its own clock if it knows no other, or if the difference is only seconds")
     func own() {
         var clocks = PeerClocks()
         let (own, now) = (WallClockTime(rawValue: 50_000), Tick(rawValue: 1_000))

@@ -9,8 +9,9 @@ import Testing
 
 @testable import ReplicaEngine
 
-/// On the real file system: data and log directories as people name them, and what else lies there.
-@Suite("Where data and log lie")
+/// Tests on the real file system how data and log directories can be specified, and how other files in them are
+/// handled.
+@Suite("Locations of the data and log directories")
 struct PlacesTests {
     private let scratch: ScratchDirectory
     private let fileSystem = RealFileSystem()
@@ -32,7 +33,7 @@ struct PlacesTests {
 
     private func serve(_ directory: String, log: String? = nil) throws { try open(directory, log: log).close() }
 
-    /// As one of three replicas, which waits for the others.
+    /// Opens and closes the directory as one of three replicas, without its peers.
     private func serveMember(_ directory: String, log: String? = nil) throws {
         let number = ReplicaID(rawValue: 1)
         let state = try DataDirectory.prepareMember(number, directory: directory, logDirectory: log)
@@ -57,7 +58,7 @@ struct PlacesTests {
         try fileSystem.replaceFile(path, with: bytes.span.bytes)
     }
 
-    /// What the files below a directory hold; LMDB's lock holds nothing that outlives its process.
+    /// The contents of all files under a directory, except LMDB's lock file, which holds no persistent data.
     private func contents(_ directory: String) throws -> [String: [UInt8]] {
         var found: [String: [UInt8]] = [:]
         for name in try fileSystem.list(FilePath(directory)) {
@@ -79,7 +80,7 @@ struct PlacesTests {
         }
     }
 
-    /// A start is refused, says all of these, and leaves every byte of the directories that it names.
+    /// Expects that a start fails with an error containing all of `words`, and changes no byte of either directory.
     private func refuses(
         _ directory: String, log: String? = nil, asMember: Bool = false, saying words: String...,
         kind: EngineError.Kind, at location: SourceLocation = #_sourceLocation
@@ -96,9 +97,9 @@ struct PlacesTests {
         #expect(isEqual, "changed: \(after.map { $0.keys.sorted() })", sourceLocation: location)
     }
 
-    // MARK: What others put there
+    // MARK: Unrelated files
 
-    @Test("the first start of a replica removes nothing that is not of a log")
+    @Test("the first start of a replica deletes no unrelated files")
     func strangers() throws {
         let (data, log) = (place("data"), place("log"))
         let names = ["notes.txt", "cut-0000000000000001", "log-1", "probe.txt", "version-2/notes", "lost+found/#7"]
@@ -111,7 +112,7 @@ struct PlacesTests {
         }
     }
 
-    @Test("the log may lie in the data directory itself", arguments: [false, true])
+    @Test("the log may be stored directly in the data directory", arguments: [false, true])
     func oneDirectory(isMember: Bool) throws {
         let data = place("data")
         try write("1", to: "\(data)/myid")
@@ -130,7 +131,7 @@ struct PlacesTests {
         #expect(outcome == 0)
     }
 
-    @Test("symbolic links are followed on the way to a directory")
+    @Test("symbolic links in a directory's path are followed")
     func links() throws {
         try fileSystem.createDirectory(FilePath(place("disk")))
         try fileSystem.createDirectory(FilePath(place("logs")))
@@ -143,9 +144,9 @@ struct PlacesTests {
         #expect(try fileSystem.list(FilePath(place("logs"))).contains { $0.hasPrefix("log-") })
     }
 
-    // MARK: One log for two
+    // MARK: Shared logs
 
-    @Test("a log that a process has open is refused to another one, whatever the directories are called")
+    @Test("a log that is in use cannot be opened again under any path")
     func logInUse() throws {
         let (first, log) = (place("first"), place("log"))
         try serve(first, log: log)
@@ -180,21 +181,21 @@ struct PlacesTests {
         if isMember { try serveMember(first, log: log) } else { try serve(first, log: log) }
     }
 
-    // MARK: What does not belong together
+    // MARK: Mismatched directories
 
-    @Test("data and log directory that are exchanged are refused")
+    @Test("swapped data and log directories are refused")
     func exchanged() throws {
         try serve(place("data"), log: place("log"))
         for isMember in [false, true] {
             try refuses(
-                place("log"), log: place("data"), asMember: isMember, saying: place("log"), place("data"), "exchanged",
+                place("log"), log: place("data"), asMember: isMember, saying: place("log"), place("data"), "swapped",
                 kind: .damaged)
             try refuses(place("log"), asMember: isMember, saying: place("log"), "identity", kind: .damaged)
         }
         try serve(place("data"), log: place("log"))
     }
 
-    @Test("data whose log lies elsewhere is refused, and the place is named where it is known")
+    @Test("a wrong log directory is refused, and the error gives the right one if it is known")
     func logElsewhere() throws {
         try serve(place("data"))
         try refuses(place("data"), log: place("new"), saying: place("new"), place("data/log"), kind: .damaged)
@@ -212,7 +213,7 @@ struct PlacesTests {
 
     // MARK: ZooKeeper's data
 
-    @Test("ZooKeeper's data without any of ours is refused, and no obstacle beside ours", arguments: [false, true])
+    @Test("ZooKeeper's data is refused on its own, and ignored next to Aviary's data", arguments: [false, true])
     func zooKeeper(isMember: Bool) throws {
         for (number, name) in ["data/version-2/snapshot.0", "log/version-2/log.1", "data/version-2/log.5"].enumerated()
         {
@@ -232,7 +233,7 @@ struct PlacesTests {
         try serve(place("ours"))
         try write("ZKSN", to: place("ours/version-2/snapshot.0"))
         try serve(place("ours"))
-        // Folders of its own alone are no data.
+        // ZooKeeper's folder counts as data only if it holds snapshots or logs.
         try write("1", to: place("epoch/version-2/currentEpoch"))
         try serve(place("epoch"))
     }

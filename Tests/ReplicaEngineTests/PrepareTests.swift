@@ -6,7 +6,7 @@ import ZooKeeperWire
 
 @testable import ReplicaEngine
 
-@Suite("What is done while a driver waits for commands")
+@Suite("Prefetching while a driver waits for commands")
 struct PrepareTests {
     private func submit(_ count: Int, from first: Int, to driver: EngineDriver) {
         for number in first..<first + count {
@@ -21,14 +21,14 @@ struct PrepareTests {
         return count
     }
 
-    @Test("look-ups go on where they stopped, and nothing is written or seen before the turn ends")
+    @Test("lookups resume where they stopped, and nothing is written or visible before the iteration ends")
     func prepares() throws {
         let driver = try EngineDriver()
         driver.open()
         let before = driver.engine.status
         submit(20, from: 0, to: driver)
         submit(10, from: 20, to: driver)
-        // Of a batch that is still open nothing is done.
+        // A batch that is still open is not prefetched.
         driver.submit(.create) { $0.append(createRequest: "/last", data: nil) }
         let stepCount = prepareAll(driver)
         #expect(stepCount == (Prefetcher.isWorthwhile ? 10 + 5 : 0))
@@ -44,7 +44,7 @@ struct PrepareTests {
         try driver.engine.close()
     }
 
-    @Test("some batches are left to the apply, whose time says how long a replay would take")
+    @Test("some batches are not prefetched, so that their apply time estimates the replay time")
     func leavesOut() throws {
         let driver = try EngineDriver()
         driver.open()
@@ -58,7 +58,7 @@ struct PrepareTests {
         try driver.engine.close()
     }
 
-    @Test("the time of a batch with a multi counts as it is, that of look-ups done before does not")
+    @Test("a prefetched batch is not timed, unless it contains a multi")
     func replayTime() throws {
         let driver = try EngineDriver()
         driver.open()
@@ -83,7 +83,7 @@ struct PrepareTests {
         try driver.engine.close()
     }
 
-    @Test("a batch that is used again begins anew")
+    @Test("a reused batch resets its prefetch state")
     func reuse() throws {
         let driver = try EngineDriver()
         driver.open()

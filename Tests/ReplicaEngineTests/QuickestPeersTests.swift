@@ -3,12 +3,12 @@ import Testing
 
 @testable import ReplicaEngine
 
-@Suite("Who is quick enough for a quorum")
+@Suite("Tracking the fastest peers")
 struct QuickestPeersTests {
     private func replica(_ number: UInt8) -> ReplicaID { ReplicaID(rawValue: number) }
     private func slot(_ number: UInt64) -> Slot { Slot(rawValue: number) }
 
-    @Test("until it is known nobody is spared")
+    @Test("no peer's messages are delayed until the fastest peers are known")
     func unknown() {
         var peers = QuickestPeers()
         #expect(!peers.areQuicker(than: replica(2)))
@@ -18,7 +18,7 @@ struct QuickestPeersTests {
         #expect(peers.members.isEmpty)
     }
 
-    @Test("the first of a slot are the quickest until others are, and late answers change nothing")
+    @Test("the first peers to acknowledge the latest slot are the fastest, and late acknowledgements are ignored")
     func order() {
         var peers = QuickestPeers()
         peers.acknowledged(slot(1), by: replica(2), neededCount: 1)
@@ -29,7 +29,7 @@ struct QuickestPeersTests {
         #expect(peers.areQuicker(than: replica(2)) && !peers.areQuicker(than: replica(3)))
     }
 
-    @Test("of five servers two are needed, and both must have the same slot")
+    @Test("with five servers, two peers must acknowledge the same slot")
     func five() {
         var peers = QuickestPeers()
         for number in [4, 2, 3, 5] as [UInt8] { peers.acknowledged(slot(1), by: replica(number), neededCount: 2) }
@@ -43,7 +43,7 @@ struct QuickestPeersTests {
         #expect(!peers.areQuicker(than: replica(2)))
     }
 
-    @Test("a leader that needs nobody else spares nobody")
+    @Test("a leader that is a quorum by itself delays no peer's messages")
     func alone() {
         var peers = QuickestPeers()
         peers.acknowledged(slot(1), by: replica(2), neededCount: 0)

@@ -6,9 +6,9 @@ import ZooKeeperWire
 
 @testable import ReplicaEngine
 
-@Suite("A lonely command goes to a quorum first")
+@Suite("An unbatched command goes to a quorum first")
 struct QuorumFirstTests {
-    /// A cluster whose leader alone has a client.
+    /// A cluster in which only the leader has a client.
     private func withoutOtherClients() throws -> (TestCluster, leader: TestReplica) {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)
@@ -19,14 +19,14 @@ struct QuorumFirstTests {
         return (cluster, leader)
     }
 
-    @Test("a command that is alone is sent to a quorum at once, and to the others later; several are sent to all")
+    @Test("a single command goes to a quorum at once and to the others later; several commands go to all at once")
     func quorumFirst() throws {
         let (cluster, leader) = try withoutOtherClients()
         leader.later.removeAll()
         leader.create("/alone")
         cluster.settle()
         let spared = try #require(leader.later.first)
-        // Its value, and that it is chosen.
+        // Two messages were delayed: the value, and the notice that it is chosen.
         #expect(leader.later == [spared, spared])
         #expect(cluster[spared.rawValue].has("/alone"))
 
@@ -39,12 +39,12 @@ struct QuorumFirstTests {
         leader.later.removeAll()
         for number in 0..<5 { leader.create("/several-\(number)") }
         cluster.settle()
-        // That they are chosen may still come later.
+        // The notice that they are chosen may still be delayed.
         #expect(leader.later.count <= 1)
         cluster.wait("the one that missed something") { cluster[spared.rawValue].has("/without") }
     }
 
-    @Test("who has a client is not spared, from the moment on that one comes")
+    @Test("messages to a replica are no longer delayed once it has a client")
     func quorumFirstWithClients() throws {
         let (cluster, leader) = try withoutOtherClients()
         leader.create("/alone")
@@ -63,7 +63,7 @@ struct QuorumFirstTests {
         #expect(!leader.later.isEmpty)
     }
 
-    @Test("nobody is spared once one of the quick ones is gone")
+    @Test("no messages are delayed after one of the fastest peers disconnects")
     func quorumFirstAfterLoss() throws {
         let (cluster, leader) = try withoutOtherClients()
         leader.create("/alone")
@@ -79,7 +79,7 @@ struct QuorumFirstTests {
         #expect(leader.has("/third"))
     }
 
-    @Test("an observer that acknowledges first takes no voter's place")
+    @Test("an observer that acknowledges first does not count as one of the fastest peers")
     func quorumFirstWithObserver() throws {
         let cluster = try TestCluster(count: 3, observers: 1)
         cluster.wait("a leader") { cluster.leader != nil }

@@ -38,7 +38,7 @@ struct ReadmissionTests {
         cluster.replicas.allSatisfy { newest($0)?.voterIndex(of: replica.identity) != nil }
     }
 
-    /// Everybody but `first` and `second` is not heard any more; they must get on by themselves.
+    /// Isolates all replicas except `first` and `second`, and expects those two to commit a write.
     private func expectProgress(_ cluster: TestCluster, of first: TestReplica, _ second: TestReplica, _ path: String) {
         cluster.isolated = Set(cluster.replicas.filter { $0 !== first && $0 !== second }.map(\.identity.replica))
         cluster.wait("a leader of the two", milliseconds: 20_000) { cluster.leader != nil }
@@ -50,7 +50,7 @@ struct ReadmissionTests {
         cluster.isolated = []
     }
 
-    @Test("it catches up, gets its vote a window later, and the cluster lives on with it alone", arguments: [3, 5])
+    @Test("it catches up, gets its vote one window later, and then counts towards the quorum", arguments: [3, 5])
     func readmitted(count: Int) throws {
         let (cluster, wiped) = try cluster(count: count)
         try wipe(wiped, in: cluster)
@@ -61,8 +61,8 @@ struct ReadmissionTests {
         #expect(wiped.has("/r1") && wiped.has("/r\(count)"))
         for replica in cluster.replicas { #expect(replica.engine?.counters.readmissions == 1) }
         let notices = try #require(wiped.engine).takeNotices()
-        #expect(notices.contains { $0.contains("readmitted as incarnation \(wiped.identity.incarnation.value)") })
-        #expect(notices.last == "this replica votes from now on")
+        #expect(notices.contains { $0.contains("readmitted server=\(wiped.identity.replica.rawValue)") })
+        #expect(notices.last == "this server is now a voter")
         cluster.expectAgreement()
         guard count == 3 else { return }
         for other in cluster.replicas where other !== wiped {
@@ -73,7 +73,7 @@ struct ReadmissionTests {
         cluster.expectAgreement()
     }
 
-    @Test("before its membership is in force its acceptance does not count")
+    @Test("its acceptances do not count before its membership is active")
     func notBefore() throws {
         let (cluster, wiped) = try cluster()
         let leader = try #require(cluster.leader)
@@ -81,7 +81,7 @@ struct ReadmissionTests {
         try wipe(wiped, in: cluster)
         cluster.pass(milliseconds: 200)
         #expect(wiped.engine?.appliedSlot == leader.engine?.appliedSlot)
-        // The leader and the wiped one are two of three, and no quorum.
+        // The leader and the wiped replica are two of three servers, but not a quorum.
         cluster.isolated = [third.identity.replica]
         leader.forgetReplies()
         leader.create("/early")
@@ -102,7 +102,7 @@ struct ReadmissionTests {
         let leader = try #require(cluster.leader)
         let third = try #require(cluster.replicas.first { $0 !== leader && $0 !== wiped })
         try wipe(wiped, in: cluster)
-        // Once the change is applied, the third is gone: the no-ops of the window find no quorum.
+        // Disconnect the third replica once the change is applied, so that the window's no-ops get no quorum.
         var isGone = false
         cluster.loses = { sender, receiver, _ in
             if leader.engine?.membership.firstSlot != Slot.none { isGone = true }
@@ -135,7 +135,7 @@ struct ReadmissionTests {
         cluster.expectAgreement()
     }
 
-    @Test("one directory after the other may be lost")
+    @Test("all directories can be lost and readmitted, one after another")
     func all() throws {
         let (cluster, _) = try cluster()
         for replica in cluster.replicas {
@@ -148,7 +148,7 @@ struct ReadmissionTests {
         cluster.expectAgreement()
     }
 
-    @Test("nobody is readmitted in the place of one that is alive, nor one whose place was taken")
+    @Test("a replica is not readmitted while its predecessor runs, or after it was itself replaced")
     func refused() throws {
         let (cluster, follower) = try cluster()
         let leader = try #require(cluster.leader)
@@ -166,7 +166,7 @@ struct ReadmissionTests {
         #expect(leader.engine?.counters.refusedAdmissions == 3)
         #expect(leader.engine?.membership.firstSlot == Slot.none)
         let notices = try #require(leader.engine).takeNotices()
-        #expect(notices.filter { !$0.contains(" leads, from slot ") }.count == 1)
+        #expect(notices.filter { !$0.contains("leader changed") }.count == 1)
 
         let former = follower.identity
         try wipe(follower, in: cluster)
@@ -182,7 +182,7 @@ struct ReadmissionTests {
         #expect(leader.engine?.membership.firstSlot == first)
     }
 
-    @Test("a restart of everybody keeps the membership", arguments: [false, true])
+    @Test("the membership survives a restart of all replicas", arguments: [false, true])
     func restart(isClean: Bool) throws {
         let (cluster, wiped) = try cluster()
         try wipe(wiped, in: cluster)
@@ -202,19 +202,19 @@ struct ReadmissionTests {
         let other = try #require(cluster.replicas.first { $0 !== wiped })
         expectProgress(cluster, of: other, wiped, "/later")
         cluster.wait("everybody", milliseconds: 20_000) { cluster.replicas.allSatisfy { $0.has("/later") } }
-        // What a checkpoint holds is not seen again.
+        // A change that the checkpoint already holds is not applied again.
         if isClean { #expect(cluster.replicas.allSatisfy { $0.engine?.counters.readmissions == 0 }) }
         cluster.expectAgreement()
     }
 
-    @Test("a restart between the change and its coming into force goes on where it was")
+    @Test("a readmission continues after a restart between the change and its activation")
     func restartInTheWindow() throws {
         let (cluster, wiped) = try cluster()
         let leader = try #require(cluster.leader)
         try wipe(wiped, in: cluster)
         for _ in 0..<400 where leader.engine?.membership.firstSlot == Slot.none {
             cluster.pass(milliseconds: 10)
-            // The window is filled at once: its messages must not arrive.
+            // No-ops would fill the window at once, so drop their messages.
             cluster.loses = { _, _, _ in leader.engine?.membership.firstSlot != Slot.none }
         }
         #expect(leader.engine?.consensus.memberships.count == 2)
@@ -239,7 +239,7 @@ struct ReadmissionTests {
         cluster.expectAgreement()
     }
 
-    @Test("the two that are left get on after they lost their power, when it has voted once", arguments: 0...3)
+    @Test("once it has voted, it forms a quorum with one other replica after a power failure", arguments: 0...3)
     func powerLoss(writes: Int) throws {
         let (cluster, wiped) = try cluster()
         try wipe(wiped, in: cluster)
@@ -257,7 +257,7 @@ struct ReadmissionTests {
         cluster.expectAgreement()
     }
 
-    @Test("what its former self left open is not taken for its own")
+    @Test("its attachment IDs differ from those of its predecessor")
     func attachments() throws {
         let (cluster, wiped) = try cluster()
         let former = wiped.attachment
@@ -271,7 +271,7 @@ struct ReadmissionTests {
         cluster.expectAgreement()
     }
 
-    @Test("the log notes the newest membership, and no checkpoint comes before that")
+    @Test("the log records the newest membership before any checkpoint starts")
     func logRecord() throws {
         let (cluster, wiped) = try cluster()
         try wipe(wiped, in: cluster)

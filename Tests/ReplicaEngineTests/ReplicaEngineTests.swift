@@ -25,7 +25,7 @@ struct ReplicaEngineTests {
         try driver.engine.close()
     }
 
-    @Test("the commands of a turn share a slot, and one write makes them durable")
+    @Test("the commands of one iteration share a slot and a single sync")
     func batches() throws {
         let driver = try EngineDriver()
         driver.open()
@@ -52,7 +52,7 @@ struct ReplicaEngineTests {
         try driver.engine.close()
     }
 
-    @Test("events and results of a slot come in the order of its commands, and only then may be read what it shows")
+    @Test("a slot's events and results are delivered in command order, before any read may see the slot")
     func eventsOfTheSlot() throws {
         let driver = try EngineDriver()
         driver.open()
@@ -67,7 +67,7 @@ struct ReplicaEngineTests {
         try driver.engine.close()
     }
 
-    @Test("a barrier is reached when what was accepted before it is applied")
+    @Test("a barrier is reached once all earlier commands are applied")
     func barrier() throws {
         let driver = try EngineDriver()
         driver.open()
@@ -81,7 +81,7 @@ struct ReplicaEngineTests {
         try driver.engine.close()
     }
 
-    @Test("a session that is not heard of expires, and its ephemerals go")
+    @Test("an inactive session expires, and its ephemerals are deleted")
     func expiry() throws {
         let driver = try EngineDriver()
         driver.open(timeoutMilliseconds: 2_000)
@@ -100,7 +100,7 @@ struct ReplicaEngineTests {
         try driver.engine.close()
     }
 
-    @Test("a second opener is refused, and the directory is free after the end")
+    @Test("a directory cannot be opened twice, and is released on close")
     func lock() throws {
         let driver = try EngineDriver()
         #expect(throws: EngineError.self) { _ = try EngineDriver(fileSystem: driver.fileSystem, base: driver.base) }
@@ -111,7 +111,7 @@ struct ReplicaEngineTests {
         try again.engine.close()
     }
 
-    @Test("after a crash everything acknowledged is there, and sessions live on")
+    @Test("acknowledged writes and sessions survive a crash")
     func crash() throws {
         let driver = try EngineDriver()
         driver.open()
@@ -119,7 +119,7 @@ struct ReplicaEngineTests {
             driver.submit(.create) { $0.append(createRequest: "/c\(number)", data: [UInt8(number)]) }
             driver.settle()
         }
-        // Accepted and not durable: it may be gone.
+        // This write is accepted but not durable, so it may be lost.
         driver.submit(.create) { $0.append(createRequest: "/late", data: nil) }
         driver.engine.endOfInput()
         let crashed = MemoryFileSystem(image: driver.fileSystem.image.crashed { _ in .lost })
@@ -135,7 +135,7 @@ struct ReplicaEngineTests {
         try again.engine.close()
     }
 
-    @Test("a replay that is too much for one checkpoint is cut in two, which may be interrupted")
+    @Test("a replay too large for one checkpoint is split in two, and survives a crash in between")
     func longReplay() throws {
         let driver = try EngineDriver()
         driver.open()

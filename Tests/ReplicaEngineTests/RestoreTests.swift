@@ -9,13 +9,13 @@ import ZnodeTree
 
 @testable import ReplicaEngine
 
-/// On the real file system and LMDB: a directory that is made of one snapshot.
+/// Tests restoring a data directory from a snapshot, on the real file system and LMDB.
 @Suite("Restoring a snapshot")
 struct RestoreTests {
     private let scratch: ScratchDirectory
     private let snapshot: String
 
-    /// A snapshot of a few znodes and an open session, whose directory goes on after it.
+    /// Takes a snapshot of a few znodes and an open session, and then writes once more to the source directory.
     init() throws {
         scratch = try ScratchDirectory("restore")
         snapshot = scratch.path.appending("backup").string
@@ -40,7 +40,7 @@ struct RestoreTests {
 
     private func exists(_ name: String) throws -> Bool { try RealFileSystem().exists(FilePath(path(name))) }
 
-    @Test("the directory serves what the snapshot holds, under zxids that nobody had, and takes a snapshot of its own")
+    @Test("a restored directory serves the snapshot's data with unused zxids, and takes its own snapshot")
     func restored() throws {
         let old = try RealClient(path("old"))
         let (oldCluster, oldZxid) = (old.engine.identity.cluster, old.engine.appliedZxid)
@@ -58,7 +58,7 @@ struct RestoreTests {
             try client.engine.close()
         }
         #expect(try DirectoryCheck(path("new"), logDirectory: nil).run { _ in }.allSatisfy(\.isWhole))
-        // With its snapshot and its log it is made anew as any other.
+        // Its store can now be rebuilt from its snapshot and log, like any other.
         for name in try RealFileSystem().list(FilePath(path("new/store"))) {
             try RealFileSystem().remove(FilePath(path("new/store")).appending(name))
         }
@@ -67,7 +67,7 @@ struct RestoreTests {
         try client.engine.close()
     }
 
-    @Test("a store that is lost before there is a snapshot is not taken for an empty one")
+    @Test("a store that is lost before the first snapshot is not mistaken for an empty one")
     func lostStore() throws {
         _ = try restore(to: "new")
         try RealClient(path("new")).engine.close()
@@ -79,17 +79,17 @@ struct RestoreTests {
         #expect(error?.kind == .damagedStore && error?.description.contains("aviaryctl restore") == true)
     }
 
-    @Test("equal files make equal states")
+    @Test("equal files give equal states")
     func equal() throws {
         #expect(try restore(to: "one") == restore(to: "two"))
         #expect(try restore(to: "three").slot > .none)
     }
 
-    @Test("a run that was cut short leaves what nobody opens and the next run makes good")
+    @Test("an interrupted restore cannot be opened, and the next restore completes it")
     func cutShort() throws {
         let first = try restore(to: "new")
         let identity = try #require(try DataDirectory.existing(path("new"), logDirectory: nil).readState()).identity
-        // As after a crash before the last step, with the store whole, damaged, or not there.
+        // Simulate a crash before the last step, with the store intact, corrupt or missing.
         for damage in 0..<3 {
             try write(.restored(identity, nil), "new")
             let store = FilePath(path("new/store/znodes.mdb"))
@@ -108,14 +108,14 @@ struct RestoreTests {
         try client.engine.close()
     }
 
-    @Test("a first start begins with a new log, whatever one that was cut short left, and touches no other's")
+    @Test("the first start replaces the log of an interrupted first start, but never another directory's log")
     func firstStart() throws {
         _ = try restore(to: "new")
         var options = EngineOptions()
         options.logDirectory = path("old/log")
         let error = #expect(throws: EngineError.self) { try RealClient(path("new"), options) }
         #expect(error?.description.contains("old/log") == true, "\(error?.description ?? "")")
-        // What is there between the making of the log and that of the identity.
+        // Simulate a crash after the log was created and before the identity was written.
         let log = try DurableLog.open(
             fileSystem: RealFileSystem(), directory: FilePath(path("new/log")), options: LogOptions(), identity: nil,
             firstSlotNeeded: .none, onProgress: {}
@@ -129,7 +129,7 @@ struct RestoreTests {
         }
     }
 
-    @Test("nothing is written over, and what is in the way is said")
+    @Test("existing files are never overwritten, and the error lists them")
     func occupied() throws {
         let full = #expect(throws: EngineError.self) { try restore(to: "old") }
         #expect(full?.kind == .directoryNotUsable)
@@ -138,14 +138,14 @@ struct RestoreTests {
         try scratch.write([1], to: "mine/letter")
         #expect(throws: EngineError.self) { try restore(to: "mine") }
         #expect(try RealFileSystem().list(FilePath(path("mine"))) == ["letter"], "not touched")
-        // What says which server it is to be is no data.
+        // The file `myid` does not count as data.
         try RealFileSystem().createDirectory(FilePath(path("numbered")))
         try scratch.write([0x31], to: "numbered/myid")
         _ = try restore(to: "numbered")
         #expect(throws: EngineError.self, "made, and not to be made again") { try restore(to: "numbered") }
     }
 
-    @Test("a damaged snapshot is refused before anything is made")
+    @Test("a corrupt snapshot is refused before anything is created")
     func damaged() throws {
         let bytes = try scratch.read("backup")
         for place in [0, 200, bytes.count / 2, bytes.count - 1] {

@@ -5,7 +5,7 @@ import ZnodeTree
 
 @testable import ReplicaEngine
 
-/// A store whose scrub comes to what a test says.
+/// A store whose scrub returns a result that the test chooses.
 final class ScrubbedStore: EngineStore {
     let conversionNotice: String? = nil
     private let store: any EngineStore

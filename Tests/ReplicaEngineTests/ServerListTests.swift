@@ -17,7 +17,7 @@ struct ServerListTests {
         aviary.leaseMilliseconds=250
         """
 
-    @Test("what people type becomes the text of the format, which reads back")
+    @Test("user input is normalized to the stored format, which round-trips")
     func format() throws {
         let lines = [
             "aviary.leaseMilliseconds=250", "10=10.0.0.3:1:OBSERVER;[::]:2", "aviary.neverLead=2",
@@ -29,7 +29,7 @@ struct ServerListTests {
         #expect(try ServerList(Array((Self.golden + "\nversion=7").utf8), version: 7).lines == list.lines)
     }
 
-    @Test("whatever one server takes, every other reads as the same")
+    @Test("any list that one server accepts is parsed identically by the others")
     func damagedLines() throws {
         var generator = SplitMix64(seed: 18)
         let list = try ServerList(Array(Self.golden.utf8), version: 1)
@@ -48,7 +48,7 @@ struct ServerListTests {
         #expect(throws: ServerEntryFlaw.self) { try list.changed(by: ServerChange(joining: ["3=h:1;[ ]:2"])) }
     }
 
-    @Test("a membership has the bytes of the first release, unless it has leases")
+    @Test("a membership without leases has the same encoding as in the first release")
     func membershipBytes() throws {
         let identity = ReplicaIdentity(
             replica: ReplicaID(rawValue: 7), incarnation: Incarnation(Identifier128(high: 3, low: 4)))
@@ -88,7 +88,7 @@ struct ServerListTests {
         #expect(cluster.leader?.engine?.members.count == Membership.memberCountMax)
     }
 
-    @Test("who leaves is not released while a quorum of those who stay lacks what it helped to choose")
+    @Test("a departing server is not released until a quorum of the remaining voters has its chosen values")
     func release() throws {
         let cluster = try changeableCluster()
         let leader = try #require(cluster.leader?.engine)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import ReplicaEngine
 
-@Suite("Sessions that are watched over")
+@Suite("Session tracking")
 struct SessionTrackerTests {
     private let start = Tick(rawValue: 10_000)
 
@@ -15,7 +15,7 @@ struct SessionTrackerTests {
 
     private func numbers(_ sessions: [SessionID]) -> [UInt64] { sessions.map(\.rawValue) }
 
-    @Test("of sessions that come due together as many are looked at as is allowed, and the rest the next time")
+    @Test("sessions that are due together are checked up to the limit, and the rest in later calls")
     func pieces() {
         var tracker = tracker(count: 1_000)
         #expect(tracker.takeExpired(now: start.adding(milliseconds: 1_999), lookCount: .max).isEmpty)
@@ -32,7 +32,7 @@ struct SessionTrackerTests {
         #expect(tracker.takeExpired(now: end.adding(milliseconds: 60_000), lookCount: .max).isEmpty)
     }
 
-    @Test("a session that is heard of while it waits to be looked at stays")
+    @Test("a due session that is touched before it is checked does not expire")
     func heardInTime() {
         var tracker = tracker(count: 100)
         let end = start.adding(milliseconds: 2_500)
@@ -45,7 +45,7 @@ struct SessionTrackerTests {
         #expect(expired.sorted() == Array(1...100))
     }
 
-    @Test("it ends with the session that is enough")
+    @Test("the search stops when the caller has enough sessions")
     func enough() {
         var tracker = tracker(count: 10)
         let end = start.adding(milliseconds: 2_500)

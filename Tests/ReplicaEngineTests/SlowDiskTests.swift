@@ -7,7 +7,7 @@ import Testing
 @Suite("A replica whose disk is slower than the others'")
 struct SlowDiskTests {
     private static let backlogByteCountMax = 50_000
-    /// Of the four commands that share a slot.
+    /// The approximate size of a slot, which holds four commands.
     private static let slotByteCount = 4_000
 
     private static func small(_ options: inout EngineOptions) {
@@ -16,7 +16,7 @@ struct SlowDiskTests {
         options.undurableByteCountMax = backlogByteCountMax
     }
 
-    /// Writes a slot every hundredth of a second, and looks behind each.
+    /// Writes a slot every 10 ms, and calls `look` after each.
     private static func write(
         _ count: Int, by writer: TestReplica, in cluster: TestCluster, then look: (_ number: Int) throws -> Void
     ) rethrows {
@@ -29,7 +29,7 @@ struct SlowDiskTests {
 
     private func waitingByteCount(_ replica: TestReplica) -> Int { replica.engine?.log.waitingByteCount ?? 0 }
 
-    @Test("takes checkpoints under steady load, though its disk never has all that is applied")
+    @Test("takes checkpoints under steady load, even though its disk always lags behind the applied slot")
     func checkpoints() throws {
         let cluster = try TestCluster.serving(adjust: Self.small)
         let leader = try #require(cluster.leader)
@@ -52,7 +52,7 @@ struct SlowDiskTests {
         cluster.expectAgreement()
     }
 
-    @Test("takes no more than it can hold while its disk hangs, and fetches the rest afterwards")
+    @Test("bounds its backlog while its disk hangs, and fetches the rest afterwards")
     func bound() throws {
         let cluster = try TestCluster.serving(adjust: Self.small)
         let leader = try #require(cluster.leader)
@@ -70,7 +70,7 @@ struct SlowDiskTests {
         cluster.expectAgreement()
     }
 
-    @Test("leads no longer than that")
+    @Test("gives up leadership when its backlog reaches the limit")
     func leader() throws {
         let cluster = try TestCluster.serving(adjust: Self.small)
         let slow = try #require(cluster.leader)
@@ -86,7 +86,7 @@ struct SlowDiskTests {
         cluster.expectAgreement()
     }
 
-    @Test("says how old its state is, from which clients are then sent away; the others' is new")
+    @Test("reports growing staleness while its disk is full, and the other replicas stay fresh")
     func age() throws {
         let cluster = try TestCluster.serving(adjust: Self.small)
         let leader = try #require(cluster.leader)
@@ -100,7 +100,7 @@ struct SlowDiskTests {
         cluster.pass(milliseconds: 1_000)
         #expect(age(full) <= new)
         full.limitDisk(toByteCount: 0)
-        // What is on its way into the prepared segments still has room.
+        // The preallocated segments still have space for some writes.
         cluster.wait("the first value that finds no room", milliseconds: 60_000) {
             for part in 0..<10 {
                 leader.create("/\(cluster.now.rawValue)-\(part)", data: Array(repeating: 7, count: 1_000))

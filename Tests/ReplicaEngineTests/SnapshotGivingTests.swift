@@ -7,13 +7,13 @@ import Testing
 
 @Suite("A snapshot that takes long to read")
 struct SnapshotGivingTests {
-    /// Snapshots of which a donor reads so little in a second that it is at work for half a minute before the first piece.
+    /// Limits the donor's read rate, so that verifying a snapshot takes half a minute.
     private static func slowly(_ options: inout EngineOptions) {
         InstallationTests.shortLogs(&options)
         options.cluster?.snapshotBytesPerSecond = 8_000
     }
 
-    /// What travelled between a donor and the replica that takes its snapshot.
+    /// Counts the messages between a donor and the receiver of its snapshot.
     private final class Traffic {
         var questions = 0
         var askedReplicas: Set<ReplicaID> = []
@@ -31,7 +31,8 @@ struct SnapshotGivingTests {
                     pieces += 1
                 } else if name != .none {
                     words += 1
-                    // Released replicas take a name from what begins at 0, and ignore the rest.
+                    // Released versions adopt the snapshot name from a piece at offset 0, and ignore other unexpected
+                    // pieces.
                     #expect(offset > 0)
                     return losesWords
                 }
@@ -41,7 +42,7 @@ struct SnapshotGivingTests {
         }
     }
 
-    @Test("is verified once, and waited for as long as the donor says that it is at work")
+    @Test("is verified once, and the receiver waits as long as the donor reports progress")
     func waits() throws {
         let (cluster, away) = try InstallationTests.leftBehind(adjust: Self.slowly)
         let traffic = Traffic()
@@ -59,14 +60,14 @@ struct SnapshotGivingTests {
         #expect(taking.isSuperset(of: [.asking, .waiting, .receiving]), "\(taking)")
         #expect(giving.isSuperset(of: [.verifying, .sending]), "\(giving)")
         #expect(away.engine?.takeNotices().contains { $0.contains("waiting, ") } == true)
-        // One who reads the file again for each question would have to wait for that each time, too.
+        // Verifying the file again for each request would make the receiver wait each time.
         let read = cluster.replicas.compactMap { $0.engine?.counters.verifiedSnapshotByteCount }.reduce(0, +)
         let size = try #require(away.engine?.counters.installedByteCount)
         #expect(read <= size)
         cluster.expectAgreement()
     }
 
-    @Test("is replaced when it is damaged after it was verified, and nobody else has one", arguments: [false, true])
+    @Test("is replaced if it becomes corrupt after verification and no other donor responds", arguments: [false, true])
     func damagedLater(isUnreadable: Bool) throws {
         let (cluster, away) = try InstallationTests.leftBehind()
         var donor: TestReplica?
@@ -87,7 +88,7 @@ struct SnapshotGivingTests {
         cluster.expectAgreement()
     }
 
-    @Test("is not waited for when the donor says nothing")
+    @Test("is requested from another donor if the first reports no progress")
     func silence() throws {
         let (cluster, _) = try InstallationTests.leftBehind(adjust: Self.slowly)
         let traffic = Traffic()
@@ -98,7 +99,7 @@ struct SnapshotGivingTests {
         #expect(traffic.pieces == 0)
     }
 
-    @Test("is taken no faster than the own disk writes it")
+    @Test("is received no faster than the receiver's disk writes it")
     func slowReceiver() throws {
         let (cluster, away) = try InstallationTests.leftBehind(adjust: InstallationTests.shortLogs)
         let traffic = Traffic()

@@ -7,9 +7,9 @@ import ZnodeTree
 
 @testable import ReplicaEngine
 
-@Suite("A store that is in doubt")
+@Suite("A store that may be corrupt")
 struct StoreDoubtTests {
-    /// What the scrubs of one replica of three come to, once there were some.
+    /// The counters of one of three replicas, after its scrubs have returned `result`.
     private func counters(_ result: Result<[String], MaintenanceFailure>) throws -> EngineCounters {
         let cluster = try TestCluster.serving { options in
             options.scrub = ScrubOptions()
@@ -26,7 +26,7 @@ struct StoreDoubtTests {
         return try #require(replica.engine?.counters)
     }
 
-    @Test("is replaced by another replica's for proof of damage, and for nothing less")
+    @Test("is replaced from a peer only if corruption is proven")
     func proof() throws {
         let unchecked = try counters(.failure(MaintenanceFailure("too many open files")))
         #expect(unchecked.storeRepairs == 0 && unchecked.scrubFindings == [])
@@ -35,7 +35,7 @@ struct StoreDoubtTests {
         #expect(damaged.storeRepairs > 0 && damaged.scrubFindings == ["a page is damaged"])
     }
 
-    @Test("cannot be scrubbed without a descriptor, which is no finding")
+    @Test("is not reported as corrupt when the scrub runs out of file descriptors")
     func descriptors() throws {
         let scratch = try ScratchDirectory("doubt")
         let disk = try memory(under: scratch)
@@ -49,16 +49,16 @@ struct StoreDoubtTests {
         store.close()
     }
 
-    /// The disk loses a page that no start reads: so whoever touches it through the map dies, and the next one does, until
-    /// one looks first.
-    @Test("is read before it is mapped once its process died again and again")
+    /// The disk loses a page that startup does not read. Every process that touches the page through the memory map
+    /// crashes, until a start checks all pages first.
+    @Test("is checked before it is mapped, after repeated crashes")
     func deaths() throws {
         let scratch = try ScratchDirectory("doubt")
         let disk = try memory(under: scratch)
         disk.inject(
             FaultInjection(.read, errno: .ioError, isPersistent: true, pathPart: "znodes.mdb", offsets: 8_192..<65_536))
         let directory = try DataDirectory(scratch.path, logDirectory: nil, fileSystem: disk)
-        // Dropped without being closed, as by a death.
+        // Drop the store without closing it, as a crash would.
         for _ in 0..<2 { _ = try DiskStore(directory, byteCountMax: 1 << 30, checkedByteCountMax: 0) }
         for _ in 0..<2 {
             let error = #expect(throws: EngineError.self) {
@@ -66,7 +66,7 @@ struct StoreDoubtTests {
             }
             #expect(error?.kind == .damagedStore, "\(error?.description ?? "")")
         }
-        // As if it had been made anew.
+        // Simulate a rebuilt store.
         disk.inject()
         let store = try DiskStore(directory, byteCountMax: 1 << 30, checkedByteCountMax: 0)
         store.close()

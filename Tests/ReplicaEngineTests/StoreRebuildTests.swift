@@ -10,12 +10,12 @@ import ZooKeeperWire
 
 @testable import ReplicaEngine
 
-/// On the real file system and LMDB: what becomes of a store that is damaged or gone.
+/// Tests rebuilding a corrupt or missing store, on the real file system and LMDB.
 @Suite("Rebuilding the store")
 struct StoreRebuildTests {
     private let count = 50
 
-    /// An engine with a few znodes, a snapshot of the first half of them, and a clean end.
+    /// Creates a few znodes, optionally takes a snapshot after half of them, and shuts down cleanly.
     private func fill(_ directory: String, takesSnapshot: Bool) throws {
         let client = try RealClient(directory)
         for number in 0..<count {
@@ -44,7 +44,8 @@ struct StoreRebuildTests {
     }
 
     @Test(
-        "a damaged store is made anew from the newest snapshot and the log, and kept aside", arguments: [true, false])
+        "a corrupt store is rebuilt from the newest snapshot and the log, and the old file is kept",
+        arguments: [true, false])
     func damaged(takesSnapshot: Bool) throws {
         let scratch = try ScratchDirectory("rebuild")
         let directory = scratch.path.string
@@ -56,7 +57,7 @@ struct StoreRebuildTests {
         try check(directory, notice: nil)
     }
 
-    @Test("without a snapshot and with a log that does not begin at slot 1 it is refused, and nothing is touched")
+    @Test("a rebuild without a snapshot or a complete log is refused, and changes nothing")
     func refused() throws {
         let scratch = try ScratchDirectory("rebuild")
         let directory = scratch.path.string
@@ -76,7 +77,7 @@ struct StoreRebuildTests {
         let scratch = try ScratchDirectory("rebuild")
         let directory = scratch.path.string
         try fill(directory, takesSnapshot: true)
-        // A snapshot says by its name that there were slots beyond the log's end.
+        // The snapshot's name claims a slot beyond the end of the log.
         let snapshots = SnapshotDirectory(FilePath(directory).appending("snapshots"), fileSystem: RealFileSystem())
         let file = try RealFileSystem().open(snapshots.path(of: Slot(rawValue: 1_000_000)), [.write, .create])
         let garbage: [UInt8] = [1, 2, 3]
@@ -93,7 +94,7 @@ struct StoreRebuildTests {
         try check(directory, notice: nil)
     }
 
-    @Test("snapshots that are taken while checkpoints go on have the name of their slot")
+    @Test("snapshots taken during checkpoints are named after their slots")
     func snapshotNames() throws {
         let scratch = try ScratchDirectory("rebuild")
         let client = try RealClient(scratch.path.string)
@@ -110,7 +111,7 @@ struct StoreRebuildTests {
         try client.engine.close()
     }
 
-    @Test("what is seldom read is read again, and damage to it is found while the engine works")
+    @Test("the scrub finds corruption in snapshots and the log while the engine runs")
     func scrubbed() throws {
         let scratch = try ScratchDirectory("rebuild")
         let directory = scratch.path.string
@@ -121,7 +122,7 @@ struct StoreRebuildTests {
         let client = try RealClient(directory, options)
         client.waitUntil { client.engine.counters.scrubs > 0 }
         #expect(client.engine.counters.scrubFindings == [])
-        // In the middle of the snapshot, and of a group in the log.
+        // Corrupt the middle of the snapshot, and a group in the log.
         let snapshot = scratch.path.appending("snapshots").appending(
             try RealFileSystem().list(scratch.path.appending("snapshots"))[0])
         let log = scratch.path.appending("log/log-0000000000000001")
@@ -139,7 +140,7 @@ struct StoreRebuildTests {
         try client.engine.close()
     }
 
-    @Test("whoever waits for a snapshot when the engine is closed is told")
+    @Test("pending snapshot requests are completed when the engine closes")
     func closedWhileWaiting() throws {
         let scratch = try ScratchDirectory("rebuild")
         let client = try RealClient(scratch.path.string)
@@ -165,7 +166,7 @@ struct StoreRebuildTests {
     }
 }
 
-// Used by the test's thread alone.
+// Only the test's thread uses it.
 private final class Counter: @unchecked Sendable {
     var count = 0
 }
@@ -218,7 +219,7 @@ final class RealClient: ClientGateway {
         }
     }
 
-    // Used by the test's thread alone.
+    // Only the test's thread uses it.
     private final class Box: @unchecked Sendable {
         var result: Result<SnapshotReport, MaintenanceFailure>?
     }

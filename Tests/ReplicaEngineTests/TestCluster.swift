@@ -4,13 +4,13 @@ import Testing
 
 @testable import ReplicaEngine
 
-/// Several engines on one thread, with a network that loses nothing that it is not told to lose.
+/// Runs several engines on one thread, with a network that drops only the messages that the test selects.
 final class TestCluster {
     private(set) var replicas: [TestReplica] = []
     private(set) var now: Tick
     /// Messages from or to these are lost.
     var isolated: Set<ReplicaID> = []
-    /// Decides about each message besides.
+    /// Returns true for each further message to drop.
     var loses: (_ sender: ReplicaID, _ receiver: ReplicaID, _ body: [UInt8]) -> Bool = { _, _, _ in false }
     private(set) var messageCount = 0
 
@@ -39,9 +39,9 @@ final class TestCluster {
 
     var leader: TestReplica? { replicas.first { $0.isServing && !isolated.contains($0.identity.replica) } }
 
-    /// Lets everything happen that needs no time to pass.
+    /// Runs all replicas and delivers their messages until nothing more happens, without advancing time.
     ///
-    /// - Parameter busy: it gets messages, and does not come to the end of its turn.
+    /// - Parameter busy: a replica that receives messages, but does not finish its iteration.
     func settle(without busy: TestReplica? = nil) {
         for _ in 0..<200 {
             for replica in replicas where replica !== busy { replica.work() }
@@ -76,10 +76,10 @@ final class TestCluster {
         }
     }
 
-    /// Lets time pass in which nobody does anything.
+    /// Advances time without running any replica.
     func skip(milliseconds: UInt64) { now = now.adding(milliseconds: milliseconds) }
 
-    /// Lets time pass until something is so.
+    /// Advances time until `condition` holds, or records an issue at the timeout.
     func wait(_ what: String, milliseconds: UInt64 = 5_000, until condition: () -> Bool) {
         settle()
         let end = now.adding(milliseconds: milliseconds)
@@ -87,7 +87,7 @@ final class TestCluster {
         if !condition() { Issue.record("not within \(milliseconds) ms: \(what); \(description)") }
     }
 
-    /// What the replicas are at, for whoever reads that something went wrong.
+    /// The state of each replica, for failure messages.
     var description: String {
         replicas.map { replica in
             guard let engine = replica.engine else { return "\(replica.identity.replica.rawValue) is dead" }
@@ -110,7 +110,7 @@ final class TestCluster {
         return cluster
     }
 
-    /// All replicas hold the same tree.
+    /// Expects that all replicas hold the same tree.
     func expectAgreement() {
         pass(milliseconds: 500)
         let slots = Set(replicas.compactMap { $0.engine?.appliedSlot })

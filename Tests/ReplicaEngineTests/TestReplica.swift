@@ -20,13 +20,13 @@ final class TestReplica: ClientGateway, PeerOutbox {
     private(set) var engine: ReplicaEngine?
     /// Messages that this replica sent, in order.
     var outbox: [(receiver: ReplicaID, body: [UInt8])] = []
-    /// Whom this replica told what is chosen since its client was answered last.
+    /// The peers notified of chosen slots since the last reply to this replica's client.
     private(set) var told: Set<ReplicaID> = []
-    /// The same, when it was answered.
+    /// The value of `told` at the last reply.
     private(set) var toldBeforeReply: Set<ReplicaID> = []
-    /// To whom messages went that nobody waits for.
+    /// The receivers of messages sent with `sendUnhurried`.
     var unhurried: [ReplicaID] = []
-    /// To whom messages went whose part is not waited for.
+    /// The receivers of messages sent with `sendLater`.
     var later: [ReplicaID] = []
     /// Whether its driver writes the log itself where that is possible.
     var writesLog = false
@@ -47,7 +47,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         try? disk.createDirectory("/data")
     }
 
-    /// What a scrub of the store comes to from the next start on; nil for nothing found.
+    /// The result of the store's scrubs after the next start; nil for no findings.
     var scrubResult: Result<[String], MaintenanceFailure>?
 
     /// Changes the options of the next start.
@@ -76,7 +76,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         self.engine = engine
     }
 
-    /// The process dies: what was not synced is lost.
+    /// Simulates a crash, which loses all unsynced data.
     func crash() {
         engine = nil
         stepsLeft = nil
@@ -85,7 +85,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         base = base.copy()
     }
 
-    /// The directory is lost with everything in it; the next start is that of an empty one.
+    /// Simulates a lost disk. The next start uses an empty directory.
     func wipe() {
         engine = nil
         outbox.removeAll()
@@ -110,7 +110,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         outbox.removeAll()
     }
 
-    /// The store has another znode than it should; only while the process is dead.
+    /// Replaces the store with one that differs from the other replicas'. Call it only while the replica is stopped.
     func forgetEverythingApplied() {
         base = ModelZnodeBase()
         guard var tree = try? ZnodeTree.open(base) else { return }
@@ -128,7 +128,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         base.writeCheckpoint(tree.freeze())
     }
 
-    /// Flips a bit of the log, in the last copy of some text that it holds; only while the process is dead.
+    /// Flips a bit in the last occurrence of `text` in the log. Call it only while the replica is stopped.
     func damageLog(at text: String) -> Bool {
         var image = disk.image
         let wanted = Array(text.utf8)
@@ -145,7 +145,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         return false
     }
 
-    /// Flips a bit of the log in the header of the group, short as it is, that holds some text; while the engine is at work.
+    /// Flips a bit in the header of the one-block group that contains `text`, while the engine runs.
     func damageGroup(of text: String) -> Bool {
         let (image, wanted) = (disk.image, Array(text.utf8))
         for path in image.paths where path.string.hasPrefix("/data/log/") {
@@ -157,7 +157,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         return false
     }
 
-    /// The disk gives nothing of the log any more, or does again.
+    /// Makes all reads of the log fail, or succeed again.
     func failLogReads(_ fails: Bool) {
         disk.inject()
         if fails {
@@ -165,7 +165,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         }
     }
 
-    /// Flips a bit in the middle of every snapshot, while the engine is at work.
+    /// Flips a bit in the middle of every snapshot, while the engine runs.
     func damageSnapshots() -> Bool {
         let image = disk.image
         var isDone = false
@@ -178,7 +178,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         return isDone
     }
 
-    /// The disk does not give a block in the middle of each snapshot.
+    /// Makes a block in the middle of each snapshot unreadable.
     func makeSnapshotsUnreadable() {
         disk.change { image in
             for path in image.paths where path.string.contains("/snapshot-") {
@@ -187,7 +187,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         }
     }
 
-    /// Makes what waits durable, and applies what is chosen.
+    /// Syncs the pending records, and applies the chosen slots.
     func work() {
         guard let engine, !isStill else { return }
         while engine.stepLogPreparer() {}
@@ -205,7 +205,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         engine.endOfInput()
     }
 
-    /// A clock that stands where it was set.
+    /// A clock that changes only when it is set.
     final class Clock: Sendable {
         private let milliseconds = Atomic<Int64>(1_000)
 
@@ -217,7 +217,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
 
     let wallClock = Clock()
 
-    /// Checkpoints, snapshots and transfers stand still.
+    /// Pauses checkpoints, snapshots and transfers.
     var isMaintenanceHeld = false
 
     /// The log writes no more groups than this until it is set again; nil for any number.
@@ -229,7 +229,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         }
     }
 
-    /// Steps that the replica still takes before it stands still, to be killed; nil for any number.
+    /// The number of steps until the replica freezes, so that the test can crash it; nil for no limit.
     var stepsLeft: Int?
     var isStill: Bool { stepsLeft == 0 }
 
@@ -268,7 +268,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         submit(.create) { $0.append(createRequest: path, data: data) }
     }
 
-    /// Lets the disk be full, or have room again.
+    /// Limits the disk's capacity, to fill it or to free space again.
     func limitDisk(toByteCount count: UInt64) { disk.limit(toByteCount: count) }
 
     func sync(_ token: UInt64) { engine?.barrier(attachment, token: token) }

@@ -8,13 +8,13 @@ import ZnodeTree
 
 @testable import ReplicaEngine
 
-/// Servers of a cluster are exchanged one by one for a program that executes a made-up version 2 of the commands.
+/// Upgrades the servers of a cluster one by one, from command version 1 to version 2.
 @Suite("Upgrades, one server at a time")
 struct UpgradeTests {
     private let released: UInt16 = 1
     private let next: UInt16 = 2
 
-    /// A cluster whose programs execute commands up to some version each.
+    /// A cluster in which each server supports commands up to its own version.
     private final class Programs {
         let cluster: TestCluster
         private(set) var versions: [UInt16]
@@ -27,7 +27,7 @@ struct UpgradeTests {
             for replica in cluster.replicas { connect(replica) }
         }
 
-        /// Ends a replica's program, and starts another in its place. The others serve meanwhile.
+        /// Restarts a replica with another maximum command version. The others serve meanwhile.
         func exchange(_ number: UInt8, for version: UInt16) throws {
             let replica = cluster[number]
             for other in cluster.replicas where other !== replica {
@@ -47,7 +47,7 @@ struct UpgradeTests {
             write("with-\(number)-\(version)")
         }
 
-        /// Makes the connections of a replica anew, in both directions.
+        /// Reconnects a replica to its peers, in both directions.
         private func connect(_ replica: TestReplica) {
             for other in cluster.replicas where other !== replica {
                 for (one, peer) in [(replica, other), (other, replica)] {
@@ -73,7 +73,7 @@ struct UpgradeTests {
 
         private var names: [String] = []
 
-        /// What was acknowledged is everywhere, and nobody stopped.
+        /// Expects that every replica runs, has `version` active, and holds all acknowledged writes.
         func check(inForce version: UInt16) {
             cluster.expectAgreement()
             for replica in cluster.replicas {
@@ -83,12 +83,12 @@ struct UpgradeTests {
         }
     }
 
-    /// What a program reads of a directory before anything else.
+    /// The contents of the identity file, which a binary reads first.
     private func identity(of replica: TestReplica) throws -> String {
         String(decoding: try replica.disk.readFile("/data/identity", byteCountMax: 4_096), as: UTF8.self)
     }
 
-    @Test("a new version is in force when the last server has it and not before; until then there is a way back")
+    @Test("a new version becomes active only when the last server supports it, and rollback works until then")
     func rolling() throws {
         let programs = try Programs([released, released, released])
         try programs.exchange(1, for: next)
@@ -107,12 +107,12 @@ struct UpgradeTests {
         for replica in programs.cluster.replicas {
             #expect(try identity(of: replica).hasPrefix("aviary-directory 4\n"), "a released program refuses it")
         }
-        // Servers come and go as before, with all in force.
+        // Restarts still work once the new version is active.
         try programs.exchange(1, for: next)
         programs.check(inForce: next)
     }
 
-    @Test("a member that is away holds a new version back")
+    @Test("a disconnected member delays the activation of a new version")
     func missingMember() throws {
         let programs = try Programs([next, next, next])
         let cluster = programs.cluster
@@ -126,18 +126,18 @@ struct UpgradeTests {
         programs.write("with")
         programs.check(inForce: next)
         for replica in cluster.replicas {
-            #expect(replica.engine?.takeNotices().filter { $0.contains("version 2 of the commands") }.count == 1)
+            #expect(replica.engine?.takeNotices().filter { $0.contains("command version activated") }.count == 1)
         }
     }
 
-    @Test("behind the switch a former program is refused by its directory, by its log and by its peers")
+    @Test("after the activation, an older binary is refused by its directory, its log and its peers")
     func noWayBack() throws {
         let programs = try Programs([next, next, next])
         programs.write("switch")
         programs.check(inForce: next)
         let replica = programs.cluster[3]
         let refusal = programs.cluster[1].engine?.peerConnected(replica.identity.replica, commandVersion: released)
-        #expect(refusal?.contains("up to version 1") == true && refusal?.contains("version 2 is in force") == true)
+        #expect(refusal?.contains("up to version 1") == true && refusal?.contains("version 2 is active") == true)
         replica.crash()
         replica.adjust = { $0.commandVersionMax = 1 }
         let error = #expect(throws: EngineError.self) { try replica.start(now: programs.cluster.now) }
@@ -151,13 +151,13 @@ struct UpgradeTests {
         let body = lines.map { $0 + "\n" }.joined()
         let bytes = Array((body + "crc32c \(DirectoryState.checksum(body))\n").utf8)
         try replica.disk.replaceFile("/data/identity", with: bytes.span.bytes)
-        // What was chosen last may be known only when the others have told, and is met then.
+        // The replica may learn only from its peers that the last slot is chosen, and stops when it applies that slot.
         try replica.start(now: programs.cluster.now)
         programs.cluster.wait("the end") { replica.stopReason != nil }
         #expect(replica.stopReason?.contains("commands of version 2") == true)
     }
 
-    @Test("a program that is sent commands of a version that it does not know stops, and applies none of them")
+    @Test("a replica that receives commands of an unknown version stops, and applies none of them")
     func unknownCommands() throws {
         let cluster = try TestCluster.serving()
         let leader = try #require(cluster.leader)

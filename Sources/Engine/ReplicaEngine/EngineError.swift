@@ -1,20 +1,22 @@
-/// Why an engine could not be opened, or does not take a command. The text says what, where and what to do next.
+/// An error from opening the engine or submitting a command. The description gives the failure, its location and the
+/// remedy.
 package struct EngineError: Error, CustomStringConvertible, Sendable, Equatable {
-    /// What kind of trouble it is; decides the exit code of a server.
+    /// The category of the error, which determines the server's exit code.
     package enum Kind: Sendable, Equatable {
-        /// Another process holds the directory.
+        /// Another process has locked the directory.
         case directoryInUse
-        /// The directory was made by a newer version.
+        /// A newer version of Aviary wrote the directory.
         case newerVersion
         /// The directory cannot be read or written.
         case directoryNotUsable
-        /// What is on disk is damaged or does not fit together.
+        /// The data on disk is corrupt or inconsistent.
         case damaged
-        /// The store is damaged, missing or older than the log needs; a start tries to make it anew before it says so.
+        /// The store is corrupt, missing, or older than the start of the log. Startup tries to rebuild it before
+        /// reporting this.
         case damagedStore
-        /// There is no room on the disk.
+        /// The disk has no free space.
         case diskFull
-        /// The engine stopped for good.
+        /// The engine has stopped permanently.
         case stopped
     }
 

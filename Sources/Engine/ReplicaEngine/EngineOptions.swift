@@ -4,54 +4,56 @@ package import DurableLog
 internal import PosixIO
 package import ZnodeTree
 
-/// How an engine is opened. The defaults are safe; what is unsafe says so in its name.
+/// The options for opening an engine. The defaults are safe, and every unsafe option has "unsafe" in its name.
 package struct EngineOptions: Sendable {
-    /// The replica's number, as in `myid`.
+    /// The server ID, as in `myid`.
     package var replica = ReplicaID(rawValue: 1)
-    /// The directory of the log, if it is not to lie inside the data directory (`dataLogDir`).
+    /// The directory of the transaction log (`dataLogDir`); nil to keep the log inside the data directory.
     package var logDirectory: String?
-    /// How the log is written.
+    /// The options of the transaction log.
     package var log = LogOptions()
-    /// Bytes of address space reserved for the store: the size it can grow to; less where it does not fit.
+    /// The address space reserved for the store, in bytes, which limits the store's size. Less is reserved if this much
+    /// is not available.
     package var storeByteCountMax = 1 << 40
     /// The delta's size at which a checkpoint starts.
     package var deltaByteCountCheckpoint = Limits.deltaByteCountCheckpoint
-    /// The deltas' size at which writers wait for a checkpoint.
+    /// The combined size of the deltas at which writers wait for a checkpoint.
     package var deltaByteCountMax = Limits.deltaByteCountMax
-    /// Commands after which a checkpoint starts, however small the delta is.
+    /// The number of commands that triggers a checkpoint, however small the delta is.
     package var commandsPerCheckpointMax = Limits.commandsPerCheckpointMax
-    /// Milliseconds of replay at which a checkpoint starts. How long the next start will replay is taken to be how long
-    /// the commands since the checkpoint took to apply.
+    /// The estimated replay time that triggers a checkpoint. The estimate is the time spent applying commands since the
+    /// last checkpoint.
     package var replayMillisecondsCheckpoint = Limits.replayMillisecondsCheckpoint
-    /// Milliseconds of replay that may come on top while a checkpoint is under way, before writers wait for it.
+    /// The estimated replay time that may accumulate during a checkpoint before writers must wait for it.
     package var replayMillisecondsWaiting = Limits.replayMillisecondsWaiting
-    /// What the applying of a slot is measured with, in nanoseconds: processor time, since a start has the processors
-    /// for itself.
+    /// Measures how long a slot takes to apply, in nanoseconds. It uses CPU time, because replay at startup does not
+    /// compete for the CPU.
     package var applyClock: @Sendable () -> UInt64 = { MonotonicClock.threadNanoseconds }
     /// The longest time that a change waits for a checkpoint.
     package var checkpointIntervalMilliseconds: UInt64 = 60_000
     /// The longest time between two snapshots.
     package var snapshotIntervalMilliseconds: UInt64 = 24 * 3_600_000
-    /// Bytes of log after which a snapshot is due, so that the log before it can be recycled.
+    /// The bytes of log that trigger a snapshot, after which the older segments can be recycled.
     package var logByteCountPerSnapshot = 256 * 1_048_576
-    /// Bytes of log that are kept for peers beyond what this replica needs: who is further behind takes a snapshot.
+    /// The bytes of log retained for lagging peers, beyond this replica's own needs. A peer that lags further receives
+    /// a snapshot.
     package var logByteCountForPeers = Limits.logTailByteCountForPeers
-    /// Bytes that may wait for the disk of one of several replicas before it takes no more.
+    /// In a cluster, the limit on unsynced bytes. At the limit, the replica accepts no more values.
     package var undurableByteCountMax = Limits.undurableByteCountMax
-    /// Verified snapshots that are kept.
+    /// The number of verified snapshots to keep.
     package var snapshotCountKept = 3
-    /// False: checkpoints, snapshots and scrubs are made by `ReplicaEngine.stepMaintenance`.
+    /// If false, the caller runs checkpoints, snapshots and scrubs with `ReplicaEngine.stepMaintenance`.
     package var runsMaintenanceThreads = true
-    /// What an opening takes the time from; ticks come from the driver after that.
+    /// The clock used while the engine opens. Afterwards, the driver supplies the time through ticks.
     package var clock: @Sendable () -> Tick = { MonotonicClock.tick }
-    /// When what is seldom read is read again; nil for never.
+    /// The schedule and rate of the scrub; nil disables scrubbing.
     package var scrub: ScrubOptions? = ScrubOptions()
-    /// So many ephemerals of sessions that end are looked up in one turn, by one of several replicas.
+    /// In a cluster, the maximum number of ephemerals of ending sessions to look up per event-loop iteration.
     package var ephemeralCountPerTurn = 10_000
     /// The granularity of session expiry.
     package var sessionPeriodMilliseconds: UInt64 = 500
 
-    /// While this replica leads, commands are refused that go beyond the hard limit of a quota.
+    /// Whether commands that exceed a hard quota are rejected while this replica leads.
     package var enforcesQuotas = false
 
     /// The cluster follows this setting while this replica leads.
@@ -59,10 +61,11 @@ package struct EngineOptions: Sendable {
     /// No server has run in the data directory before. Only then can an imported tree start without ACL checks.
     package var isFirstStart = false
 
-    /// The highest version of commands that is executed. Tests give a made-up next one, which is executed like the last.
+    /// The highest command version to execute. Tests set a fictitious next version, which behaves like the latest real
+    /// one.
     package var commandVersionMax = ReplicaEngine.commandVersionMax
 
-    /// What it must know as one of several replicas; nil alone.
+    /// The replication options; nil for a standalone server.
     package var cluster: ReplicationOptions?
 
     /// This server's ID, as the configuration has it.
@@ -71,38 +74,39 @@ package struct EngineOptions: Sendable {
     package init() {}
 }
 
-/// What an engine is told that is one of several replicas.
+/// The options of an engine that is a member of a cluster.
 package struct ReplicationOptions: Sendable {
-    /// Whose directory a first start makes: cluster, incarnation and the membership it begins with. A directory that
-    /// has an identity keeps it, and the membership in its log.
+    /// The cluster ID, incarnation and initial membership that the first start gives to the directory. A directory that
+    /// already has an identity keeps it, and keeps the membership in its log.
     package var founding: Founding
-    /// Who is to vote. Those of them that do not are given a vote once they have what the voters have.
+    /// The configured voters. Any of them that does not vote yet gets its vote once it has caught up.
     package var voters: [ReplicaID] = []
-    /// The servers and the policy as the configuration has them: they count until the cluster has a list of its own.
+    /// The configured servers and policy. They apply until the cluster has stored a server list of its own.
     package var servers: ServerList?
-    /// The replicas share no secret, and so none can be on another machine.
+    /// The replicas have no shared secret, so they must all run on this machine.
     package var isOnLoopbackOnly = false
-    /// Spreads election time-outs, and nothing else. Nil for a random one.
+    /// Seeds the jitter of election timeouts, and nothing else. Nil selects a random seed.
     package var seed: UInt64?
-    /// How keen this replica is to lead, 0 to 7.
+    /// The election priority, from 0 to 7. A higher value makes this replica more likely to lead.
     package var priority: UInt8 = 7
-    /// The leader's silence after which a follower starts an election, on a good network; see `ElectionTimeout`.
+    /// On a good network, how long a follower waits without contact from the leader before it starts an election. See
+    /// `ElectionTimeout`.
     package var electionTimeoutMilliseconds: UInt64 = 400
     package var heartbeatMilliseconds: UInt64 = 40
-    /// Digests are compared at slots that this divides. The same on every replica.
+    /// Digests are compared at slots that are multiples of this number. It must be the same on every replica.
     package var digestPeriodSlotCount: UInt64 = 1_024
 
-    /// Bytes of a snapshot that is sent to a peer in one message, at most `Limits.snapshotPieceByteCountMax`. The driver
-    /// copies a piece of this size in a tenth of a millisecond.
+    /// The snapshot bytes sent to a peer per message, at most `Limits.snapshotPieceByteCountMax`. The driver copies a
+    /// piece of the default size in about 0.1 ms.
     package var snapshotPieceByteCount = 256 * 1_024
-    /// Bytes of snapshots that are read in a second for peers, first to verify them and then to send them: the clients of
-    /// this replica should hardly notice. A gigabyte takes a minute.
+    /// The rate limit for reading snapshots for peers, which protects this replica's clients. A snapshot is read twice,
+    /// to verify it and to send it, so a gigabyte takes a minute.
     package var snapshotBytesPerSecond = defaultSnapshotBytesPerSecond
     static let defaultSnapshotBytesPerSecond: UInt64 = 32 * 1_048_576
 
     package init(founding: Founding) { self.founding = founding }
 
-    /// How a cluster began.
+    /// The result of bootstrapping a cluster, as this replica needs it.
     package struct Founding: Sendable, Equatable {
         package var cluster: ClusterID
         package var incarnation: Incarnation

@@ -4,8 +4,8 @@ internal import DurableLog
 internal import ZnodeTree
 
 extension ReplicaEngine {
-    /// Takes in what other threads finished: durable groups, checkpoints, snapshots. Applies what became chosen,
-    /// answers it, and proposes what waited for room.
+    /// Handles the work that other threads have finished: synced groups, checkpoints and snapshots. Then applies the
+    /// newly chosen slots, delivers their results, and proposes the batches that were waiting for capacity.
     package func processCompletions() {
         processMaintenance()
         guard stopReason == nil else { return }
@@ -15,7 +15,7 @@ extension ReplicaEngine {
         if isClustered { links.flush() }
         receiver.switchIfRecorded(self)
         applyChosen()
-        if let failure = log.failure { stop("the log failed: \(failure)") }
+        if let failure = log.failure { stop("the transaction log failed: \(failure)") }
         checkpointer.startDueWork(self)
         forwarder.sendUnsent(self)
         proposeWaiting()
@@ -58,7 +58,7 @@ extension ReplicaEngine {
         sender.releaseDeferred(self)
     }
 
-    /// Applies what is known here to be chosen, before somebody reads: what another client was told of may be among it.
+    /// Applies all slots known to be chosen before a read, because another client may already have seen their results.
     package func catchUpForReads() {
         if isClustered { applyChosen() }
     }
@@ -86,8 +86,9 @@ extension ReplicaEngine {
         for gateway in gateways.all { gateway.batchEnded() }
     }
 
-    /// A leader tells the replicas that have clients what is chosen before its own clients get their answers: one of them may
-    /// ask there, or have somebody ask there, at once (article *0009*). What waits for a slot goes along.
+    /// The leader notifies replicas with clients of the chosen slots before it responds to its own clients. A client
+    /// that has its response may read from another replica at once, or cause another client to (article *0009*).
+    /// Waiting batches are proposed in the same messages.
     private func tellOthersFirst() {
         guard isClustered, isProposing, sessions.mayOthersHaveClients(self) else { return }
         closeCurrent()
@@ -96,7 +97,7 @@ extension ReplicaEngine {
         tellPeers()
     }
 
-    /// A slot that comes next cannot be read: it is fetched from a peer, and goes on then.
+    /// Reports that the next slot is unreadable. Consensus fetches it from a peer, and the apply then resumes.
     private func reportDamage(of slot: Slot) {
         guard reportedDamage != slot else { return }
         reportedDamage = slot
@@ -104,8 +105,8 @@ extension ReplicaEngine {
         step { $0.damaged(SlotRange(first: slot, last: slot), into: &$1) }
     }
 
-    /// A follower does not let its delta grow without bound; a leader proposes no more (`hasRoom`), and applies. Nothing
-    /// is applied to a store that another one is about to replace.
+    /// A follower stops applying when its delta reaches the limit. A leader keeps applying, but stops proposing
+    /// (`hasRoom`). No replica applies to a store that is about to be replaced.
     private var mayApply: Bool {
         if receiver.blocksApply { return false }
         return isLeading || !checkpointer.schedule.mustWait(options) && !checkpointer.schedule.isStuck(options)
@@ -149,7 +150,7 @@ extension ReplicaEngine {
                 commands: batch?.commandCount ?? 1, bytes: bytes.count, deltaByteCount: deltaByteCount,
                 nanoseconds: isTimed ? options.applyClock() - start : nil)
         } catch {
-            storeFailed("the store could not be read while slot \(slot.rawValue) was applied: \(error)")
+            storeFailed("reading the store failed while applying slot \(slot.rawValue): \(error)")
             return
         }
         pending.removeFirst()
@@ -169,22 +170,23 @@ extension ReplicaEngine {
         barriers.release(self)
     }
 
-    /// For each command its events, its result, and what it did to sessions; then the gateways may read.
+    /// Delivers each command's watch events, result and session events. Afterwards, the gateways may execute reads.
     ///
-    /// Two promises are kept so:
-    /// - What a connection gets stands in the order of its zxids: commands are gone through in that order, and whoever
-    ///   waits for a change hears of it after the replies to everything earlier and before the reply to the change.
-    /// - No event comes after a reply that shows its change. The reply to a command shows that command, whose events are
-    ///   out. A read shows the whole slot, which is applied already: so none is executed, and no watch is set, before
-    ///   `slotEnded`, when all events of the slot are out. Nor does a watch that a read sets hear of what the read saw.
+    /// This order gives two guarantees:
+    /// - A connection receives messages in zxid order. Commands are processed in that order, so a watch event follows
+    ///   the replies to all earlier commands, and precedes the reply to the command that caused it.
+    /// - No event follows a reply that shows its change. A command's reply shows only that command, whose events were
+    ///   already sent. A read sees the whole applied slot, so no read runs and no watch is set until `slotEnded`, when
+    ///   all events of the slot have been sent. For the same reason, a watch never fires for a change that its own read
+    ///   saw.
     private func deliver() {
         let output = output
-        // None if nobody watches anything.
+        // There are no events if no watches are set.
         let eventCount = output.events.count
         let sessionCount = output.sessionEvents.count
         var event = 0
         var session = 0
-        // Results of one attachment follow each other, and to look its gateway up retains it.
+        // Cache the gateway: results of one attachment are usually consecutive, and each lookup costs a retain.
         var (attachment, gateway) = (AttachmentID.none, gateways[.none])
         for result in output.results {
             while session < sessionCount, output.sessionEvents[session].commandIndex < result.commandIndex {
@@ -210,7 +212,7 @@ extension ReplicaEngine {
         for gateway in gateways.all { gateway.slotEnded() }
     }
 
-    /// Tells of what commands did up to one of them, beginning at an event.
+    /// Fires the events from index `next` on, up to and including those of the command at `commandIndex`.
     private func fire(from next: inout Int, through commandIndex: Int32) {
         let output = output
         while next < output.events.count, output.events[next].commandIndex <= commandIndex {

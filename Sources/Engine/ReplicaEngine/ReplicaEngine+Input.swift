@@ -4,29 +4,29 @@ internal import DurableLog
 internal import ZnodeTree
 package import ZooKeeperWire
 
-/// Whether a command was taken in.
+/// Whether the engine accepted a command.
 package enum SubmitResult: Equatable, Sendable {
-    /// It will be answered through the gateway, once it is applied.
+    /// The gateway receives the result once the command is applied.
     case accepted
-    /// It was not taken, and will not be: the disk is full. The session's sequence did not advance.
+    /// Rejected because the disk is full. The session's sequence number did not advance.
     case diskFull
-    /// It was not taken, and none will be: the engine stopped for good.
+    /// Rejected because the engine has stopped permanently.
     case stopped
 }
 
 extension ReplicaEngine {
-    /// Adds one who submits and is answered. At most four in the life of an engine.
+    /// Registers a gateway, which submits commands and receives results. An engine supports at most four gateways.
     package func register(_ gateway: any ClientGateway) {
         gateways.append(gateway)
         if isInstalling { gateway.servingChanged(false) }
     }
 
-    /// A new attachment of a gateway: the name under which one connection holds a session.
+    /// Creates an attachment ID, which identifies one connection's hold on a session.
     package func makeAttachment(for gateway: any ClientGateway) -> AttachmentID {
         gateways.makeAttachment(for: gateway)
     }
 
-    /// Asks for a new session. Answered by a session event.
+    /// Requests a new session. The gateway receives the outcome as a session event.
     ///
     /// - Parameter password: from a secure random source.
     package func openSession(
@@ -36,25 +36,27 @@ extension ReplicaEngine {
             attachment, timeoutMilliseconds: timeoutMilliseconds, password: password, isHidden: isHidden, self)
     }
 
-    /// Asks to hold a session that exists. Answered by a session event, judged at apply.
+    /// Requests to attach to an existing session. The request is validated at apply time, and the gateway receives the
+    /// outcome as a session event.
     package func attachSession(
         _ attachment: AttachmentID, session: SessionID, password: SessionPassword, timeoutMilliseconds: UInt32
     ) -> SubmitResult {
         sessions.attach(attachment, to: session, password: password, timeoutMilliseconds: timeoutMilliseconds, self)
     }
 
-    /// Takes in a command of a session. Answered through the gateway after it was applied.
+    /// Submits a session's command. The gateway receives the result after the command is applied.
     ///
     /// - Parameters:
     ///   - kind: ZooKeeper's op code of a write, or -11 to close the session.
     ///   - sequence: 1 for the attachment's first command, then one more for each that was accepted.
-    ///   - identities: the connection's proven identities and address, as `CommandWriter` encodes them.
-    ///   - body: the request as it came, without its header. Copied.
+    ///  - identities: the connection's authenticated identities and address, as `CommandWriter` encodes them.
+    ///   - body: the request as received, without its header. It is copied.
     package func submit(
         kind: Int32, session: SessionID, attachment: AttachmentID, sequence: UInt64, identities: RawSpan,
         body: RawSpan
     ) -> SubmitResult {
-        // Sessions still come and go when writes are refused: who reads needs one, and they take little.
+        // Sessions can still open and close when writes are rejected, because readers need them and they use little
+        // space.
         let isWrite = kind != OpCode.closeSession.rawValue
         let refusal = refusal(
             ofByteCount: identities.byteCount + body.byteCount, leaving: isWrite ? sessionsRoomByteCount : 0)
@@ -69,7 +71,7 @@ extension ReplicaEngine {
         return .accepted
     }
 
-    /// Ends the hidden sessions of earlier lives of this process, with their ephemerals.
+    /// Expires the hidden sessions that earlier runs of this replica left, and so deletes their ephemerals.
     package func endHiddenSessions() {
         let open = shared.withLock { $0.openSessions }
         for session in open where session.isHidden && session.replica == options.replica {
@@ -77,12 +79,13 @@ extension ReplicaEngine {
         }
     }
 
-    /// Notes that a session was heard of: now as of the last tick, or at a later moment.
+    /// Records contact with a session, at the last tick or at `tick` if that is later.
     package func touch(_ session: SessionID, at tick: Tick? = nil) {
         sessions.touch(session, at: max(now, tick ?? now), isLeading: isLeading)
     }
 
-    /// The connection of an attachment is gone: its watches go, its session waits for its timeout or a new attachment.
+    /// Called when an attachment's connection closes. Removes its watches. The session remains until it times out or is
+    /// attached again.
     package func detach(_ attachment: AttachmentID) {
         watches.removeAll(of: attachment)
         barriers.remove(of: attachment)
@@ -92,12 +95,12 @@ extension ReplicaEngine {
         _ = proposals.current.complete(attachment, 0)
     }
 
-    /// Calls `barrierReached` of the attachment's gateway once everything accepted here before this call is applied here
-    /// and, in a cluster, everything that was acknowledged anywhere before it (article *Replication*): at once, from inside this
-    /// call, if nothing is under way and this replica is alone.
+    /// Calls `barrierReached` on the attachment's gateway once this replica has applied every command that it accepted
+    /// before this call. In a cluster, the barrier also waits for every write acknowledged anywhere before this call
+    /// (article *Replication*). A standalone server with no commands in flight calls the gateway before returning.
     ///
-    /// - Parameter followsCommands: false if nothing that was accepted here need be waited for, and the attachment has no
-    ///   commands under way.
+    /// - Parameter followsCommands: false if the barrier need not wait for locally accepted commands, and the
+    ///   attachment has none in flight.
     package func barrier(
         _ attachment: AttachmentID, token: UInt64, followsCommands: Bool = true, mayUseLease: Bool = false
     ) {
@@ -117,15 +120,15 @@ extension ReplicaEngine {
     /// linearizable without a barrier.
     package func isFreshByLease() -> Bool { barriers.isFreshByLease(self) }
 
-    /// Ends a turn: the commands taken in since the last call share one slot.
+    /// Ends an event-loop iteration. The commands submitted since the last call share one slot.
     ///
-    /// - Parameter writesLog: makes them durable on this thread, if the log's own is idle; blocks for as long as a
-    ///   durable write takes. For a driver whose only client waits for it anyway. In a cluster no more than one command
-    ///   is written so.
-    /// - Returns: whether `processCompletions` is due.
+    /// - Parameter writesLog: syncs the commands on this thread if the log's writer thread is idle, and blocks for the
+    ///   duration of the sync. Intended for a driver whose only client is waiting for that sync anyway. In a cluster,
+    ///   only a single command is written this way.
+    /// - Returns: whether the caller must call `processCompletions`.
     @discardableResult
     package func endOfInput(writesLog: Bool = false) -> Bool {
-        // What a peer waits to be durable here comes before what is only to be applied.
+        // Sync before applying, because a peer is waiting for this replica's acknowledgement.
         let appliesLater = writesLog && isClustered && !records.isDurable
         if isClustered, !appliesLater { applyChosen() }
         closeCurrent()
@@ -134,10 +137,10 @@ extension ReplicaEngine {
         return endTurn(writesLog: writesLog) || appliesLater
     }
 
-    /// Says to the peers what no other message carries, lets all messages of the turn leave, and then lets the log write:
-    /// the peers have the longer way to their disks.
+    /// Flushes this iteration's peer messages, and then starts the log write. Messages go first because the peers'
+    /// syncs also have to wait for the network.
     ///
-    /// - Returns: whether something was written, as `endOfInput` says.
+    /// - Returns: whether this thread wrote to the log; see `endOfInput`.
     @discardableResult
     func endTurn(writesLog: Bool = false) -> Bool {
         if stopReason == nil { tellPeers() }
@@ -150,7 +153,7 @@ extension ReplicaEngine {
         }
     }
 
-    /// Says to the peers what no other message carries, and lets all messages leave.
+    /// Sends the consensus updates that no other message has carried, and flushes all peer messages.
     func tellPeers() {
         guard isClustered else { return }
         let hasRequested = barriers.endIteration(self)
@@ -160,19 +163,19 @@ extension ReplicaEngine {
         links.flush()
     }
 
-    /// Lets what is pending be looked up while `write` waits for the disk.
+    /// Prefetches the znodes of the pending commands while `write` waits for the disk.
     private func prefetching(_ write: () -> Bool) -> Bool {
         guard Prefetcher.isWorthwhile, !isClustered, pending.commandCount >= Prefetcher.commandCountMin,
             prefetcher.begin(pending)
         else { return write() }
-        // Before anything else is done: what is applied is reused.
+        // The prefetch must end before any other work, because applied batches are reused.
         defer { prefetcher.end() }
         return write()
     }
 
-    /// Does for a few microseconds what can be done already for batches that ended: gives them their slots, and looks up
-    /// the znodes that they will change. For a driver that waits for more commands; whether it is done or not can be seen
-    /// by nobody. The log writes it after `endOfInput`, or with a group that was submitted before.
+    /// Does a few microseconds of advance work on closed batches: assigns their slots, and looks up the znodes that
+    /// they will change. A driver calls this while it waits for more commands. It has no observable effect. The log
+    /// writes the batches after `endOfInput`, or with a group that was already submitted.
     ///
     /// - Returns: false if there was nothing to do.
     package func prepare() -> Bool {
@@ -185,39 +188,41 @@ extension ReplicaEngine {
         return true
     }
 
-    /// Look-ups at a time: a microsecond or two.
+    /// The number of lookups per call of `prepare`, which takes one or two microseconds.
     private static let lookUpCount = 2
 
-    /// Groups of fewer commands than this are not looked up while they are written.
+    /// Groups with fewer commands than this are not prefetched while they are written.
     package static var lookUpGroupCommandCountMin: Int { Prefetcher.commandCountMin }
 
-    /// The last command of a group is there, and the driver will write it at once: look-ups will be due. Any thread.
+    /// Alerts the prefetcher that a group is complete and the driver is about to write it. Any thread.
     package func expectWrite() { if Prefetcher.isWorthwhile { prefetcher.expect() } }
 
-    /// About how long a durable write takes now, in nanoseconds; 0 before the first one.
+    /// The approximate current duration of a sync, in nanoseconds; 0 before the first sync.
     package var syncNanoseconds: UInt64 { log.syncNanoseconds }
 
-    /// What is submitted from here on is applied, and its results are delivered, after everything submitted before was
-    /// applied and delivered: it goes to another slot.
+    /// Closes the current batch. Later commands go into another slot, so they are applied only after all earlier
+    /// results have been delivered.
     ///
-    /// For a gateway that executes a read between two writes of one connection when the first one's result comes.
+    /// A gateway uses this to execute a read between two writes of one connection, when the first write's result
+    /// arrives.
     package func endBatch() { closeCurrent() }
 
-    /// Bytes of commands that were taken in and are not durable here.
+    /// The bytes of accepted commands that this replica has not synced yet.
     package var waitingByteCount: Int { proposals.byteCount + log.waitingByteCount }
 
-    // MARK: Inside
+    // MARK: Internals
 
-    /// The end of a log that cannot grow, which writes leave to sessions: 4 MiB, a thousand groups of one block.
+    /// The space reserved for session commands at the end of a log that cannot grow. By default it is 4 MiB, enough for
+    /// a thousand one-block groups.
     private var sessionsRoomByteCount: Int { options.log.segmentByteCount / 8 }
 
-    /// Whether a command of so many bytes is taken in.
+    /// Returns whether a command of `byteCount` bytes can be accepted.
     ///
-    /// - Parameter leftByteCount: what the log must still have room for behind it.
+    /// - Parameter leftByteCount: the free space that must remain in the log after the command.
     func refusal(ofByteCount byteCount: Int, leaving leftByteCount: Int = 0) -> SubmitResult {
         if stopReason != nil { return .stopped }
-        // What waits already comes first; beyond it there must be room for this command and what is around it. One that
-        // was taken in and finds no room would be answered only when there is room again.
+        // The log needs space for the queued commands, this command and its framing. A command that was accepted
+        // without that space would get no response until space is freed.
         let needed = proposals.byteCount + byteCount + 4_096 + leftByteCount
         let isFull = !records.isTaken || !log.hasRoom(forByteCount: needed, longest: byteCount)
         return isFull ? .diskFull : .accepted
@@ -251,13 +256,14 @@ extension ReplicaEngine {
         noteCongestion()
     }
 
-    /// Whoever submitted the command waits for it, whoever leads.
+    /// Records that a gateway is waiting for the command's result, so the command survives a change of leader.
     private func expect(_ header: CommandHeader) {
         let isInternal = InternalCommand(rawValue: header.kind) != nil
         proposals.current.expect(header.attachment, isInternal ? 0 : header.sequence)
     }
 
-    /// What this replica decided as the leader is proposed by it, or not at all: another leader decides for itself.
+    /// Queues the leader's own decisions for proposal, or drops them if it no longer leads. The next leader makes its
+    /// own decisions.
     private func closeDecisions() {
         guard !decisions.isEmpty else { return }
         if isProposing {
@@ -276,7 +282,8 @@ extension ReplicaEngine {
 }
 
 extension CommandHeader {
-    /// A step that a leader decides upon by itself. One that is lost is decided upon anew by whoever finds it due.
+    /// Whether the leader issues this command on its own initiative. If such a command is lost, the current leader
+    /// issues it again when it is due.
     fileprivate var isDecision: Bool {
         switch InternalCommand(rawValue: kind) {
         case .expireSession, .reap, .noOp, .changeMembership, .setServers: true
@@ -286,6 +293,6 @@ extension CommandHeader {
 }
 
 extension AttachmentID {
-    /// The replica whose client holds a session by it.
+    /// The replica that the attachment's client is connected to.
     package var replica: ReplicaID { ReplicaID(rawValue: UInt8(truncatingIfNeeded: rawValue >> 56)) }
 }

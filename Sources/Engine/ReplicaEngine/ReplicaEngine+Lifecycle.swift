@@ -6,16 +6,16 @@ package import SystemPackage
 internal import ZnodeTree
 
 extension ReplicaEngine {
-    /// Opens a directory and replays its log; the engine leads when this returns.
+    /// Opens a data directory and replays its log. A standalone engine is the leader when this returns.
     ///
     /// - Parameters:
-    ///   - path: the data directory; made if it is missing.
-    ///   - openStore: gives the store of the directory.
-    ///   - closedStore: rebuilds it if it is corrupt or missing.
+    ///   - path: the data directory, which is created if it is missing.
+    ///   - openStore: opens the directory's store.
+    ///   - closedStore: rebuilds the store if it is corrupt or missing.
     ///   - observer: also sees the slots that are replayed.
     ///   - wake: called by the engine's other threads when the driver should call `processCompletions`. It must not
     ///     block.
-    /// - Throws: `EngineError`, and then nothing is open and nothing was deleted.
+    /// - Throws: `EngineError`. After an error, nothing is left open and nothing has been deleted.
     package static func open(
         _ path: FilePath, options: EngineOptions, fileSystem: any FileSystem = RealFileSystem(),
         openStore: @escaping (DataDirectory) throws(EngineError) -> any EngineStore,
@@ -28,7 +28,7 @@ extension ReplicaEngine {
         ).open()
     }
 
-    /// Opens a directory of this machine, with its store on LMDB.
+    /// Opens a directory on the real file system, with an LMDB store.
     ///
     /// - Parameter onProgress: called by the engine's other threads when the driver should call `processCompletions`.
     package static func open(
@@ -66,7 +66,7 @@ extension ReplicaEngine {
     /// - Parameter reason: for the operator.
     package func storeFailed(_ reason: String) { if stopReason == nil { receiver.repair(reason, self) } }
 
-    /// Stops for good: nothing more is proposed, applied or answered.
+    /// Stops the engine permanently. It then proposes, applies and delivers nothing.
     func stop(_ reason: String) {
         guard stopReason == nil else { return }
         stopReason = reason
@@ -78,15 +78,15 @@ extension ReplicaEngine {
         for gateway in gateways.all { gateway.engineStopped(reason) }
     }
 
-    /// Ends in order: what was accepted is made durable, applied and answered, a checkpoint is taken, the log gets the
-    /// mark of a clean stop. Waits for all of it. Afterwards the engine counts as stopped, so a timer or
-    /// a wake-up that was already on its way does nothing.
+    /// Shuts down cleanly, and blocks until that is done: syncs, applies and responds to the accepted commands, takes a
+    /// checkpoint, and writes a clean-stop mark to the log. Afterwards the engine counts as stopped, so late timers and
+    /// wake-ups do nothing.
     ///
-    /// - Throws: why the end is not a clean one; nothing acknowledged is lost by that.
+    /// - Throws: the reason why the shutdown was not clean. No acknowledged write is lost in that case.
     package func close() throws(EngineError) {
         finishInFlight()
         prefetcher.stop()
-        checkpointer.failRequests("the store was closed before it")
+        checkpointer.failRequests("cancelled because the store was closed")
         checkpointer.cancelScrub()
         receiver.cancel()
         maintenance.stop()
@@ -105,16 +105,16 @@ extension ReplicaEngine {
 
     package static let closedReason = "the store is closed"
 
-    /// How long nothing may happen at the end before the disk is taken to hang.
+    /// How long shutdown waits without progress before it assumes that the disk hangs.
     private static let hangSecondCountMax = 30
 
-    /// Waits until what was proposed is applied, as long as the log gets on.
+    /// Waits until the proposed commands are applied, for as long as the log makes progress.
     private func finishInFlight() {
         endOfInput()
         var idleSecondCount = 0
         while stopReason == nil, isWorkUnderWay {
             if options.log.runsOwnThreads {
-                // A slow disk or a checkpoint under way is waited for; a full disk, or one that hangs, is not.
+                // Wait for a slow disk or a running checkpoint, but not for a full or hanging disk.
                 let isProgress = progress.wait(nanoseconds: 1_000_000_000)
                 idleSecondCount = isProgress ? 0 : idleSecondCount + 1
                 if !isProgress, log.status.isShortOfSpace || checkpointer.schedule.retryTick != nil { return }
@@ -126,18 +126,19 @@ extension ReplicaEngine {
         }
     }
 
-    /// Alone, what was proposed; in a cluster, where others decide, what the log has not yet written.
+    /// A standalone server waits for its proposals to be applied. A cluster member waits only for its own log, because
+    /// choosing a slot depends on its peers.
     private var isWorkUnderWay: Bool {
         if isClustered { return !records.isDurable && log.failure == nil }
         return !pending.isEmpty || !proposals.waiting.isEmpty
     }
 
-    /// Writes what is in memory to the store, here and now.
+    /// Writes the in-memory deltas to the store on this thread. Returns the error message if that fails.
     private func lastCheckpoint() -> String? {
         do throws(MaintenanceFailure) {
             guard appliedSlot > checkpointer.schedule.checkpointSlot else { return nil }
             guard isAppliedDurable else {
-                return "the log could not be written; the next start fetches what is missing"
+                return "cannot write the transaction log; the next start will fetch the missing slots"
             }
             if let frozen = shared.withLock({ $0.frozenDelta }) {
                 try store.writeCheckpoint(frozen)
@@ -146,7 +147,7 @@ extension ReplicaEngine {
             try store.writeCheckpoint(shared.withLock { $0.freeze() })
             return nil
         } catch {
-            return "the last checkpoint could not be written, the next start replays the log: \(error.message)"
+            return "the final checkpoint failed, so the next start will replay the transaction log: \(error.message)"
         }
     }
 

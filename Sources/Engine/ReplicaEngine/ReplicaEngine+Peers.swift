@@ -4,14 +4,14 @@ internal import DurableLog
 package import PeerWire
 internal import ZnodeTree
 
-/// One of several replicas: messages in and out.
+/// Communication with the other replicas of a cluster.
 extension ReplicaEngine {
     /// A peer's snapshot is being installed, and this replica serves no clients.
     package var isInstalling: Bool { receiver.isInstalling }
 
     package var roleState: RoleState { inPlace(&consensus) { $0.roleState } }
 
-    /// Who leads, as far as this replica knows.
+    /// The current leader, as far as this replica knows.
     package var leader: ReplicaID {
         switch roleState {
         case .follower(let leader, _): leader
@@ -20,7 +20,7 @@ extension ReplicaEngine {
         }
     }
 
-    /// What ZooKeeper's four-letter words call this replica.
+    /// The mode that ZooKeeper's four-letter words report for this replica.
     package var mode: ReplicaMode {
         guard isClustered else { return .standalone }
         guard !isInstalling else { return .electing }
@@ -31,12 +31,12 @@ extension ReplicaEngine {
         }
     }
 
-    /// How old the state is that is applied here, at most: what was acknowledged anywhere before that, it holds. Nil alone,
-    /// where it is always new.
+    /// An upper bound on the staleness of the applied state: it contains every write that was acknowledged at least
+    /// this long ago. Nil for a standalone server, which is never stale.
     ///
-    /// It grows while no leader is heard of that a quorum confirmed, and while this replica does not get on with what the
-    /// leader says to be chosen, because its disk is full, say. A session must not be served for longer than others wait
-    /// before they end it (article *Design*, Reads are local).
+    /// The value grows while the replica has no contact with a leader that a quorum has confirmed. It also grows while
+    /// the replica fails to apply the chosen slots, for example because its disk is full. A replica must stop serving a
+    /// session before the other replicas could expire it (article *Design*, Reads are local).
     package var unconfirmedMilliseconds: UInt64? {
         guard isClustered else { return nil }
         let since = freshness.tick ?? openTick
@@ -45,12 +45,12 @@ extension ReplicaEngine {
 
     /// Connects the engine with its peers.
     ///
-    /// - Parameter outbox: kept weakly.
+    /// - Parameter outbox: held by a weak reference.
     package func connect(_ outbox: any PeerOutbox) { links.outbox = outbox }
 
-    /// Takes a message of a peer. What follows from it leaves and is proposed by `endOfInput`.
+    /// Handles a peer's message. `endOfInput` sends the resulting messages and makes the resulting proposals.
     ///
-    /// - Throws: if it is not a message; the connection that brought it should be closed.
+    /// - Throws: if the message cannot be decoded. The caller should then close the connection.
     package func receive(_ body: RawSpan, from sender: ReplicaIdentity) throws(PeerWireError) {
         let (message, payloadOffset) = try PeerWire.decode(body)
         guard stopReason == nil else { return }

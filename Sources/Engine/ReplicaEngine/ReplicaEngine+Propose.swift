@@ -5,7 +5,7 @@ internal import DurableLog
 internal import ZnodeTree
 
 extension ReplicaEngine {
-    /// Gives slots to waiting batches, as far as window, log and delta have room.
+    /// Proposes waiting batches while the proposal window, the log and the delta have capacity.
     func proposeWaiting() {
         while isProposing, let batch = proposals.waiting.first, hasRoom(for: batch) {
             guard propose(batch) else { break }
@@ -41,7 +41,8 @@ extension ReplicaEngine {
         for gateway in gateways.all { gateway.congestionChanged(proposals.isCongested) }
     }
 
-    /// The deltas may grow up to their bounds; beyond them writers wait for the checkpoint under way.
+    /// Whether a batch can be proposed now. Once the deltas reach their limits, writers wait for the running
+    /// checkpoint.
     func hasRoom(for batch: ProposalBatch) -> Bool {
         guard stopReason == nil, records.isTaken else { return false }
         // If checkpoints keep failing, a replica without peers refuses writes on submission, and still serves sessions.
@@ -70,13 +71,13 @@ extension ReplicaEngine {
         if isClustered { records.note(waitingByteCount: log.waitingByteCount, max: options.undurableByteCountMax) }
     }
 
-    /// Does what consensus asked for, in the order that its effects prescribe.
+    /// Carries out the effects that consensus returned, in their prescribed order.
     ///
-    /// Durability: see `RecordQueue`.
+    /// See `RecordQueue` for durability.
     func interpretEffects() {
         if !effects.persist.isEmpty {
             for record in effects.persist {
-                guard let held = hold(record) else { return stop("a value that was accepted cannot be read any more") }
+                guard let held = hold(record) else { return stop("an accepted value cannot be read from the log") }
                 if let batch = held.batch { requireCommandVersion(batch.commandVersion) }
                 guard stopReason == nil else { return }
                 records.append(held)
@@ -99,10 +100,10 @@ extension ReplicaEngine {
 
     /// Finds the bytes of the value that a record accepts, and holds them until they are applied.
     ///
-    /// - Returns: nil if they are lost: then nothing may be said of them.
+    /// - Returns: nil if the bytes are lost. The replica must then not acknowledge the value.
     private func hold(_ record: PersistRecord) -> RecordQueue.Held? {
         guard case .accept(let accept) = record else { return RecordQueue.Held(record: record, batch: nil) }
-        // An own proposal, as `propose` left it.
+        // This replica's own proposal, which `propose` has already stored.
         if let held = pending[accept.slot], let batch = held.batch, held.sequence == .none,
             held.ballot == accept.ballot, held.value == accept.value
         {
@@ -110,7 +111,7 @@ extension ReplicaEngine {
         }
         let batch = source(of: accept)
         if batch == nil, accept.value.kind != .noOp { return nil }
-        // A value far ahead of the store is read back from the log when its turn comes.
+        // A value far ahead of the applied slot is not held. It is read back from the log when it is applied.
         if accept.slot > appliedSlot, accept.slot.rawValue - appliedSlot.rawValue <= 2 * Limits.pendingSlotCountMax {
             pending.hold(
                 PendingValue(ballot: accept.ballot, value: accept.value, batch: batch), in: accept.slot)
@@ -118,7 +119,8 @@ extension ReplicaEngine {
         return RecordQueue.Held(record: record, batch: batch)
     }
 
-    /// The bytes for (slot, source ballot): of the own proposal, of the message under way, or of an earlier record.
+    /// Finds the bytes of an accepted value: in this replica's own proposal, in the message being handled, or in an
+    /// earlier log record.
     private func source(of accept: AcceptRecord) -> ProposalBatch? {
         guard accept.value.kind != .noOp else { return nil }
         if let held = pending[accept.slot], held.value == accept.value, let batch = held.batch { return batch }
@@ -128,14 +130,15 @@ extension ReplicaEngine {
         return bytes(of: accept.value, in: accept.slot)
     }
 
-    /// Hands records to the log, until it has no room for one.
+    /// Appends the queued records to the log until it refuses one.
     func appendRecords() {
         do throws(LogRefusal) {
             while let held = records.next {
                 if records.taken(at: try append(held)) { noteBacklog() }
             }
         } catch {
-            // The log says itself why it failed. For lack of space the rest waits: tokens are durable in order.
+            // The log reports its own failures. If it is out of space, the remaining records wait, because tokens must
+            // become durable in order.
         }
     }
 
@@ -168,7 +171,7 @@ extension ReplicaEngine {
         return entry.byteCount == 0 ? (.noOp, entry.ballot, nil) : (batch.descriptor, entry.ballot, batch)
     }
 
-    /// The bytes of a value that was accepted in a slot; nil if they are no longer here.
+    /// The bytes of a value that was accepted in a slot; nil if they are neither in memory nor readable in the log.
     func bytes(of value: ValueDescriptor, in slot: Slot) -> ProposalBatch? {
         if let held = pending[slot], held.value == value, let batch = held.batch { return batch }
         guard let (_, batch) = readLog(slot), batch.descriptor == value else { return nil }

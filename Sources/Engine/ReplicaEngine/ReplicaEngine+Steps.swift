@@ -1,27 +1,27 @@
 internal import DurableLog
 
-/// For a driver that does everything by hand, in one thread: the log has no threads (`LogOptions.runsOwnThreads`), and
-/// neither has maintenance.
+/// Manual stepping, for a single-threaded driver that runs without log threads (`LogOptions.runsOwnThreads`) and
+/// without maintenance threads.
 extension ReplicaEngine {
     /// Writes one group of the log.
     ///
-    /// - Returns: whether something was written; then `processCompletions` is due.
+    /// - Returns: whether a group was written. If so, the caller must call `processCompletions`.
     package func stepLogWriter() -> Bool { log.stepWriter() }
 
     /// Prepares or recycles a segment.
     package func stepLogPreparer() -> Bool { log.stepPreparer() }
 
-    /// Writes a mark behind the last group, as after a moment of idleness.
+    /// Writes a mark after the last group, as the log does when it has been idle.
     package func stepLogMark() -> Bool { log.stepMark() }
 
-    /// Does one checkpoint, snapshot, scrub or step of a transfer that is due.
+    /// Runs one due checkpoint, snapshot, scrub or transfer step.
     ///
-    /// - Returns: whether there was one; then `processCompletions` is due.
+    /// - Returns: whether a job ran. If so, the caller must call `processCompletions`.
     package func stepMaintenance() -> Bool {
         maintenance.step()
     }
 
-    /// Takes part in no election and is not part of any cluster any more: the process dies. Nothing is written.
+    /// Stops the helper threads without writing anything, as if the process had crashed.
     package func abandon() {
         maintenance.stop()
         prefetcher.stop()

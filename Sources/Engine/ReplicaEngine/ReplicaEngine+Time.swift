@@ -7,7 +7,7 @@ extension ReplicaEngine {
     /// The steps of background work, about a microsecond each, that a tick does for each millisecond since the previous one.
     /// Clients decide the size of that work, so it is spread out to let requests and heartbeats through.
     static let stepCountPerMillisecond = 100
-    /// A driver that was held up does not make up for it in one tick.
+    /// Limits the work of one tick, so that a delayed driver does not catch up all at once.
     static let stepMillisecondsMax: UInt64 = 100
     /// Time beyond this between two ticks counts as a pause of this process. Only the excess counts, so a replica whose ticks
     /// are always late still notices a failed leader.

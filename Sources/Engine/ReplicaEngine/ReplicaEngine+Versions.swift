@@ -11,10 +11,10 @@ internal import ZnodeTree
 /// - what a program does not know is neither applied nor accepted by it: it stops;
 /// - the directory's identity says which version it takes to open it before its log holds commands of that version.
 extension ReplicaEngine {
-    /// The highest version of commands that this program executes.
+    /// The highest command version that this binary supports.
     package static var commandVersionMax: UInt16 { ProposalHeader.stateMachineVersion }
 
-    /// Why a peer is not welcome whose program executes commands up to a version; nil if it is.
+    /// Returns the reason to reject a peer that supports commands only up to `version`; nil if the peer is compatible.
     package func refusal(of replica: ReplicaID, commandVersion version: UInt16) -> String? {
         guard version < commandVersion else { return nil }
         return
@@ -22,7 +22,8 @@ extension ReplicaEngine {
             + "\(commandVersion) is in force in this cluster: start it with a newer program"
     }
 
-    /// What the next proposal names: the highest version that every member executes, and never less than the one in force.
+    /// The command version of the next proposal: the highest that every member supports, and never lower than the
+    /// active version.
     var commandVersionToPropose: UInt16 {
         guard options.commandVersionMax > commandVersion else { return commandVersion }
         let wanted = needsVersionToSkipACLs ? CommandVersion.fifth : wantedCommandVersion
@@ -41,42 +42,43 @@ extension ReplicaEngine {
         return max(common, commandVersion)
     }
 
-    /// Whether a client that has something new to do may begin with it: the next proposal is of that version.
+    /// Whether a client may use a feature that needs `version`. A standalone server activates that version with its
+    /// next proposal.
     package func begins(version: UInt16) -> Bool {
         if isClustered { return commandVersion >= version }
         wantedCommandVersion = max(wantedCommandVersion, min(version, options.commandVersionMax))
         return commandVersionToPropose >= version
     }
 
-    /// Takes over the version that is in force in the tree.
+    /// Adopts the command version that is active in the tree.
     func followCommandVersion(_ version: UInt16, since slot: Slot) {
         guard version > commandVersion else { return }
         commandVersion = version
-        // Nobody had another program for a directory that begins with it.
+        // A directory that starts at this version was never used by an older binary, so there is no upgrade to log.
         guard slot.rawValue > 1 else { return }
         notices.append(
-            "version \(version) of the commands is in force since slot \(slot.rawValue): programs that do not know it are "
-                + "refused from now on")
+            "command version activated; older binaries are now refused version=\(version) slot=\(slot.rawValue)")
     }
 
-    /// Says in the directory what it takes to open it. Durable on return; the engine has stopped if that failed.
+    /// Records in the identity file the command version needed to open the directory. Durable on return. Stops the
+    /// engine if the write fails.
     func requireCommandVersion(_ version: UInt16) {
         guard version > identity.commandVersion else { return }
         identity.commandVersion = version
         do throws(EngineError) {
             try directory.write(identity)
         } catch {
-            stop("commands of a new version cannot be taken in: \(error)")
+            stop("cannot activate a new command version: \(error)")
         }
     }
 }
 
 extension EngineOptions {
-    /// Why the commands of a slot are not executed; nil if this program knows their version.
+    /// Returns the reason why a slot's commands cannot be executed; nil if this binary supports their version.
     func refusal(of proposal: RawSpan, in slot: Slot) -> String? {
         guard let version = (try? ProposalHeader(proposal))?.version, version > commandVersionMax else { return nil }
         return
-            "slot \(slot.rawValue) holds commands of version \(version), and this program executes them up to version "
-            + "\(commandVersionMax): start the newer program that the others have"
+            "slot \(slot.rawValue) holds commands of version \(version), but this binary supports them only up to version "
+            + "\(commandVersionMax); upgrade this server to the version that its peers run"
     }
 }

@@ -6,61 +6,65 @@ package import ZnodeTree
 
 /// One replica: consensus, log, tree and store, driven by one thread.
 ///
-/// The life of a write (article *Architecture*): a gateway *submits* a command; at the *end of input* all commands of the turn
-/// become one proposal, whose bytes go to the log; when the log has made them durable, the driver is woken, consensus
-/// says which slots are chosen, each is *applied* in order, its watches fire and its results go to the gateways.
+/// The path of a write (article *Architecture*):
+/// 1. A gateway submits a command.
+/// 2. At the end of the event-loop iteration, all submitted commands become one proposal, which is appended to the log.
+/// 3. The log syncs the proposal and wakes the driver, and consensus reports the chosen slots.
+/// 4. The engine applies each chosen slot in order, fires its watches, and delivers its results to the gateways.
 ///
 /// Invariants, each asserted where it could break:
-/// - nothing is applied, and so nothing answered, that is not chosen; nothing is chosen that is not durable at a quorum;
-/// - slots are applied in order, each once;
-/// - a frozen delta is dropped only after the checkpoint that holds it is durable;
-/// - the checkpoint never stands beyond the durable log (article *Design*, Checkpoints).
+/// - Only chosen slots are applied and acknowledged. A slot is chosen only when it is durable on a quorum.
+/// - Slots are applied in order, exactly once.
+/// - A frozen delta is dropped only after the checkpoint that holds it is durable.
+/// - The checkpoint is never ahead of the durable log (article *Design*, Checkpoints).
 ///
-/// Thread: every method is called by the driver, and by nobody else, unless it says "any thread". The engine owns none: the
-/// log's writer and the maintenance thread wake the driver, which calls `processCompletions`.
+/// Threading: only the driver may call a method, unless its comment says "any thread". The engine has no thread of its
+/// own. The log's writer and the maintenance threads wake the driver, which calls `processCompletions`.
 package final class ReplicaEngine {
-    // What each turn touches is not checked at run time for overlapping accesses, which was a quarter of the instructions of a
-    // lonely write: those are values whose methods do not call the engine, so none can overlap.
+    // Properties on the hot path skip runtime exclusivity checks, which would be a quarter of the instructions of an
+    // unbatched write. Their methods never call back into the engine, so accesses cannot overlap.
 
     package let options: EngineOptions
     package internal(set) var identity: DirectoryIdentity
-    /// What the start found and did.
+    /// The report of recovery and replay at startup.
     package let replay: ReplayReport
     /// The tree, for readers on other threads.
     package let shared: SharedTree
     let directory: DataDirectory
     let store: any EngineStore
     let log: DurableLog
-    /// The work that can wait.
+    /// The background threads for checkpoints, snapshots, scrubs and transfers.
     let maintenance: Maintenance
-    /// Looks up what is being written, for the apply.
+    /// Looks up the znodes of commands while they are being synced, to speed up the apply.
     let prefetcher: Prefetcher
-    /// Set whenever the log or the maintenance thread got on: for a driver that waits, at the start and at the end.
+    /// Signalled whenever the log or a maintenance thread makes progress. The driver waits on it during startup and
+    /// shutdown.
     let progress: WakeSignal
     let wallClock: @Sendable () -> WallClockTime
 
     @safe @exclusivity(unchecked) var consensus: ConsensusReplica
     var isLeading: Bool { inPlace(&consensus) { $0.isLeader } }
-    /// It leads, and has recovered what its predecessors left.
+    /// Whether this replica leads and has finished recovering the slots of earlier leaders.
     var isProposing: Bool { inPlace(&consensus) { $0.isServing } }
     @safe @exclusivity(unchecked) var effects = Effects()
     let output = ApplyOutput()
     let scratch = ByteBuilder(capacity: 256)
     /// The bytes of a no-op.
     let noBytes = ByteBuilder()
-    /// Who gets results.
+    /// The gateways that receive results.
     @safe @exclusivity(unchecked) var gateways: Gateways
     /// Watches of all gateways' attachments.
     ///
-    /// Without an observer (`didSet`): gateways are of another module, and would copy the whole table with each watch.
+    /// Do not add a `didSet` observer: the gateways are in other modules, and would then copy the whole table for each
+    /// watch.
     @safe @exclusivity(unchecked) package var watches = WatchTable()
     var fired = FiredWatches()
-    /// A gateway that was told of a result has something to read behind it.
+    /// Set by a gateway that has a read queued after a delivered result, and so needs the `slotEnded` call.
     @safe @exclusivity(unchecked) package var isSlotEndAwaited = false
 
-    /// Sees what is applied: an audit log, a simulation.
+    /// Is notified of every applied slot. Used by the audit log and the simulator.
     package weak var observer: (any ApplyObserver)?
-    /// The observer wants to know of events that nobody watches for.
+    /// Whether the observer needs tree events even when no watches are set.
     @safe @exclusivity(unchecked) package var keepsAllEvents = false
 
     /// Commands that have no slot yet.
@@ -68,30 +72,31 @@ package final class ReplicaEngine {
     /// Commands submitted under one number share a slot.
     package var batchNumber: UInt64 { inPlace(&proposals) { $0.batchNumber } }
     package var isCongested: Bool { proposals.isCongested }
-    /// Accepted and not yet applied.
+    /// The values that are accepted but not yet applied.
     @safe @exclusivity(unchecked) var pending: PendingValues
     /// Leader only: the expiries, deletions and membership changes of this iteration. They are never forwarded.
     @safe @exclusivity(unchecked) var decisions = ProposalBatch()
     /// The value that came with the message that is being handled.
     @safe @exclusivity(unchecked) var arrived: (slot: Slot, batch: ProposalBatch)?
-    /// What is to be durable and is not yet.
+    /// The consensus records that are not yet durable.
     @safe @exclusivity(unchecked) var records = RecordQueue()
     /// Every slot up to here is applied. Invariant: at most `chosenSlot`.
     @safe @exclusivity(unchecked) package internal(set) var appliedSlot: Slot
     @safe @exclusivity(unchecked) var chosenSlot: Slot
-    /// The slot that comes next, while the ephemerals are looked up that it deletes.
+    /// The progress of looking up the ephemerals that the next slot deletes.
     var endingSearch: (slot: Slot, place: EndingPlace)?
     /// The last slot that could not be read when it was to be applied.
     var reportedDamage: Slot?
-    /// Where in the log the value of the last applied slot stands.
+    /// The log position of the last applied slot's value.
     @safe @exclusivity(unchecked) var appliedSequence = LogSequence.none
-    /// The version of commands that is in force; see `ReplicaEngine+Versions.swift`.
+    /// The active command version; see `ReplicaEngine+Versions.swift`.
     @safe @exclusivity(unchecked) package internal(set) var commandVersion: UInt16
-    /// The version that somebody asked for who has something new to do; counts alone.
+    /// Standalone only: the highest command version that a request has needed.
     var wantedCommandVersion: UInt16 = 1
-    /// The zxid that was given out last.
+    /// The most recently assigned zxid.
     @safe @exclusivity(unchecked) package internal(set) var appliedZxid: Zxid
-    /// The same as replies carry it. Computed here: another module would check the access at run time.
+    /// `appliedZxid` as it appears in replies. It is computed here because another module would check exclusivity at
+    /// run time.
     package var appliedWireZxid: Int64 { appliedZxid.wireValue }
 
     @safe @exclusivity(unchecked) var now: Tick
@@ -101,7 +106,7 @@ package final class ReplicaEngine {
     var leadingSince = Tick(rawValue: 0)
     @safe @exclusivity(unchecked) var lastStamp: WallClockTime
     @safe @exclusivity(unchecked) package internal(set) var counters = EngineCounters()
-    /// Why the engine stopped for good; nil while it serves.
+    /// The reason why the engine stopped permanently; nil while it runs.
     @safe @exclusivity(unchecked) package internal(set) var stopReason: String?
 
     // Each component owns the state of one job, and is passed the engine when it needs the rest.
@@ -156,7 +161,7 @@ package final class ReplicaEngine {
         gateways = Gateways(parts.options.replica, lifeNumber: parts.lifeNumber)
         appliedSlot = parts.appliedSlot
         commandVersion = parts.shared.withLock { $0.commandVersion }
-        // They were made before quotas were counted.
+        // Quotas may have been created before they were tracked, which needs the second command version.
         let hasQuotas = parts.shared.withLock { (try? $0.hasQuotas()) == true }
         if hasQuotas { wantedCommandVersion = CommandVersion.second }
         chosenSlot = parts.chosenSlot

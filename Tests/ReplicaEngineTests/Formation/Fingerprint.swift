@@ -1,4 +1,4 @@
-/// 128 bits that stand for a sequence of numbers: two sequences that differ practically never share them.
+/// A 128-bit hash of a sequence of numbers, for which collisions are negligible.
 struct Fingerprint: Hashable {
     private var first: UInt64 = 0x9E37_79B9_7F4A_7C15
     private var second: UInt64 = 0xD1B5_4A32_D192_ED03

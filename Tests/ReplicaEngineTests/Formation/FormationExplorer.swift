@@ -1,9 +1,9 @@
-/// Goes through every state that a `FormationWorld` can reach, once.
+/// Visits every state that a `FormationWorld` can reach, once.
 struct FormationExplorer {
-    /// States seen, and those of them in which nothing more happens without a fault.
+    /// The number of states visited. `restCount` counts those in which only a fault can happen next.
     private(set) var stateCount = 0
     private(set) var restCount = 0
-    /// The first flaw, and the actions that lead to it.
+    /// A description of the first violation found.
     private(set) var flaw: String?
 
     init(_ start: FormationWorld, stateCountMax: Int = 2_000_000) {

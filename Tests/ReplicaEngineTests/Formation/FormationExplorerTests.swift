@@ -1,29 +1,30 @@
 import CoreTypes
 import Testing
 
-@Suite("Formation, in every order of events")
+@Suite("Bootstrap, in every order of events")
 struct FormationExplorerTests {
-    @Test("three replicas form one cluster, whatever is connected, read and written first")
+    @Test("three replicas form one cluster in every order of connections, reads and writes")
     func withoutFaults() {
         let explorer = FormationExplorer(FormationWorld(crashes: 0, wipes: 0))
         #expect(explorer.flaw == nil)
         #expect(explorer.restCount > 0)
     }
 
-    @Test("a crash between any two steps changes nothing about that")
+    @Test("three replicas form one cluster despite a crash between any two steps")
     func crashCampaign() {
         let explorer = FormationExplorer(FormationWorld(crashes: 1, wipes: 0))
         #expect(explorer.flaw == nil)
     }
 
-    @Test("a directory lost between any two steps is never counted for the one that it was")
+    @Test("a directory lost between any two steps is never mistaken for its predecessor")
     func wipeCampaign() {
         let explorer = FormationExplorer(FormationWorld(crashes: 0, wipes: 1))
         #expect(explorer.flaw == nil)
     }
 
     @Test(
-        "one that served alone gets company, whoever it is, and whatever fails meanwhile", arguments: [(0, 1), (2, 0)])
+        "a standalone server grows into a cluster with any ID, despite a crash or a lost directory",
+        arguments: [(0, 1), (2, 0)])
     func aloneCampaign(replica: Int, wipes: Int) {
         let explorer = FormationExplorer(FormationWorld(crashes: 1 - wipes, wipes: wipes, alone: replica))
         #expect(explorer.flaw == nil)
@@ -37,7 +38,7 @@ struct FormationExplorerTests {
         #expect(explorer.restCount > 0)
     }
 
-    @Test("nor is it after more faults, in orders drawn by lot", arguments: [1, 2])
+    @Test("the invariants hold under several faults in random order", arguments: [1, 2])
     func manyFaults(wipes: Int) {
         for seed in 0..<2_000 {
             var random = SplitMix64(seed: UInt64(seed))
@@ -53,13 +54,13 @@ struct FormationExplorerTests {
         }
     }
 
-    @Test("the exploration finds a record that is told of before it is durable")
+    @Test("the exploration detects a record that is sent before it is durable")
     func tellsEarly() {
         let explorer = FormationExplorer(FormationWorld(crashes: 0, wipes: 0, mutation: .tellsEarly))
         #expect(explorer.flaw == "a record is told of before it is durable")
     }
 
-    @Test("the exploration finds facts of a lost directory that are read after its successor connected")
+    @Test("the exploration detects facts of a lost directory that are read after its successor connected")
     func readsOldConnections() {
         let explorer = FormationExplorer(FormationWorld(crashes: 0, wipes: 1, mutation: .readsOldConnections))
         #expect(explorer.flaw == "nobody is founded" || explorer.flaw == "no quorum is founded")

@@ -2,8 +2,8 @@ import Consensus
 import CoreTypes
 import ReplicaEngine
 
-/// Formations and records by small numbers, and what each input makes of each formation: a state of an exploration is
-/// then a few numbers, and every step is computed once.
+/// Interns bootstrap states and records as small numbers, and memoizes each state's transitions. An explored state is
+/// then only a few numbers, and every transition is computed once.
 final class FormationPool {
     enum Input: Hashable {
         case start
@@ -16,7 +16,7 @@ final class FormationPool {
     enum Effect {
         case tell(record: UInt8, to: Int)
         case take(record: UInt8)
-        /// Under another incarnation than the replica has: without a vote.
+        /// Adopts a record that lists another incarnation of the replica, so the replica has no vote.
         case takeUnnamed(record: UInt8)
         case refuse(String)
     }
@@ -28,11 +28,11 @@ final class FormationPool {
 
     /// No record.
     static let none: UInt8 = 0
-    /// No record, but what it holds from when it served alone.
+    /// No record, but the data of a former standalone server.
     static let alone: UInt8 = 255
     private static let numbers = (1...3).map { ReplicaID(rawValue: UInt8($0)) }
 
-    /// Which one served alone before.
+    /// The replica that used to be standalone, if any.
     private let aloneReplica: Int?
     private static let aloneCluster = ClusterID(Identifier128(high: 99, low: 0))
     private var formations: [Formation] = []
@@ -48,7 +48,7 @@ final class FormationPool {
             incarnation: Incarnation(Identifier128(high: UInt64(replica), low: UInt64(incarnation))))
     }
 
-    /// A formation as it is when a process begins.
+    /// Returns the number of the bootstrap state with which a process starts.
     func make(replica: Int, incarnation: UInt8, life: UInt8, disk: UInt8) -> Int {
         guard let configured = ConfiguredMembers(voters: FormationPool.numbers, observers: []) else {
             invariantBroken("three voters are no members", #fileID, #line)
@@ -84,7 +84,7 @@ final class FormationPool {
 
     func founding(of formation: Int) -> UInt8 { number(of: formations[formation].founding) }
 
-    /// Whether a record lets a replica be a member as it is: who has no vote in it may have any incarnation.
+    /// Whether a record admits a replica in this incarnation. A non-voter may have any incarnation.
     func names(_ record: UInt8, _ replica: Int, _ incarnation: UInt8) -> Bool {
         guard let record = self.record(record) else { return false }
         return record.contains(FormationPool.identity(replica, incarnation))

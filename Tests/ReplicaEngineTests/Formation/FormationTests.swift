@@ -4,7 +4,7 @@ import Testing
 
 @testable import ReplicaEngine
 
-@Suite("Formation")
+@Suite("Bootstrap")
 struct FormationTests {
     private static func number(_ replica: UInt8) -> ReplicaID { ReplicaID(rawValue: replica) }
 
@@ -43,7 +43,7 @@ struct FormationTests {
         RestoredBase(slot: Slot(rawValue: 9), zxid: Zxid(rawValue: 1 << 48), digest: digest)
     }
 
-    /// A peer connects and tells its facts; what comes of the latter.
+    /// Connects a peer and delivers its facts. Returns only the effects of the facts.
     private func meet(
         _ formation: inout Formation, _ peer: ReplicaIdentity, _ facts: FormationFacts
     ) -> [FormationEffect] {
@@ -54,7 +54,7 @@ struct FormationTests {
         return effects
     }
 
-    @Test("the lowest voter founds when every voter is there and empty, and tells it when the record is durable")
+    @Test("the lowest voter creates the record once all voters are connected and empty, and sends it once durable")
     func founding() throws {
         var formation = try make(1, observers: [4, 5])
         let record = try Self.record(
@@ -75,7 +75,7 @@ struct FormationTests {
         #expect(effects == [2, 3, 4, 5].map { .send(facts([1, 2, 3], record), to: Self.number($0)) })
     }
 
-    @Test("one that served alone keeps its cluster, and votes alone until the others are given votes")
+    @Test("a standalone server keeps its cluster ID, and is the sole voter until the others get votes")
     func servedAlone() throws {
         let configured = try #require(ConfiguredMembers(voters: [1, 2, 3].map(Self.number), observers: []))
         let cluster = ClusterID(Identifier128(high: 5, low: 5))
@@ -86,7 +86,7 @@ struct FormationTests {
         let members = [1, 2, 3].map { Member(identity: Self.identity($0), isVoter: $0 == 2) }
         let record = FoundingRecord(cluster: cluster, membership: try #require(Membership(members)))
         #expect(meet(&formation, Self.identity(3), facts()) == [.found(record)])
-        // The others take it, though their configuration lets them vote; and so do all at the next start.
+        // The others adopt the record although they are configured as voters, and all accept it at the next start.
         var other = try make(1)
         #expect(meet(&other, Self.identity(2), facts([1, 2, 3], record)) == [.adopt(record)])
         #expect(try make(1, founding: record).ownRefusal == nil)
@@ -95,7 +95,7 @@ struct FormationTests {
         #expect(try make(1, voters: [1, 3], observers: [2], founding: record).ownRefusal != nil)
     }
 
-    @Test("two that served alone cannot both bring what they hold")
+    @Test("two standalone servers cannot both contribute their data")
     func allServedAlone() throws {
         let configured = try #require(ConfiguredMembers(voters: [1, 2, 3].map(Self.number), observers: []))
         var formation = Formation(
@@ -107,7 +107,7 @@ struct FormationTests {
         #expect(empty.missingVoters == [1, 3].map(Self.number))
     }
 
-    @Test("one that served alone does not join a cluster that is there")
+    @Test("a standalone server does not join an existing cluster")
     func servedApart() throws {
         let configured = try #require(ConfiguredMembers(voters: [1, 2, 3].map(Self.number), observers: []))
         var formation = Formation(
@@ -118,7 +118,7 @@ struct FormationTests {
                 == [.refuse(.servedApart(cluster: record.cluster))])
     }
 
-    @Test("the others do not found, and take the record that names them")
+    @Test("the other voters create no record, and adopt the one that lists them")
     func adopting() throws {
         var formation = try make(2)
         let record = try Self.record([Self.identity(1), Self.identity(2), Self.identity(3)])
@@ -130,7 +130,7 @@ struct FormationTests {
         #expect(formation.founding == record)
     }
 
-    @Test("a voter that left before the last one came is waited for again")
+    @Test("the bootstrap waits again for a voter that disconnects before the last one connects")
     func disconnection() throws {
         var formation = try make(1)
         #expect(meet(&formation, Self.identity(2), facts()) == [])
@@ -139,7 +139,7 @@ struct FormationTests {
         #expect(formation.missingVoters == [Self.number(2)])
     }
 
-    @Test("facts of whoever is not connected under that incarnation are ignored")
+    @Test("facts from an incarnation that is not connected are ignored")
     func staleFacts() throws {
         var formation = try make(2)
         let record = try Self.record([Self.identity(1), Self.identity(2), Self.identity(3)])
@@ -150,7 +150,7 @@ struct FormationTests {
         #expect(effects == [])
     }
 
-    @Test("a directory that was lost takes the record, is not in it, and founds nothing")
+    @Test("a replacement for a lost directory adopts the record without a vote, and creates none")
     func lostDirectory() throws {
         var formation = try make(1)
         let record = try Self.record([Self.identity(1, 9), Self.identity(2), Self.identity(3)])
@@ -167,7 +167,7 @@ struct FormationTests {
         #expect(!record.contains(Self.identity(1)))
     }
 
-    @Test("a directory of other voters is known as such before it is opened")
+    @Test("a directory whose voters differ from the configuration is detected before it is opened")
     func ownRefusal() throws {
         let founded = try Self.record([Self.identity(1), Self.identity(2), Self.identity(3)])
         #expect(try make(1, founding: founded).ownRefusal == nil)
@@ -178,7 +178,7 @@ struct FormationTests {
                 == .configuredOtherwise(configured: numbers([1, 2, 3, 4]), founded: numbers([1, 2, 3])))
     }
 
-    @Test("a voter takes no record from an observer")
+    @Test("a voter adopts no record from an observer")
     func observersRecord() throws {
         var formation = try make(2, observers: [4])
         let record = try Self.record(
@@ -187,7 +187,7 @@ struct FormationTests {
         #expect(formation.missingVoters == [Self.number(1), Self.number(3)])
     }
 
-    @Test("an observer takes the record, whether or not it was there when it was made: it never votes")
+    @Test("an observer adopts the record, whether or not it was connected at the bootstrap")
     func observer() throws {
         let voters = [Self.identity(1), Self.identity(2), Self.identity(3)]
         var present = try make(4, observers: [4])
@@ -199,12 +199,12 @@ struct FormationTests {
         #expect(meet(&absent, Self.identity(1), facts([1, 2, 3], without)) == [.adopt(without)])
     }
 
-    @Test("a newcomer takes the record, and has no vote by it; who was a member must know who the voters are")
+    @Test("a new server adopts the record without a vote; an initial member must list the current voters")
     func newcomer() throws {
         let record = try Self.record([Self.identity(1), Self.identity(2, 9), Self.identity(3)])
         var newcomer = try make(4, voters: [1, 2, 3, 4])
         #expect(meet(&newcomer, Self.identity(1), facts([1, 2, 3], record)) == [.mustBeReadmitted(record)])
-        // The cluster has other servers by now, and the lost directory is that of one that it began with.
+        // The cluster's servers have changed since, and the lost directory belonged to an initial member.
         var lost = try make(2, voters: [2, 4, 5])
         #expect(meet(&lost, Self.identity(4), facts([2, 4, 5], record)) == [.mustBeReadmitted(record)])
         var other = try make(2, voters: [2, 4, 5])
@@ -214,7 +214,7 @@ struct FormationTests {
                 == [.refuse(.configuredOtherwise(configured: configured, founded: founded))])
     }
 
-    @Test("a list of the cluster's servers counts instead of the configuration")
+    @Test("the cluster's server list overrides the configuration")
     func list() throws {
         let record = try Self.record([Self.identity(1), Self.identity(2), Self.identity(3)])
         var founded = try make(1, voters: [1, 4, 5], founding: record)
@@ -228,7 +228,7 @@ struct FormationTests {
         #expect(meet(&founded, Self.identity(6), facts([1, 4, 6, 7])) == [], "it judges for itself")
     }
 
-    @Test("other voters are refused: a peer's, a cluster's, and those of the own directory")
+    @Test("mismatched voters are refused, whether in a peer's configuration, a received record or the local one")
     func otherVoters() throws {
         let three = [1, 2, 3].map { Self.number($0) }
         let two = [1, 2].map { Self.number($0) }
@@ -240,7 +240,7 @@ struct FormationTests {
 
         let record = try Self.record([Self.identity(1), Self.identity(2)])
         let own = FormationRefusal.configuredOtherwise(configured: three, founded: two)
-        #expect(own.isFatal && own.description.contains("1, 2, 3") && own.description.contains("have 1, 2,"))
+        #expect(own.isFatal && own.description.contains("1, 2, 3") && own.description.contains("voters are 1, 2;"))
         #expect(meet(&waiting, Self.identity(2), facts([1, 2], record)) == [.refuse(own)])
 
         var founded = try make(1, founding: record)
@@ -252,7 +252,7 @@ struct FormationTests {
         #expect(effects == [], "it says nothing more")
     }
 
-    @Test("other clusters, one's own number and, at a first start, unknown replicas are refused")
+    @Test("another cluster, a duplicate server ID and, before the bootstrap, an unconfigured peer are refused")
     func strangers() throws {
         let record = try Self.record([Self.identity(1), Self.identity(2), Self.identity(3)])
         var other = record
@@ -270,7 +270,7 @@ struct FormationTests {
             effects == [.refuse(.sameReplica(Self.number(2))), .refuse(.notConfigured(peer: Self.number(8)))])
     }
 
-    @Test("told to initialize, any voter founds with a quorum, and whoever is missing has no vote")
+    @Test("with --initialize, any voter bootstraps with a quorum, and absent voters have no vote")
     func initializing() throws {
         var formation = try make(2, isInitializing: true)
         let unknown = ReplicaIdentity(replica: Self.number(1), incarnation: Formation.unknownIncarnation)
@@ -281,7 +281,7 @@ struct FormationTests {
         #expect(meet(&formation, Self.identity(3), facts()) == [.found(record)])
     }
 
-    @Test("directories that were made of a snapshot found with their like, and with nobody else")
+    @Test("restored replicas bootstrap only with replicas restored from the same snapshot")
     func restored() throws {
         let record = try Self.record([Self.identity(1), Self.identity(2), Self.identity(3)])
         var formation = try make(1, base: Self.base(1))
@@ -299,7 +299,7 @@ struct FormationTests {
                 == [.refuse(.otherBase(peer: Self.number(2), own: nil, theirs: Self.base(1)))])
     }
 
-    @Test("one that was made of a snapshot takes a record that names it, and no other")
+    @Test("a restored replica adopts only a record that lists its incarnation")
     func restoredAdopts() throws {
         let record = try Self.record(
             [Self.identity(1), Self.identity(2), Self.identity(3)], observers: [Self.identity(4)])
@@ -317,7 +317,7 @@ struct FormationTests {
         }
     }
 
-    @Test("record and facts are read as they were written, and nothing else is taken")
+    @Test("records and facts round-trip, and malformed bytes are rejected")
     func codec() throws {
         let record = try Self.record([Self.identity(1), Self.identity(200)], observers: [Self.identity(7)])
         #expect(
@@ -341,7 +341,7 @@ struct FormationTests {
         #expect(throws: FormationDecodingError.self) { try FoundingRecord([2] + record.bytes.dropFirst()) }
     }
 
-    @Test("no bytes make a decoder trap, and what is taken is written as it was read")
+    @Test("corrupt bytes never crash the decoder, and accepted bytes re-encode identically")
     func hostileBytes() throws {
         var random = SplitMix64(seed: 11)
         let whole = facts([1, 2, 3], try Self.record([Self.identity(1), Self.identity(2), Self.identity(3)])).bytes

@@ -1,16 +1,16 @@
-/// Three replicas that form a cluster, their directories and what is between them: one state of an exploration.
+/// One state of an exploration: three bootstrapping replicas, their directories and their connections.
 ///
-/// A connection is made whole and fails end by end: what a replica had sent before it crashed may still be read, until
-/// the reader accepts the sender's next connection.
+/// A connection opens atomically, but its two ends fail separately. Messages that a replica sent before it crashed can
+/// still be read, until the receiver accepts the sender's next connection.
 struct FormationWorld {
     enum Action {
         /// The pair of replicas without a connection gets one.
         case connect(Int, Int)
         /// The oldest unread message of a connection is read by one of the two.
         case deliver(connection: Int, to: Int)
-        /// The survivor of a connection notices that the other end is gone; what was not read is lost.
+        /// The surviving end of a connection notices that the other end is gone. Unread messages are lost.
         case notice(connection: Int)
-        /// What a replica is writing is durable.
+        /// The record that a replica is writing becomes durable.
         case persist(Int)
         /// The process ends and starts again.
         case crash(Int)
@@ -18,10 +18,10 @@ struct FormationWorld {
         case wipe(Int)
     }
 
-    /// A way to build it wrongly, that the exploration must find.
+    /// A deliberate bug that the exploration must detect.
     enum Mutation {
         case none
-        /// A record is told of before it is durable.
+        /// A record is sent before it is durable.
         case tellsEarly
         /// Old connections are still read after a newer one was accepted.
         case readsOldConnections
@@ -30,19 +30,19 @@ struct FormationWorld {
     private struct Message {
         /// False for facts.
         var isHello: Bool
-        /// That of the sender.
+        /// The sender's incarnation.
         var incarnation: UInt8
         var record: UInt8 = FormationPool.none
     }
 
     private struct Connection {
-        /// The two replicas, rising.
+        /// The two replicas, in ascending order.
         var replicas: [Int]
         /// Unread messages to each of them.
         var unread: [[Message]]
         /// Whether each of them has read the other's hello.
         var hasAccepted = [false, false]
-        /// Whether each of the two ends is there.
+        /// Whether each of the two ends is still open.
         var isThere = [true, true]
 
         func side(of replica: Int) -> Int { replicas[0] == replica ? 0 : 1 }
@@ -52,24 +52,24 @@ struct FormationWorld {
         var incarnation: UInt8 = 1
         var lifeCount: UInt8 = 0
         var formation: Int
-        /// Records, as the pool numbers them: what is durable, and what is being written.
+        /// The durable record, as numbered by the pool. `pending` is the record being written.
         var disk = FormationPool.none
         var pending = FormationPool.none
-        /// It was told that what it is writing names another incarnation of it.
+        /// The state machine reported that the pending record lists another incarnation of this replica.
         var isUnnamed = false
     }
 
     private let pool: FormationPool
     private var replicas: [Replica] = []
     private var connections: [Connection] = []
-    /// Who ever held each record durably: bit n for replica n. Of record 0, nobody.
+    /// For each record, the replicas that have ever held it durably: bit n for replica n. Entry 0 is always empty.
     private var holders = [UInt8](repeating: 0, count: 16)
     private var crashesLeft: Int
     private var wipesLeft: Int
     private let alone: Int?
     private var wipeCount = 0
     private let mutation: Mutation
-    /// What went wrong; empty while nothing did.
+    /// The violated invariant; empty if there is none.
     private(set) var violation = ""
 
     init(crashes: Int, wipes: Int, alone: Int? = nil, mutation: Mutation = .none) {
@@ -109,7 +109,7 @@ struct FormationWorld {
 
     // MARK: Actions
 
-    /// What can happen without a fault.
+    /// The possible actions other than faults.
     var actions: [Action] {
         var actions: [Action] = []
         for pair in [[0, 1], [0, 2], [1, 2]] {
@@ -129,7 +129,7 @@ struct FormationWorld {
     var faults: [Action] {
         var faults: [Action] = []
         if crashesLeft > 0 { faults += (0..<3).map { .crash($0) } }
-        // A directory that served alone is the only one that has what it holds: it must not be lost.
+        // A standalone server's directory has the only copy of its data, so it must not be lost.
         if wipesLeft > 0 { faults += (0..<3).filter { $0 != alone }.map { .wipe($0) } }
         return faults
     }
@@ -176,7 +176,8 @@ struct FormationWorld {
         let peer = connections[index].replicas[1 - side]
         let message = connections[index].unread[side].removeFirst()
         guard message.isHello else {
-            // The formation ignores facts of whom it did not accept; so the mutant knows peers by number only.
+            // The state machine ignores facts from an unconnected incarnation, so the mutant identifies peers by ID
+            // only.
             let isMutant = mutation == .readsOldConnections
             let incarnation = isMutant ? replicas[peer].incarnation : message.incarnation
             return step(replica, .received(record: message.record, replica: peer, incarnation: incarnation))
@@ -187,7 +188,7 @@ struct FormationWorld {
         forgetConnections()
     }
 
-    /// The ends that `replica` has of connections to the same peer that are older than one.
+    /// Closes the replica's end of all older connections to the same peer.
     private mutating func dropConnections(of replica: Int, before index: Int) {
         for older in 0..<index where connections[older].replicas == connections[index].replicas {
             let side = connections[older].side(of: replica)
@@ -219,9 +220,9 @@ struct FormationWorld {
             violation = "a replica is wrong about whether a record names it"
         }
         replicas[replica].disk = record
-        // Who is named under another incarnation has no vote.
+        // A replica that is listed with another incarnation has no vote.
         if isNamed { holders[Int(record)] |= 1 << UInt8(replica) }
-        // Two lost directories of three are more than any cluster survives.
+        // No cluster of three survives two lost directories.
         if wipeCount <= 1 && holders.count(where: { $0.nonzeroBitCount >= 2 }) > 1 {
             violation = "two clusters were founded, each by a quorum"
         }
@@ -264,9 +265,10 @@ struct FormationWorld {
 
     // MARK: Liveness
 
-    /// What is wrong with a world in which nothing more happens without a fault; nil if nothing is.
+    /// The liveness violation in a state where only a fault can happen next; nil if there is none.
     ///
-    /// With at most one directory lost, a quorum has founded one cluster, and everybody holds its record.
+    /// If at most one directory was lost, a quorum must have bootstrapped one cluster, and every replica must hold its
+    /// record.
     var flawAtRest: String? {
         guard wipeCount <= 1 else { return nil }
         let records = replicas.map { pool.founding(of: $0.formation) }

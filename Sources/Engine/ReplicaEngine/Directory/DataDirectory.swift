@@ -5,19 +5,19 @@ package import PosixIO
 internal import SnapshotFile
 package import SystemPackage
 
-/// The directory of one replica: what lies where in it, and the locks that keep other processes out.
+/// A replica's data directory: its layout, and the locks that keep other processes out.
 ///
 /// ```
 /// LOCK  identity  identity.copy  life  log/  store/  snapshots/
 /// ```
 ///
-/// The log may lie elsewhere, and two data directories may name one place for it, or come to one through symbolic links:
-/// so its directory has a lock of its own. That one is no file, since the log may also lie in the data directory itself,
-/// whose file `LOCK` is held already.
+/// The log may be in a separate directory. Two data directories could refer to the same one, directly or through
+/// symbolic links, so the log's directory has its own lock. That lock is on the directory itself, not on a file,
+/// because the log may also be directly in the data directory, whose `LOCK` file is already held.
 ///
-/// Crash safety of the first start: log and store are made first, the identity last, and nothing is acknowledged before
-/// the identity is durable. So a directory without an identity holds nothing that was promised, unless somebody took
-/// the file away, which the log would show.
+/// Crash safety of the first start: the log and the store are created first, and the identity file last. Nothing is
+/// acknowledged before the identity is durable. So a directory without an identity holds no acknowledged data, unless
+/// the file was deleted, which the log would reveal.
 package final class DataDirectory: Sendable {
     package let path: FilePath
     package let logPath: FilePath
@@ -31,13 +31,14 @@ package final class DataDirectory: Sendable {
     private var lifePath: FilePath { path.appending("life") }
     private var identityPath: FilePath { path.appending("identity") }
     package var identityCopyPath: FilePath { path.appending(Self.identityCopyName) }
-    /// Of a file that an archive has, too: what is there belongs to a directory, and is none.
+    /// An archive also holds a file of this name. It identifies the archive's source without making the archive look
+    /// like a data directory.
     package static let identityCopyName = "identity.copy"
 
-    /// Where the log lies unless another place is named.
+    /// The default location of the log.
     static func logPath(in path: FilePath) -> FilePath { path.appending("log") }
 
-    /// Makes the directory and that of the log if they are missing, and locks them.
+    /// Creates the data directory and the log's directory if they are missing, and locks both.
     package init(
         _ path: FilePath, logDirectory: FilePath?, fileSystem: any FileSystem
     ) throws(EngineError) {
@@ -47,30 +48,32 @@ package final class DataDirectory: Sendable {
         do throws(FileError) {
             try fileSystem.createDirectories(path)
         } catch {
-            throw EngineError(file: error, purpose: "the data directory cannot be made or used")
+            throw EngineError(file: error, purpose: "cannot create or access the data directory")
         }
         do throws(DirectoryLockError) {
             lock = try fileSystem.lockDirectory(path)
         } catch {
-            throw EngineError(lock: error, purpose: "the data directory cannot be locked")
+            throw EngineError(lock: error, purpose: "cannot lock the data directory")
         }
         do throws(FileError) {
             try fileSystem.createDirectories(logPath)
             try fileSystem.createDirectories(path.appending("store"))
             try fileSystem.createDirectories(path.appending("snapshots"))
         } catch {
-            throw EngineError(file: error, purpose: "the data directory cannot be filled")
+            throw EngineError(file: error, purpose: "cannot create the log, store and snapshot directories")
         }
         do throws(DirectoryLockError) {
             logLock = try fileSystem.lockDirectoryItself(logPath)
         } catch {
-            throw EngineError(lock: error, purpose: "the log's directory cannot be locked")
+            throw EngineError(lock: error, purpose: "cannot lock the transaction log directory")
         }
     }
 
-    /// The same for a replica that is to serve it: one without an identity only if it may begin there.
+    /// Creates and locks a directory for a replica to serve. A directory without an identity must pass the checks of
+    /// `FirstStart`.
     ///
-    /// - Parameter incarnation: the replica's, if it was agreed on before the directory has it.
+    /// - Parameter incarnation: the replica's incarnation, if the bootstrap agreed on it before the directory recorded
+    ///   it.
     static func toServe(
         _ path: FilePath, logDirectory: FilePath?, incarnation: Incarnation?, fileSystem: any FileSystem
     ) throws(EngineError) -> DataDirectory {
@@ -80,9 +83,9 @@ package final class DataDirectory: Sendable {
         return try DataDirectory(path, logDirectory: logDirectory, fileSystem: fileSystem)
     }
 
-    /// The identity of a replica that belongs to a cluster, if only of one; nil if the directory has none yet.
+    /// Returns the identity of a standalone server or a cluster member; nil if the directory has none yet.
     ///
-    /// - Throws: also for a directory that waits for its cluster to be founded.
+    /// - Throws: also if the directory is waiting for its cluster to bootstrap.
     func readIdentity() throws(EngineError) -> DirectoryIdentity? {
         switch try readState() {
         case nil: return nil
@@ -90,15 +93,15 @@ package final class DataDirectory: Sendable {
         case .unfounded(let identity):
             throw EngineError(
                 .directoryNotUsable,
-                "\(path): the directory was prepared for replica \(identity.replica.rawValue) of a cluster that is not "
-                    + "founded yet: start it with the configuration that names the cluster's members")
+                "\(path): the directory was prepared for server \(identity.replica.rawValue) of a cluster that is not "
+                    + "bootstrapped yet; start the server with the configuration that lists the cluster's members")
         case .restored(let identity, let base):
             try checkRestored(identity, base)
             return nil
         }
     }
 
-    /// What the identity says, or its copy if it is damaged; nil if the directory has none yet.
+    /// Reads the identity file, or its copy if the file is corrupt. Returns nil if the directory has no identity yet.
     ///
     /// - Parameter findsLastVoter: whether to search the log of any member for the voters, as the offline tools must.
     package func readState(findsLastVoter: Bool = false) throws(EngineError) -> DirectoryState? {
@@ -115,14 +118,15 @@ package final class DataDirectory: Sendable {
             guard error.kind == .damaged, let copy = try? Self.state(from: identityCopyPath, fileSystem) else {
                 throw error
             }
-            // A version that knew no copy may have founded the cluster since: then there is a log.
+            // An older version that did not update the copy may have bootstrapped the cluster since. In that case a log
+            // exists.
             if case .founded = copy { return copy }
             guard (try? DurableLog.owner(fileSystem: fileSystem, directory: logPath)) == .some(nil) else { throw error }
             return copy
         }
     }
 
-    /// What a file of an identity says; nil if there is none.
+    /// Reads an identity file; nil if the file does not exist.
     package static func state(
         from file: FilePath, _ fileSystem: any FileSystem
     ) throws(EngineError) -> DirectoryState? {
@@ -134,12 +138,12 @@ package final class DataDirectory: Sendable {
             guard error.errno != .ioError, error.errno != .fileTooLarge else {
                 throw EngineError(.damaged, "\(file) cannot be read: \(error)")
             }
-            throw EngineError(file: error, purpose: "the directory's identity cannot be read")
+            throw EngineError(file: error, purpose: "cannot read the identity file")
         }
         return try DirectoryState(String(decoding: bytes, as: UTF8.self), file: file.string)
     }
 
-    /// What is wrong with the identity though its copy is whole; nil if nothing is.
+    /// Describes the corruption of the identity file if its copy is intact; nil otherwise.
     package func identityDamage() -> String? {
         do throws(EngineError) {
             _ = try Self.state(from: identityPath, fileSystem)
@@ -149,9 +153,10 @@ package final class DataDirectory: Sendable {
         }
     }
 
-    /// Makes identity and copy equal: one of them was damaged, or a version that knew no copy wrote the directory.
+    /// Makes the identity file and its copy equal. They differ if one is corrupt, or if an older version that kept no
+    /// copy wrote the directory.
     ///
-    /// - Returns: what was wrong with the identity.
+    /// - Returns: a description of the identity file's corruption, if any.
     package func mendIdentity() throws(EngineError) -> String? {
         guard let state = try readState() else { return nil }
         let damage = identityDamage()
@@ -159,11 +164,11 @@ package final class DataDirectory: Sendable {
             do throws(EngineError) {
                 try replace(identityPath, with: state)
             } catch {
-                // The copy will do until there is room.
+                // The copy is sufficient until the disk has free space.
                 guard error.kind == .diskFull else { throw error }
             }
         } else if (try? Self.state(from: identityCopyPath, fileSystem)) != state {
-            // Nothing depends on it, and the disk may be full.
+            // Ignore a failure: nothing depends on the copy, and the disk may be full.
             try? replace(identityCopyPath, with: state)
         }
         return damage
@@ -172,8 +177,8 @@ package final class DataDirectory: Sendable {
     /// Writes the identity of a replica that belongs to a cluster; durable on return.
     func write(_ identity: DirectoryIdentity) throws(EngineError) { try write(DirectoryState.founded(identity)) }
 
-    /// The copy comes first. So it is never older than the identity, and who reads it takes up what the directory was about
-    /// to be: everything that an identity vouches for is durable before either file is written.
+    /// Writes the copy first, so that it is never older than the identity file. A reader of a newer copy can safely use
+    /// the new state, because all data that an identity refers to is durable before either file is written.
     package func write(_ state: DirectoryState) throws(EngineError) {
         try replace(identityCopyPath, with: state)
         try replace(identityPath, with: state)
@@ -184,21 +189,21 @@ package final class DataDirectory: Sendable {
         do throws(FileError) {
             try unsafe fileSystem.replaceFile(file, with: bytes.span.bytes)
         } catch {
-            throw EngineError(file: error, purpose: "the directory's identity cannot be written")
+            throw EngineError(file: error, purpose: "cannot write the identity file")
         }
     }
 
-    /// Whoever finds an archive of the log alone must know whose it is.
+    /// Copies the identity to the log archive, so that the archive can be identified without its data directory.
     func archiveIdentity(with log: DurableLog) {
         let file = identityCopyPath
         log.withArchive { archive, isOpen in _ = try? archive.keep(file, while: isOpen) }
     }
 
-    /// A number that no earlier life of this directory had; durable on return.
+    /// Returns a run number that no earlier start of this directory has used. Durable on return.
     ///
-    /// Without the file it counts from `least`: a directory of a version that had none named its lives by less. A file
-    /// that is damaged is no reason not to start: the number is drawn then, and hardly that of a life whose sessions
-    /// still live.
+    /// If the file `life` is missing, counting starts at `least`, which is above the numbers used by versions without
+    /// that file. A corrupt file does not prevent the start. The number is then random, and unlikely to match a run
+    /// whose sessions are still open.
     func takeLifeNumber(atLeast least: UInt64) throws(EngineError) -> UInt64 {
         do throws(FileError) {
             var number = least
@@ -211,13 +216,14 @@ package final class DataDirectory: Sendable {
             do throws(FileError) {
                 try unsafe fileSystem.replaceFile(lifePath, with: bytes.span.bytes)
             } catch {
-                // A start on a full disk serves reads; a number that a crash damages here is drawn.
+                // Overwrite in place, so that a server can start and serve reads on a full disk. If a crash corrupts
+                // the file, the next start picks a random number.
                 guard error.isOutOfSpace, try fileSystem.exists(lifePath) else { throw error }
                 try unsafe fileSystem.overwriteFile(lifePath, with: bytes.span.bytes)
             }
             return number
         } catch {
-            throw EngineError(file: error, purpose: "the number of starts cannot be written")
+            throw EngineError(file: error, purpose: "cannot write the start counter")
         }
     }
 
@@ -226,7 +232,7 @@ package final class DataDirectory: Sendable {
         return UInt64.random(in: least...max(least, 1 << 20), using: &generator)
     }
 
-    // MARK: Before and at the foundation of a cluster
+    // MARK: Bootstrap
 
     /// Who this directory is, for a replica that is configured with others. An empty directory draws its incarnation,
     /// durable on return, before anyone is talked to.
@@ -257,7 +263,7 @@ package final class DataDirectory: Sendable {
         return state
     }
 
-    /// The same for a directory of this machine that is not open.
+    /// Opens a directory on the real file system, prepares it for cluster membership, and releases it.
     package static func prepareMember(
         _ replica: ReplicaID, serverID: ServerID? = nil, directory: String, logDirectory: String?
     ) throws(EngineError) -> DirectoryState {
@@ -267,7 +273,7 @@ package final class DataDirectory: Sendable {
             fileSystem: RealFileSystem(), using: &random)
     }
 
-    /// The same on any file system.
+    /// Opens a directory on any file system, prepares it for cluster membership, and releases it.
     package static func prepareMember(
         _ replica: ReplicaID, serverID: ServerID? = nil, at path: FilePath, logDirectory: FilePath?,
         fileSystem: any FileSystem,
@@ -278,10 +284,11 @@ package final class DataDirectory: Sendable {
         return try directory.prepareMember(replica, serverID: serverID, using: &generator)
     }
 
-    /// The identity of a member of a cluster, once it has one.
+    /// Returns the identity of a cluster member; nil if it has not been written yet.
     ///
-    /// - Parameter founding: what the first start agreed on; its log is made, and then the identity is written.
-    /// - Throws: also if the directory drew another incarnation than the one that was agreed on.
+    /// - Parameter founding: the result of the bootstrap. The first start creates the log from it, and then writes the
+    ///   identity.
+    /// - Throws: also if the directory's incarnation differs from the one that the bootstrap agreed on.
     func readIdentity(of founding: ReplicationOptions.Founding) throws(EngineError) -> DirectoryIdentity? {
         switch try readState() {
         case .founded(let identity): return identity
@@ -290,18 +297,19 @@ package final class DataDirectory: Sendable {
         case .unfounded(let identity), .restored(let identity, _):
             throw EngineError(
                 .damaged,
-                "\(path): the directory is incarnation \(identity.incarnation.value), and the cluster was founded with "
-                    + "\(founding.incarnation.value)")
+                "\(path): the directory has incarnation \(identity.incarnation.value), but the cluster was bootstrapped "
+                    + "with \(founding.incarnation.value)")
         case nil: break
         }
         try discardUnusedLog(of: founding.incarnation)
         return nil
     }
 
-    /// Makes room for the log of a first start: one that ended between the making of the log and the writing of the
-    /// identity leaves a log that nobody relies on. Its name is not taken over: somebody else may have begun it.
+    /// Deletes the unused log left by a first start that crashed before it wrote the identity. The log's identity is
+    /// not reused, because another replica may have created that log.
     ///
-    /// - Parameter incarnation: the replica's, if it was agreed on; else what the directory says, if it says anything.
+    /// - Parameter incarnation: the incarnation that the bootstrap agreed on; nil to use the directory's, if it has
+    ///   one.
     func discardUnusedLog(of incarnation: Incarnation? = nil) throws(EngineError) {
         var own = incarnation
         if own == nil { own = try readState()?.identity.incarnation }
@@ -309,7 +317,7 @@ package final class DataDirectory: Sendable {
         do throws(FileError) {
             try DurableLog.removeSegments(fileSystem: fileSystem, directory: logPath)
         } catch {
-            throw EngineError(file: error, purpose: "a log that was begun cannot be removed")
+            throw EngineError(file: error, purpose: "cannot remove the transaction log of an interrupted first start")
         }
     }
 
@@ -317,11 +325,12 @@ package final class DataDirectory: Sendable {
         FirstStart(path: path, logPath: logPath, incarnation: incarnation, fileSystem: fileSystem)
     }
 
-    // MARK: Whose log it is
+    // MARK: Log ownership
 
-    /// Whether the replica that was founded as the only voter still is, or one of several is the last.
+    /// Whether a replica that was bootstrapped as the sole voter still is. With `findsLastVoter`, also whether any
+    /// other member has become the sole voter.
     ///
-    /// See `MembershipRecord.append` for when the log says so.
+    /// See `MembershipRecord.append` for when the log records a membership.
     private func isStillOnlyVoter(_ identity: DirectoryIdentity, findsLastVoter: Bool) -> Bool {
         guard let founders = identity.foundingMembers,
             identity.isOnlyVoter(of: founders) || findsLastVoter && identity.mayHaveServers
@@ -335,7 +344,7 @@ package final class DataDirectory: Sendable {
         return bytes.flatMap(MembershipCodec.decode)
     }
 
-    /// Refuses the log of another directory before anything is changed.
+    /// Rejects a log that belongs to another data directory, before any file is changed.
     func refuseForeignLog(_ identity: DirectoryIdentity) throws(EngineError) {
         do throws(LogError) {
             let owner = try DurableLog.owner(fileSystem: fileSystem, directory: logPath)
@@ -344,20 +353,20 @@ package final class DataDirectory: Sendable {
             throw EngineError(log: error)
         }
         throw EngineError(
-            .damaged, "\(path): \(logPath) holds the log of another data directory: \(remedyWithoutLog(identity))")
+            .damaged, "\(path): \(logPath) holds the log of another data directory; \(remedyWithoutLog(identity))")
     }
 
-    /// What to do when the log of this directory is not where it should be.
+    /// The remedy to report when this directory's log is not at the configured location.
     func remedyWithoutLog(_ identity: DirectoryIdentity) -> String {
         let places = [Self.logPath(in: path), path].filter { $0 != logPath }
         let found = places.first { place in
             (try? DurableLog.owner(fileSystem: fileSystem, directory: place)) == identity.logIdentity
         }
-        if let found { return "its own lies in \(found): name that one, or move its files" }
-        return "name the one that belongs to it (dataLogDir, --log-dir), or put it back from a backup"
+        if let found { return "this directory's log is in \(found); set that as the log directory, or move its files" }
+        return "set dataLogDir or --log-dir to this directory's log, or restore the log from a backup"
     }
 
-    /// Lets other processes in again.
+    /// Releases the locks.
     package func release() {
         logLock.release()
         lock.release()
@@ -365,13 +374,13 @@ package final class DataDirectory: Sendable {
 }
 
 extension EngineError {
-    /// From an error of the file system: what it was for, then file, operation and cause.
+    /// Wraps a file system error. The description gives `purpose`, then the file, operation and cause.
     package init(file error: FileError, purpose: String) {
         let kind: Kind = error.isOutOfSpace ? .diskFull : .directoryNotUsable
         self.init(kind, "\(purpose): \(error)")
     }
 
-    /// From why a directory could not be locked.
+    /// Wraps a failure to lock a directory.
     fileprivate init(lock error: DirectoryLockError, purpose: String) {
         switch error {
         case .inUse: self.init(.directoryInUse, error.description)

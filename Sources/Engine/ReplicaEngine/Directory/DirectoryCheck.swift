@@ -6,15 +6,14 @@ internal import SnapshotFile
 internal import SystemPackage
 internal import ZnodeStore
 
-/// Reads everything in a data directory that no process has open, and says what is damaged. Changes nothing but the
-/// lock.
+/// Reads all of a data directory that is not in use, and reports corruption. Changes nothing except the lock.
 package struct DirectoryCheck {
-    /// What one part of the directory came to.
+    /// The result of checking one part of the directory.
     package struct Finding: Sendable {
         /// `identity`, `log`, `store`, or the name of a snapshot.
         package var part: String
         package var isWhole: Bool
-        /// What it holds, or what is wrong with it, where, and what to do.
+        /// A summary of the part's contents, or the problem with its location and remedy.
         package var text: String
 
         package init(part: String, isWhole: Bool, text: String) {
@@ -25,22 +24,22 @@ package struct DirectoryCheck {
     }
 
     private let directory: DataDirectory
-    /// Whether others have what is missing here.
+    /// Whether peers can supply records that are missing from this log.
     private let policy: RecoveryPolicy
 
     /// Locks the directory.
     ///
-    /// - Throws: `.directoryInUse` while a process serves it; `.directoryNotUsable` if it is none.
+    /// - Throws: `.directoryInUse` while a process has it open; `.directoryNotUsable` if it is not a data directory.
     package init(_ path: String, logDirectory: String?) throws(EngineError) {
         directory = try DataDirectory.existing(path, logDirectory: logDirectory)
         policy = (try? directory.readState())??.policy ?? .alone
     }
 
-    /// Does it, from the smallest part to the largest.
+    /// Runs the checks, from the smallest part to the largest.
     ///
     /// - Parameters:
-    ///   - onPart: called before each part, which may take as long as the disk needs to read it.
-    ///   - onProgress: called now and then with the znodes of the store that were checked, and all of them.
+    ///   - onPart: called before each part. Checking a part takes as long as reading it from disk.
+    ///   - onProgress: called periodically with the number of znodes checked and the total number in the store.
     package func run(
         onPart: (String) -> Void, onProgress: @escaping @Sendable (UInt64, UInt64) -> Void = { _, _ in }
     ) -> [Finding] {
@@ -52,7 +51,7 @@ package struct DirectoryCheck {
             findings.append(Finding(part: part, isWhole: isWhole, text: text))
         }
         check("identity", identity)
-        // What waits for its cluster to be founded holds nothing else, but for what it was made of.
+        // A directory that awaits its cluster's bootstrap holds nothing else, except for a restored store.
         switch try? directory.readState() {
         case .unfounded, .restored(_, nil): return findings
         case .restored(_, .some):
@@ -74,10 +73,10 @@ package struct DirectoryCheck {
         return findings
     }
 
-    /// Whether the parts belong together.
+    /// Checks that the identity, the store and the log are consistent with each other.
     private func fit() -> (Bool, String) {
         guard let identity = try? directory.readIdentity() else {
-            return (false, "there is no identity to compare with")
+            return (false, "cannot check consistency without an identity file")
         }
         let slot: Slot
         do throws(StoreError) {
@@ -90,16 +89,16 @@ package struct DirectoryCheck {
                 fileSystem: directory.fileSystem, directory: directory.logPath, policy: policy,
                 firstSlotNeeded: slot.next)
             guard log.identity.clusterID == identity.cluster, log.identity.incarnation == identity.incarnation else {
-                return (false, "\(directory.logPath) is the log of another directory: name the right one")
+                return (false, "\(directory.logPath) is the log of another directory; set --log-dir to the right one")
             }
             guard log.reachedSlot >= slot else {
                 return (
                     false,
-                    "the store stands at slot \(slot.rawValue), the log ends at \(log.reachedSlot.rawValue): its newest "
-                        + "segments are missing or damaged; put them back"
+                    "the store is at slot \(slot.rawValue), but the log ends at slot \(log.reachedSlot.rawValue): its "
+                        + "newest segments are missing or corrupt; restore them"
                 )
             }
-            return (true, "the log goes on from the store's slot \(slot.rawValue)")
+            return (true, "the log continues from the store's slot \(slot.rawValue)")
         } catch {
             return (false, error.description)
         }
@@ -107,19 +106,19 @@ package struct DirectoryCheck {
 
     private func identity() -> (Bool, String) {
         if let damage = directory.identityDamage() {
-            return (false, "\(damage); its copy is whole: the next start, or aviaryctl repair, writes it anew")
+            return (false, "\(damage); its copy is intact, so the next start or aviaryctl repair will rewrite it")
         }
         do throws(EngineError) {
             switch try directory.readState() {
-            case nil: return (false, "\(directory.path): no identity")
+            case nil: return (false, "\(directory.path): no identity file")
             case .unfounded(let identity):
-                return (true, "replica \(identity.replica.rawValue), of no cluster yet")
+                return (true, "replica \(identity.replica.rawValue), not bootstrapped yet")
             case .restored(_, nil):
-                return (false, "it was not finished to make the directory of a snapshot: run aviaryctl restore again")
-            case .restored(_, let base?): return (true, "made of a snapshot, not started yet, base \(base.text)")
+                return (false, "incomplete restore; run aviaryctl restore again")
+            case .restored(_, let base?): return (true, "restored, not started yet, base \(base.text)")
             case .founded(let identity):
                 let members = identity.foundingMembers?.members.map { "\($0.identity.replica.rawValue)" } ?? []
-                let others = members.isEmpty ? ", alone" : ", founded by \(members.joined(separator: ", "))"
+                let others = members.isEmpty ? ", standalone" : ", initial members \(members.joined(separator: ", "))"
                 return (true, "replica \(identity.replica.rawValue) of cluster \(identity.cluster.value)\(others)")
             }
         } catch {
@@ -132,13 +131,13 @@ package struct DirectoryCheck {
             let found = try DurableLog.inspect(
                 fileSystem: directory.fileSystem, directory: directory.logPath, policy: policy, firstSlotNeeded: .none)
             let isUndamaged = found.report.damages.isEmpty && found.report.cut?.mayHaveBeenAcknowledged != true
-            // What was damaged in the log of a member may stand there again, behind it; its start restates the membership.
+            // A member's log may hold intact later copies of its corrupt records. Startup writes the membership again.
             let lacksNothing =
                 policy == .cluster && !found.mayMissRecords
                 && found.accepted.allSatisfy { $0.state == .whole }
                 && !found.report.damages.contains { $0.part == .oneSegmentHeader }
             let isWhole = isUndamaged || lacksNothing
-            let base = found.base.map { ", from the snapshot of slot \($0.slot.rawValue) on" } ?? ""
+            let base = found.base.map { ", starting from the snapshot at slot \($0.slot.rawValue)" } ?? ""
             return (isWhole, "slots up to \(found.highestSlot.rawValue)\(base); \(found.report.summary)")
         } catch {
             return (false, error.description)
@@ -179,19 +178,19 @@ package struct DirectoryCheck {
 }
 
 extension DataDirectory {
-    /// Locks a directory that is there.
+    /// Locks an existing data directory.
     package static func existing(_ path: String, logDirectory: String?) throws(EngineError) -> DataDirectory {
         let fileSystem = RealFileSystem()
         let isThere = (try? fileSystem.exists(FilePath(path).appending("identity"))) ?? false
         guard isThere else {
-            throw EngineError(.directoryNotUsable, "\(path): no data directory of aviaryd: it has no file \"identity\"")
+            throw EngineError(.directoryNotUsable, "\(path): not a data directory: it has no \"identity\" file")
         }
         let directory = try DataDirectory(
             FilePath(path), logDirectory: logDirectory.map { FilePath($0) }, fileSystem: fileSystem)
         do throws(StoreError) {
             try ZnodeStore.checkLibrary(for: directory.storePath, fileSystem)
         } catch {
-            // Corruption is what the tools are for.
+            // The offline tools must be able to open a corrupt store.
             if error.provesDamage { return directory }
             directory.release()
             throw EngineError(store: error)

@@ -3,28 +3,28 @@ package import CoreTypes
 package import DurableLog
 internal import ZnodeTree
 
-/// What the file `identity` of a data directory says.
+/// The contents of a data directory's `identity` file.
 ///
-/// A file of text, so that a person can read it: one `name value` a line, the last of them the CRC-32C of those before.
-/// The article *ReplicaEngine* has its versions.
+/// The file is human-readable text, with one `name value` pair per line. The last line is the CRC-32C of the preceding
+/// lines. The article *ReplicaEngine* lists the format versions.
 package enum DirectoryState: Equatable, Sendable {
-    /// A replica that is to be a member of a cluster, and is of none yet. It has drawn its incarnation, and never voted.
+    /// A future cluster member that awaits the bootstrap. It has an incarnation, and has never voted.
     case unfounded(ReplicaIdentity)
-    /// A replica of a cluster.
+    /// A standalone server, or a member of a bootstrapped cluster.
     case founded(DirectoryIdentity)
-    /// Made of a snapshot, and of no cluster yet; without a base it was not finished. The number is `none` until the
-    /// directory is prepared for a cluster.
+    /// Restored from a snapshot, and not yet part of a cluster. A nil base means that the restore is incomplete. The
+    /// server ID is `none` until the directory is prepared for a cluster.
     case restored(ReplicaIdentity, RestoredBase?)
 
     /// The newest version of the directory's layout that this code writes and reads.
     package static let formatVersion = 5
-    /// The version of a replica that began alone.
+    /// The format version for a standalone server.
     private static let versionAlone = 1
-    /// The version of a replica that is, or is to be, of a cluster.
+    /// The format version for a current or future cluster member.
     private static let versionOfMember = 2
-    /// The version of a directory that was made of a snapshot, until it is of a cluster.
+    /// The format version for a restored directory, until it is part of a cluster.
     private static let versionOfRestored = 3
-    /// The version of one whose log may hold commands of a later version than the first.
+    /// The format version for a directory whose log may hold command versions above 1.
     private static let versionOfCommands = 4
     /// The version of a member that has an extended server ID, or whose cluster began with one.
     private static let versionOfServerIDs = 5
@@ -38,12 +38,12 @@ package enum DirectoryState: Equatable, Sendable {
         }
     }
 
-    /// What the directory was made of, as long as it is of no cluster; nil if it was empty.
+    /// The snapshot that the directory was restored from; nil if it started empty or is already part of a cluster.
     package var base: RestoredBase? {
         if case .restored(_, let base) = self { base } else { nil }
     }
 
-    /// How its log is recovered.
+    /// The recovery policy for the directory's log.
     package var policy: RecoveryPolicy { if case .founded(let identity) = self { identity.policy } else { .cluster } }
 
     /// Whether this replica is standalone or the sole voter. The offline tools then treat all values in its log as chosen, and
@@ -83,47 +83,44 @@ package enum DirectoryState: Equatable, Sendable {
         return body + "crc32c \(DirectoryState.checksum(body))\n"
     }
 
-    /// Reads what `text` writes, of every version up to this one.
+    /// Parses the output of `text`, in any format version up to the current one.
     ///
-    /// - Parameter file: the file's name, for the text of an error.
+    /// - Parameter file: the file's name, for error messages.
     init(_ text: String, file: String) throws(EngineError) {
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
         let version = lines.first.flatMap { DirectoryState.value("aviary-directory", $0) }.flatMap { Int($0) }
         guard let version else {
             throw EngineError(
                 .damaged,
-                "\(file): not the identity of a data directory: the first line should be \"aviary-directory\" and a "
-                    + "version; restore the file from a backup")
+                "\(file): not a valid identity file: the first line should be \"aviary-directory\" and a version; "
+                    + "restore the file from a backup")
         }
-        // The checksum comes before the version: a damaged one must not pass for a newer one.
+        // Verify the checksum first, so that a corrupt version number is not mistaken for a newer version.
         let body = lines.prefix { !$0.hasPrefix("crc32c ") }
         let checksum = body.count < lines.count ? DirectoryState.value("crc32c", lines[body.count]) : nil
         guard checksum == nil || checksum == DirectoryState.checksum(body.map { $0 + "\n" }.joined()) else {
-            throw EngineError(
-                .damaged,
-                "\(file): the checksum in its last line is not that of the lines before it; restore the file from a backup"
-            )
+            throw EngineError(.damaged, "\(file): checksum mismatch; restore the file from a backup")
         }
         guard version <= DirectoryState.formatVersion else {
             throw EngineError(
                 .newerVersion,
-                "\(file): the directory has layout version \(version) and this program reads up to "
-                    + "\(DirectoryState.formatVersion): use the newer version that made it")
+                "\(file): the directory has layout version \(version), but this binary reads only up to "
+                    + "\(DirectoryState.formatVersion); use the newer version that wrote it")
         }
         guard checksum != nil else {
-            throw EngineError(.damaged, "\(file): its last line is missing; restore the file from a backup")
+            throw EngineError(.damaged, "\(file): the checksum line is missing; restore the file from a backup")
         }
         guard let state = DirectoryState(version, Array(body.dropFirst())) else {
             throw EngineError(
                 .newerVersion,
-                "\(file): it is whole, and not understood: use the newer version of this program that wrote it")
+                "\(file): the file is intact, but its format is unknown; use the newer version that wrote it")
         }
         self = state
     }
 
     // MARK: Lines
 
-    /// From the lines between the first and the checksum; nil if they are not what a version has there.
+    /// Parses the lines between the first line and the checksum; nil if they do not match the format of `version`.
     private init?(_ version: Int, _ lines: [String]) {
         guard (1...DirectoryState.formatVersion).contains(version), lines.count >= 3,
             let cluster = DirectoryState.value("cluster", lines[0]),
@@ -136,7 +133,7 @@ package enum DirectoryState: Equatable, Sendable {
             return
         }
         if version == DirectoryState.versionOfCommands {
-            // One of the first two versions, and a line.
+            // The format is that of version 1 or 2, followed by a `commands` line.
             let former = lines.count == 4 ? DirectoryState.versionAlone : DirectoryState.versionOfMember
             guard let commands = lines.last.flatMap({ DirectoryState.value("commands", $0) }).flatMap({ UInt16($0) }),
                 commands > 1, case .founded(var identity)? = DirectoryState(former, lines.dropLast())
@@ -215,8 +212,9 @@ package enum DirectoryState: Equatable, Sendable {
     }
 }
 
-/// Who a data directory is, once it belongs to a cluster, if only of one. Checked against log, store and snapshots, and never
-/// changed afterwards but for the version of its commands, and when one that served alone gets company.
+/// The identity of a data directory that belongs to a standalone server or a cluster member. It is checked against the
+/// log, the store and the snapshots. It changes only when the command version rises, or when a standalone server grows
+/// into a cluster.
 package struct DirectoryIdentity: Equatable, Sendable {
     package var cluster: ClusterID
     package var incarnation: Incarnation
@@ -225,11 +223,11 @@ package struct DirectoryIdentity: Equatable, Sendable {
     package var serverID: ServerID
     /// The IDs of `foundingMembers`.
     package var initialServerIDs = ServerIDTable()
-    /// The members with which the cluster was founded; nil for a replica that began alone.
+    /// The cluster's initial members; nil for a standalone server.
     package var foundingMembers: Membership?
-    /// The highest version of commands that its log may hold: it takes a program that knows them to open the directory.
+    /// The highest command version that the log may hold. Only a binary that supports it can open the directory.
     package var commandVersion: UInt16 = 1
-    /// Whether no other member has a vote. Found out from the log, and not in the file.
+    /// Whether this replica is the sole voter. It is derived from the log, and not stored in the file.
     package var isStillOnlyVoter = false
 
     package init(
@@ -244,36 +242,36 @@ package struct DirectoryIdentity: Equatable, Sendable {
 
     fileprivate var hasExtendedIDs: Bool { serverID.isExtended || !initialServerIDs.extended.isEmpty }
 
-    /// Whether it was of no cluster when this was written.
+    /// Whether this identity was written by a standalone server.
     var beganAlone: Bool { foundingMembers == nil }
 
     /// A member's log is never cut, even a sole voter's: its last group may hold a slot that earlier voters acknowledged.
     /// Consensus decides what becomes of a torn record.
     var policy: RecoveryPolicy { beganAlone ? .alone : .cluster }
 
-    /// Whether nobody else votes on the end of its log: then all that it accepted is chosen.
+    /// Whether no other replica votes on the last slots of the log. If so, every accepted value is chosen.
     package var hasVotedAlone: Bool { foundingMembers == nil || isStillOnlyVoter }
 
     /// Whether the tree may hold a list of the cluster's servers.
     package var mayHaveServers: Bool { commandVersion >= CommandVersion.third }
 
-    /// What every segment of its log says.
+    /// The identity recorded in every segment of the log.
     package var logIdentity: LogIdentity { LogIdentity(clusterID: cluster, incarnation: incarnation) }
 
-    /// What a first start agreed on; nil for a replica that began alone.
+    /// The bootstrap record; nil for a standalone server.
     package var founding: FoundingRecord? {
         foundingMembers.map { FoundingRecord(cluster: cluster, membership: $0, serverIDs: initialServerIDs) }
     }
 }
 
-/// How often a directory was started: what the file `life` says.
+/// The number of times a directory has been started, as stored in the file `life`.
 ///
-/// Text, as the identity is: `life N`, then the CRC-32C of that line.
+/// The file is text: the line `life N`, followed by the CRC-32C of that line.
 struct LifeNumber: RawRepresentable, Equatable {
-    /// Below 2^62, so that counting on does not overflow.
+    /// Always below 2^62, so incrementing cannot overflow.
     var rawValue: UInt64
 
-    /// As many lives have different attachments.
+    /// The number of consecutive runs whose attachment IDs are distinct.
     static let countInAttachments: UInt64 = 1 << 20
 
     init(rawValue: UInt64) { self.rawValue = rawValue }

@@ -1,70 +1,72 @@
 package import Consensus
 package import CoreTypes
 
-/// How a first start agrees on the cluster's name and members, as a pure value: no I/O, clock, thread or randomness.
+/// The protocol by which the first start agrees on the cluster's ID and members. It is a pure state machine, without
+/// I/O, clocks, threads or randomness.
 ///
-/// Before it talks to anyone, every directory has durably drawn its own incarnation. Then:
+/// Every directory durably records a random incarnation before it contacts any peer. Then:
 ///
-/// 1. Connected replicas tell each other facts: the voters that they are configured with, and their founding record if
-///    they have one.
-/// 2. The *founder*, the lowest of the configured voters, waits until every configured voter has told it, on the
-///    connection that stands now, that it has no record and the same configured voters. It then makes a record that
-///    names each under its incarnation, makes it durable, and only then tells it.
-/// 3. A replica without a record takes the one that it is told if it is named in it, under the incarnation it has. It
-///    never voted, so it may. If it is named under another incarnation, its directory was lost: it takes the record, too,
-///    has no vote, and must be readmitted. If it is not named at all, it came later, and is given a vote as one that was lost.
-///    Voters take records from voters only.
+/// 1. Connected replicas exchange facts: their configured voters, and their bootstrap record if they have one.
+/// 2. The *initiator* is the configured voter with the lowest ID. It waits until every configured voter has reported,
+///    on its current connection, that it has no record and the same configured voters. The initiator then creates a
+///    record that lists each voter with its incarnation, syncs the record, and only then sends it.
+/// 3. A replica without a record adopts the one that it receives. If the record lists its current incarnation, it may
+///    vote, because it has never voted before. If the record lists another incarnation, its directory was lost, and it
+///    must be readmitted before it votes. If the record does not list it, it joined later, and gets its vote in the
+///    same way. Records are accepted only from voters.
 ///
-/// Directories that were made of a snapshot found a cluster as empty ones do, if all have the same base: equal bases are
-/// counted together, and nobody with a base takes a record that does not name it under its incarnation.
+/// Restored directories bootstrap like empty ones, provided that they all have the same base. Only peers with an equal
+/// base are counted, and a replica with a base adopts only a record that lists its incarnation.
 ///
-/// A directory that served alone has a cluster, and no others in it. It makes the record, whoever is the lowest: it votes
-/// alone until the others know what it knows.
+/// A formerly standalone directory already has a cluster ID. It creates the record whatever its server ID, and is the
+/// sole voter until the others have caught up.
 ///
-/// A replica takes a record once and never another. The article *Formation* has the argument.
+/// A replica adopts one record, and never another. The article *Formation* has the safety argument.
 ///
-/// - Important: Three rules for the shell. A peer's identity is proven before `connected`; when a peer connects anew, no
-///   more facts from its earlier connections are handed in; and facts are sent where the effect `send` says so, never
+/// - Important: The caller must follow three rules. Authenticate a peer before calling `connected`. After a peer
+///   reconnects, pass in no more facts from its earlier connections. Send facts only for a `send` effect, and never
 ///   before `connected` was called for that connection.
 package struct Formation: Hashable, Sendable {
     private enum Phase: Hashable {
-        /// No record, and nobody who is founded has told of one.
+        /// This replica has no record, and has not received one.
         case waiting
-        /// It served alone, as this cluster. It tells no more than that: it is not empty, and has no record yet.
+        /// This replica was standalone, with this cluster ID. It reports only that it is not empty and has no record
+        /// yet.
         case alone(ClusterID)
-        /// A record is being made durable. Nothing is told of oneself meanwhile, because either answer could be wrong.
+        /// A record is being synced. The replica sends no facts meanwhile, because a crash could make either report
+        /// false.
         case persisting(FoundingRecord)
         /// The record is durable.
         case founded(FoundingRecord)
-        /// Nothing can be done before an operator has changed something.
+        /// The bootstrap cannot continue until an operator intervenes.
         case refused
     }
 
     private struct Peer: Hashable {
         var identity: ReplicaIdentity
-        /// Nil until it told, or when what it told was refused.
+        /// Nil until the peer has sent its facts, or if they were rejected.
         var facts: FormationFacts?
     }
 
-    /// Stands in a founding record for a member that was not there; no directory ever draws it.
+    /// The placeholder in a bootstrap record for a member that was absent. No directory ever has this incarnation.
     package static let unknownIncarnation = Incarnation(.none)
 
     private let own: ReplicaIdentity
     private var configured: ConfiguredMembers
     private let serverIDs: ServerIDTable
-    /// Whether these are the members that the cluster has by a list of its own, and not by configuration.
+    /// Whether `configured` comes from the cluster's server list instead of the configuration.
     private var isListed = false
-    /// What the directory was made of; nil if it was empty. It never changes while the incarnation is the same.
+    /// The snapshot that the directory was restored from; nil if it was empty. It never changes within an incarnation.
     private let base: RestoredBase?
-    /// The name of the cluster, should this replica found it.
+    /// The cluster ID to use if this replica creates the record.
     private let drawn: ClusterID
-    /// True when an operator vouches that there was no cluster before: then this replica founds one as soon as a quorum
-    /// is there.
+    /// True if an operator asserts that no cluster existed before. This replica then bootstraps one as soon as a quorum
+    /// is connected.
     private let isInitializing: Bool
     private var phase: Phase
     /// A sole voter with an empty directory may have lost its disk, and only its observers can tell.
     private var awaitsObservers: Bool
-    /// The peers that are connected now, by rising number, none twice.
+    /// The connected peers, in ascending order of ID, without duplicates.
     private var peers: [Peer] = []
 
     /// - Parameters:
@@ -82,7 +84,7 @@ package struct Formation: Hashable, Sendable {
         alone: ClusterID? = nil, drawn: ClusterID, isInitializing: Bool = false
     ) {
         invariant(configured.contains(own.replica), "replica \(own.replica.rawValue) is not configured")
-        invariant(own.incarnation != Formation.unknownIncarnation, "an incarnation that was never drawn")
+        invariant(own.incarnation != Formation.unknownIncarnation, "the replica has no incarnation")
         self.own = own
         self.configured = configured
         self.serverIDs = serverIDs
@@ -95,14 +97,14 @@ package struct Formation: Hashable, Sendable {
 
     // MARK: State
 
-    /// The record, once it is durable: from then on the replica may vote as the member that it names. One that is named
-    /// under another incarnation has no vote until it is readmitted.
+    /// The bootstrap record, once it is durable. From then on the replica may vote if the record lists its incarnation.
+    /// Otherwise it must be readmitted first.
     package var founding: FoundingRecord? {
         guard case .founded(let record) = phase else { return nil }
         return record
     }
 
-    /// The voters that a first start still waits for, for the operator's eyes; empty once there is nothing to wait for.
+    /// The voters that the bootstrap is still waiting for, for status messages; empty once the wait is over.
     package var missingVoters: [ReplicaID] {
         switch phase {
         case .waiting, .alone: break
@@ -111,17 +113,17 @@ package struct Formation: Hashable, Sendable {
         return configured.voters.filter { $0 != own.replica && !isReady($0) }
     }
 
-    /// Why this directory does not belong to what the configuration names, if so; to be asked before it is opened.
+    /// The reason why this directory does not match the configuration, if any. Check it before opening the engine.
     package var ownRefusal: FormationRefusal? {
         guard case .founded(let record) = phase, !isListed, !record.fits(configured) else { return nil }
-        // A directory that came later may have been told of other voters than there were at first.
+        // A directory that joined later may be configured with other voters than the initial ones.
         guard record.contains(own) else { return nil }
         return .configuredOtherwise(configured: configured.voters, founded: record.voters)
     }
 
     // MARK: Inputs
 
-    /// The cluster has a list of its servers, which counts from now on.
+    /// Switches from the configured members to the cluster's own server list.
     package mutating func follow(list members: ConfiguredMembers) {
         (configured, isListed) = (members, true)
     }
@@ -132,11 +134,12 @@ package struct Formation: Hashable, Sendable {
         foundIfReady(&effects)
     }
 
-    /// A connection to a peer stands, and each side has proven who it is. An earlier one to the same replica is over.
+    /// Called when a peer has connected and both sides are authenticated. Replaces any earlier connection to that
+    /// replica.
     package mutating func connected(_ peer: ReplicaIdentity, into effects: inout [FormationEffect]) {
         guard phase != .refused else { return }
         guard peer.replica != own.replica else { return effects.append(.refuse(.sameReplica(peer.replica))) }
-        // Once there is a cluster, others may come to join it, or to hear that they have left.
+        // After the bootstrap, unconfigured peers may connect to join the cluster, or to learn that they were removed.
         guard configured.contains(peer.replica) || founding != nil else {
             return effects.append(.refuse(.notConfigured(peer: peer.replica)))
         }
@@ -152,12 +155,13 @@ package struct Formation: Hashable, Sendable {
         foundIfReady(&effects)
     }
 
-    /// The connection to a peer is over.
+    /// Called when the connection to a peer has closed.
     package mutating func disconnected(_ peer: ReplicaID) {
         peers.removeAll { $0.identity.replica == peer }
     }
 
-    /// A peer told its facts, over the connection that stands now. Those of anybody else are ignored.
+    /// Handles the facts that a peer sent on its current connection. Facts from a peer that is not connected are
+    /// ignored.
     package mutating func received(
         _ facts: FormationFacts, from peer: ReplicaIdentity, into effects: inout [FormationEffect]
     ) {
@@ -178,13 +182,13 @@ package struct Formation: Hashable, Sendable {
         case .waiting, .alone, .founded, .refused: invariantBroken("no record was to be made durable", #fileID, #line)
         }
         if let facts { for peer in peers { effects.append(.send(facts, to: peer.identity.replica)) } }
-        // What was told meanwhile.
+        // Handle the facts that arrived during the sync.
         for index in peers.indices { judge(index, &effects) }
     }
 
     // MARK: Rules
 
-    /// What is told of this replica; nil while nothing is.
+    /// The facts to send to peers; nil while none may be sent.
     private var facts: FormationFacts? {
         switch phase {
         case .waiting: waitingFacts
@@ -194,12 +198,12 @@ package struct Formation: Hashable, Sendable {
         }
     }
 
-    /// What is told without a record; who tells the same can be founded with.
+    /// The facts of this replica while it has no record. It can bootstrap only with peers that report the same facts.
     private var waitingFacts: FormationFacts {
         FormationFacts(configuredVoters: configured.voters, founding: nil, base: base)
     }
 
-    /// What a peer's facts mean to this replica.
+    /// Validates a peer's facts, and adopts its record if appropriate.
     private mutating func judge(_ index: Int, _ effects: inout [FormationEffect]) {
         guard let facts = peers[index].facts else { return }
         let peer = peers[index].identity.replica
@@ -226,10 +230,12 @@ package struct Formation: Hashable, Sendable {
         }
     }
 
-    /// Without a record, and told of one by a voter: a founder asks every voter, and no observer, whether there is one already.
+    /// Adopts a voter's record, if this replica has none. Observers' records are not used, because the initiator asks
+    /// only the voters whether a record already exists.
     ///
-    /// Members may have been exchanged since, and then the voters that come with it are those of today. A newcomer names itself
-    /// beside them: it is not in the record, or under a number that has lost its vote since.
+    /// The membership may have changed since the bootstrap, so `voters` holds the sender's current voters. A new
+    /// server's configuration lists itself in addition to them. Such a server is either absent from the record, or has
+    /// an ID that has since lost its vote.
     private mutating func take(
         _ record: FoundingRecord, toldWith voters: [ReplicaID], _ effects: inout [FormationEffect]
     ) {
@@ -240,7 +246,7 @@ package struct Formation: Hashable, Sendable {
             return stop(.configuredOtherwise(configured: configured.voters, founded: voters), &effects)
         }
         if base != nil, !record.contains(own) {
-            // What the members have applied need not begin with what this directory holds.
+            // The members' history may not start from this directory's snapshot.
             stop(.restoredApart(cluster: record.cluster), &effects)
         } else if record.contains(own) || isObserver(in: record) {
             phase = .persisting(record)
@@ -251,7 +257,7 @@ package struct Formation: Hashable, Sendable {
         }
     }
 
-    /// An observer never votes, so it has nothing to have forgotten, and no founder waits for it.
+    /// An observer never votes, so it cannot have forgotten a vote, and the initiator does not wait for it.
     private func isObserver(in record: FoundingRecord) -> Bool {
         record.membership.index(of: own.replica).map { !record.membership.members[$0].isVoter } ?? false
     }
@@ -277,14 +283,14 @@ package struct Formation: Hashable, Sendable {
             configured.voters.map { Member(identity: identityNow($0), isVoter: !wasAlone || $0 == own.replica) }
             + configured.observers.map { Member(identity: identityNow($0), isVoter: false) }
         guard let membership = Membership(members) else {
-            invariantBroken("configured members that can be no membership", #fileID, #line)
+            invariantBroken("the configured members are not a valid membership", #fileID, #line)
         }
         let record = FoundingRecord(cluster: cluster, membership: membership, serverIDs: serverIDs)
         phase = .persisting(record)
         effects.append(.found(record))
     }
 
-    /// A peer that has no record, and wants the same cluster.
+    /// Whether a connected peer has no record, and has the same voters and base as this replica.
     private func isReady(_ replica: ReplicaID) -> Bool {
         peers.contains { peer in
             peer.identity.replica == replica && peer.identity.incarnation != Formation.unknownIncarnation
@@ -292,7 +298,7 @@ package struct Formation: Hashable, Sendable {
         }
     }
 
-    /// Under which identity a member stands in a record made now.
+    /// The identity that a record created now would list for a member.
     private func identityNow(_ replica: ReplicaID) -> ReplicaIdentity {
         if replica == own.replica { return own }
         let unknown = ReplicaIdentity(replica: replica, incarnation: Formation.unknownIncarnation)
@@ -307,7 +313,7 @@ package struct Formation: Hashable, Sendable {
         effects.append(.refuse(refusal))
     }
 
-    /// Its facts do not count, and the connection is to be closed.
+    /// Discards a peer's facts, and asks the caller to close the connection.
     private mutating func reject(_ index: Int, _ refusal: FormationRefusal, _ effects: inout [FormationEffect]) {
         peers[index].facts = nil
         effects.append(.refuse(refusal))
@@ -321,20 +327,20 @@ package struct Formation: Hashable, Sendable {
     }
 }
 
-/// What the shell must do after an input to `Formation`, in the order in which effects come.
+/// An action that the caller must perform after an input to `Formation`. Effects must be performed in order.
 package enum FormationEffect: Hashable, Sendable {
     /// Send these facts over the connection to this peer.
     case send(FormationFacts, to: ReplicaID)
-    /// This replica founds the cluster: make the record durable, then call `recordIsDurable`, and only then is anyone
-    /// told, which further effects ask for.
+    /// This replica creates the cluster. Sync the record, then call `recordIsDurable`, which returns the effects that
+    /// send it to the peers.
     case found(FoundingRecord)
-    /// This replica is a member of a cluster that was founded: make the record durable, then call `recordIsDurable`.
-    /// Before that it does not vote and is not told of as a member.
+    /// This replica is a member of a bootstrapped cluster. Sync the record, then call `recordIsDurable`. Until then,
+    /// the replica neither votes nor reports itself as a member.
     case adopt(FoundingRecord)
-    /// The cluster was founded, and this directory is not in it: an older one of this replica is, which was lost, or it is a
-    /// newcomer. Make the record durable, then call `recordIsDurable`. The replica learns what is chosen, must ask to be readmitted, and has
-    /// no vote before that is in force.
+    /// The cluster was bootstrapped without this directory, which either replaces a lost one or belongs to a new
+    /// server. Sync the record, then call `recordIsDurable`. The replica learns the chosen values and requests
+    /// readmission. It has no vote until the readmission takes effect.
     case mustBeReadmitted(FoundingRecord)
-    /// Something does not fit together; see the refusal for what to do about the peer or about oneself.
+    /// A mismatch was found. The refusal says whether to disconnect the peer or to stop this replica.
     case refuse(FormationRefusal)
 }

@@ -2,25 +2,26 @@ internal import Consensus
 package import CoreTypes
 internal import ZooKeeperWire
 
-/// What a replica tells a peer of itself before the two know that they belong to one cluster.
+/// The state that a replica reports to a peer before they know that they belong to the same cluster.
 ///
-/// Who says it is not part of it: that was proven when the connection was made. Little-endian bytes:
+/// The sender's identity is not included, because the handshake has authenticated it. The encoding is little-endian:
 ///
 /// ```
-/// u8  version (1; 2 with a base, which versions that know none refuse)
+/// u8  version (1; 2 with a base, which older versions reject)
 /// u8  voters
 /// voters times:
 ///   u8  replica
 /// version 2:
 ///   u64 slot, zxid and digest of the base
-/// the rest: the founding record, nothing if there is none
+/// the rest: the bootstrap record; empty if there is none
 /// ```
 package struct FormationFacts: Hashable, Sendable {
-    /// The voters that its configuration names, rising; none for a directory that served alone and has no company yet.
+    /// The sender's configured voters, in ascending order; empty for a formerly standalone directory that has no record
+    /// yet.
     package var configuredVoters: [ReplicaID]
-    /// The cluster it belongs to; nil while it belongs to none. Always durable where it was sent.
+    /// The sender's bootstrap record, if it has one. A record is sent only after it is durable.
     package var founding: FoundingRecord?
-    /// What its directory was made of; nil if it was empty, or is of a cluster.
+    /// The snapshot that the sender was restored from; nil if it was empty or already belongs to a cluster.
     package var base: RestoredBase?
 
     private static let version: UInt8 = 1
@@ -47,7 +48,7 @@ package struct FormationFacts: Hashable, Sendable {
         return [UInt8](copying: builder.bytes)
     }
 
-    /// Reads what `bytes` gives.
+    /// Decodes the output of `bytes`.
     ///
     /// - Throws: `FormationDecodingError` for any other bytes.
     package init(_ bytes: [UInt8]) throws(FormationDecodingError) {
@@ -76,14 +77,15 @@ package struct FormationFacts: Hashable, Sendable {
     }
 }
 
-/// The members that one replica's configuration names: what it hopes to find, and no more than that.
+/// The members listed in one replica's configuration. The cluster's actual membership may differ.
 package struct ConfiguredMembers: Hashable, Sendable {
-    /// Rising, none twice, at least one.
+    /// In ascending order, without duplicates, and never empty.
     package let voters: [ReplicaID]
-    /// Rising, none twice, none of them a voter.
+    /// In ascending order, without duplicates, and disjoint from `voters`.
     package let observers: [ReplicaID]
 
-    /// In any order; nil when nobody votes, a number is 0 or stands there twice, or they are more than a membership holds.
+    /// Accepts the IDs in any order. Returns nil if there is no voter, an ID is 0 or duplicated, or there are too many
+    /// members.
     package init?(voters: [ReplicaID], observers: [ReplicaID]) {
         let all = (voters + observers).sorted()
         guard !voters.isEmpty, all.count <= Membership.memberCountMax, all.first != ReplicaID.none else { return nil }

@@ -1,32 +1,32 @@
 package import CoreTypes
 
-/// Why two replicas, or a replica and its own directory, do not belong together: what, and what to do about it.
+/// A mismatch between two replicas, or between a replica's configuration and its directory. The description includes
+/// the remedy.
 package enum FormationRefusal: Error, Hashable, Sendable, CustomStringConvertible {
-    /// This directory belongs to a cluster with other voters than the configuration names.
+    /// This directory belongs to a cluster whose voters differ from the configured ones.
     case configuredOtherwise(configured: [ReplicaID], founded: [ReplicaID])
-    /// A peer's configuration names other voters.
+    /// A peer is configured with different voters.
     case peerConfiguredOtherwise(peer: ReplicaID, own: [ReplicaID], theirs: [ReplicaID])
     /// A peer belongs to another cluster.
     case otherCluster(peer: ReplicaID, own: ClusterID, theirs: ClusterID)
-    /// A peer's directory was made of another snapshot than this one, or only one of the two was made of any.
+    /// A peer was restored from a different snapshot, or only one of the two directories was restored.
     case otherBase(peer: ReplicaID, own: RestoredBase?, theirs: RestoredBase?)
-    /// This directory was made of a snapshot, and the cluster was founded without it.
+    /// This directory was restored from a snapshot, but the cluster was bootstrapped without it.
     case restoredApart(cluster: ClusterID)
-    /// This directory served alone, and so did that of a peer.
+    /// Both this directory and a peer's belonged to standalone servers.
     case allServedAlone(peer: ReplicaID)
-    /// This directory served alone, and the others have a cluster without it.
+    /// This directory belonged to a standalone server, and the peers already have a cluster without it.
     case servedApart(cluster: ClusterID)
     /// This directory is empty and is configured as the only voter, but an observer already belongs to a cluster.
     case soleVoterIsEmpty(peer: ReplicaID, cluster: ClusterID)
-    /// A peer says that it is this very replica.
+    /// A peer has the same server ID as this replica.
     case sameReplica(ReplicaID)
-    /// The configuration does not name this peer.
+    /// The configuration does not list this peer.
     case notConfigured(peer: ReplicaID)
     /// The configuration has another ID for the replica number of an initial member.
     case otherServerID(configured: ServerID, founded: ServerID)
 
-    /// True when this replica itself cannot go on, and must stop; false when the connection to the peer is to be closed,
-    /// and made again later.
+    /// True if this replica must stop. False if it should close the connection to the peer and reconnect later.
     package var isFatal: Bool {
         switch self {
         case .configuredOtherwise, .restoredApart, .servedApart, .allServedAlone, .soleVoterIsEmpty: true
@@ -35,7 +35,7 @@ package enum FormationRefusal: Error, Hashable, Sendable, CustomStringConvertibl
         }
     }
 
-    /// The peer that does not fit; nil when it is this replica itself.
+    /// The mismatched peer; nil if the problem is with this replica.
     package var peer: ReplicaID? {
         switch self {
         case .configuredOtherwise, .restoredApart, .servedApart, .allServedAlone, .soleVoterIsEmpty: nil
@@ -68,11 +68,11 @@ package enum FormationRefusal: Error, Hashable, Sendable, CustomStringConvertibl
             "this directory \(origin(own)), that of replica \(ids[peer]) \(origin(theirs)): restore the same snapshot "
                 + "in the same way on every server, or on none"
         case .restoredApart(let cluster):
-            "this directory was made of a snapshot, and cluster \(cluster.value) was founded without it: start with an "
-                + "empty directory, which is filled from the other servers"
+            "this directory was restored from a snapshot, but cluster \(cluster.value) was bootstrapped without it; "
+                + "start with an empty directory, and the server will copy the data from its peers"
         case .servedApart(let cluster):
-            "this directory served alone, and the other servers have cluster \(cluster.value) already: start with an empty "
-                + "directory, which is filled from them, and keep this one; or, if theirs holds nothing that counts, empty theirs"
+            "this directory holds standalone data, but the other servers already form cluster \(cluster.value); set it "
+                + "aside and start with an empty directory to copy their data, or empty their directories to use this data"
         case .allServedAlone(let peer):
             "this directory served alone, and so did that of replica \(ids[peer]): a cluster can begin with what one of "
                 + "them holds; start the others with empty directories"
@@ -100,6 +100,6 @@ package enum FormationRefusal: Error, Hashable, Sendable, CustomStringConvertibl
     }
 
     private func origin(_ base: RestoredBase?) -> String {
-        base.map { "was made of a snapshot, base \($0.text)" } ?? "was empty"
+        base.map { "was restored from a snapshot (base \($0.text))" } ?? "was empty"
     }
 }

@@ -1,9 +1,10 @@
 package import Consensus
 package import CoreTypes
 
-/// What a first start agreed on: the cluster's name and its first members, each under the incarnation it had then.
+/// The result of a bootstrap: the cluster's ID, and its initial members with their incarnations at that time.
 ///
-/// Made by one replica, once, and never changed; every replica of the cluster keeps a copy. Little-endian bytes:
+/// One replica creates the record once, and it never changes. Every replica keeps a copy. The encoding is
+/// little-endian:
 ///
 /// ```
 /// u8  version (1; 2 with extended server IDs)
@@ -16,7 +17,8 @@ package import CoreTypes
 /// ```
 package struct FoundingRecord: Hashable, Sendable {
     package var cluster: ClusterID
-    /// A member under `Formation.unknownIncarnation` was not there: it has no vote before it is readmitted.
+    /// A member with `Formation.unknownIncarnation` was absent from the bootstrap. It cannot vote until it is
+    /// readmitted.
     package var membership: Membership
     /// The IDs of the members.
     package var serverIDs: ServerIDTable
@@ -42,7 +44,7 @@ package struct FoundingRecord: Hashable, Sendable {
         return unsafe builder.bytes.withUnsafeBytes { unsafe [UInt8]($0) } + MembershipCodec.encode(membership)
     }
 
-    /// Reads what `bytes` gives, and nothing else: equal records have equal bytes.
+    /// Decodes the output of `bytes`. Only the canonical encoding is accepted, so equal records have equal bytes.
     ///
     /// - Throws: `FormationDecodingError` for any other bytes.
     package init(_ bytes: [UInt8]) throws(FormationDecodingError) {
@@ -68,24 +70,24 @@ package struct FoundingRecord: Hashable, Sendable {
         self.init(cluster: ClusterID(name), membership: membership, serverIDs: serverIDs)
     }
 
-    /// The numbers of those who vote, rising.
+    /// The IDs of the voters, in ascending order.
     package var voters: [ReplicaID] { membership.voters }
 
-    /// Whether a configuration is one for this cluster: it names the voters that it began with. Where one voted alone at first,
-    /// any member may have a vote by now.
+    /// Whether a configuration matches this cluster, that is, lists its initial voters. If the cluster started with a
+    /// sole voter, any other initial member may also be listed as a voter.
     package func fits(_ configured: ConfiguredMembers) -> Bool {
         if voters == configured.voters { return true }
         return voters.count == 1 && configured.voters.contains(voters[0])
             && configured.voters.allSatisfy { membership.index(of: $0) != nil }
     }
 
-    /// Whether this very directory is a member, in the incarnation it has.
+    /// Whether the record lists this server ID with this incarnation.
     package func contains(_ identity: ReplicaIdentity) -> Bool {
         membership.members.contains { $0.identity == identity }
     }
 }
 
-/// Bytes that are no founding record, or no facts of a replica: of another version, cut, or damaged.
+/// The bytes of a bootstrap record or of a peer's facts are truncated, corrupt, or of an unknown version.
 package struct FormationDecodingError: Error, Equatable, Sendable {
     package init() {}
 }

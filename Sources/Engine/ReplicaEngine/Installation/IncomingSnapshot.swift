@@ -5,10 +5,10 @@ internal import SnapshotFile
 internal import Synchronization
 internal import SystemPackage
 
-/// The file that a peer's snapshot is written to. Lives on the thread for transfers.
+/// The file that receives a peer's snapshot. Used on the transfer thread.
 ///
-/// It has a temporary name until its last byte is there, verified and durable; a crash before leaves at most that, which
-/// the next start removes.
+/// The file has a temporary name until it is complete, verified and durable. An earlier crash leaves at most the
+/// temporary file, which the next start removes.
 final class IncomingSnapshot: Sendable {
     private let snapshots: SnapshotDirectory
     private let fileSystem: any FileSystem
@@ -18,7 +18,8 @@ final class IncomingSnapshot: Sendable {
     private let storedCount = Atomic<UInt64>(0)
     private let isCancelled = Atomic(false)
 
-    /// Bytes written between two syncs: the disk's queue is never full of a snapshot when a log wants to sync.
+    /// The bytes written between two syncs. This keeps snapshot data from filling the disk's queue and delaying the
+    /// log's syncs.
     private static let syncByteCount: UInt64 = 4 * 1_048_576
 
     init(
@@ -31,31 +32,33 @@ final class IncomingSnapshot: Sendable {
         self.commandVersionMax = commandVersionMax
     }
 
-    /// Writes a piece; the first one begins the file.
+    /// Writes a piece. The first piece creates the file.
     func write(_ bytes: [UInt8], of name: SnapshotName, at offset: UInt64) throws(MaintenanceFailure) {
         do throws(FileError) {
             if offset == 0 { try begin(name) }
-            // Nil after a failure of an earlier piece: the transfer begins anew then.
+            // The file is nil if an earlier piece failed. The transfer then restarts.
             guard let file = file.withLock({ $0 }) else { return }
             try unsafe file.write(bytes.span.bytes, at: offset)
             let end = offset + UInt64(bytes.count)
             if offset / Self.syncByteCount != end / Self.syncByteCount { try file.sync() }
         } catch {
             file.withLock { $0 = nil }
-            throw MaintenanceFailure("the snapshot from a peer: \(error)", isOutOfSpace: error.isOutOfSpace)
+            throw MaintenanceFailure("cannot write a peer's snapshot: \(error)", isOutOfSpace: error.isOutOfSpace)
         }
     }
 
-    /// Bytes of the whole file that were read through, and then of rows that the new store has. Any thread.
+    /// The progress of the current step: first the bytes of the file verified, then the bytes of rows written to the
+    /// new store. Any thread.
     var storedByteCount: UInt64 { storedCount.load(ordering: .relaxed) }
 
-    /// Counts what was done since the last call. False if the process ends: what is here is fetched again then.
+    /// Adds to the progress. Returns false if the process is shutting down. The next run then fetches the snapshot
+    /// again.
     func stored(_ byteCount: Int) -> Bool {
         storedCount.add(UInt64(byteCount), ordering: .relaxed)
         return !isCancelled.load(ordering: .relaxed)
     }
 
-    /// Gives up what is being read or stored. Any thread.
+    /// Cancels verifying or storing the snapshot. Any thread.
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
 
     private func begin(_ name: SnapshotName) throws(FileError) {
@@ -65,21 +68,21 @@ final class IncomingSnapshot: Sendable {
         file.withLock { $0 = made }
     }
 
-    /// The last byte is there: it becomes one of this directory's snapshots, if every byte is right. Durable on return.
+    /// Verifies the complete file, and moves it to its final name among this directory's snapshots. Durable on return.
     func finish(_ name: SnapshotName) throws(MaintenanceFailure) -> SnapshotReader {
         let (temporary, path) = (snapshots.temporaryPath(of: name.slot), snapshots.path(of: name.slot))
         do {
             guard let written = file.withLock({ $0 }) else {
-                throw MaintenanceFailure("the snapshot from a peer could not be written whole")
+                throw MaintenanceFailure("a peer's snapshot was not written completely")
             }
             file.withLock { $0 = nil }
             try written.syncAll()
             let reader = try SnapshotReader(temporary, fileSystem: fileSystem)
             guard reader.header.cluster == identity.cluster, reader.header.slot == name.slot else {
-                throw MaintenanceFailure("the snapshot from a peer is of another cluster or slot")
+                throw MaintenanceFailure("a peer's snapshot has the wrong cluster ID or slot")
             }
             guard reader.header.stateMachineVersion <= UInt32(commandVersionMax) else {
-                throw MaintenanceFailure("the snapshot from a peer is of a newer version: upgrade this replica")
+                throw MaintenanceFailure("a peer's snapshot needs a newer version; upgrade this server")
             }
             storedCount.store(0, ordering: .relaxed)
             try reader.verify(afterBlock: stored)
@@ -90,7 +93,7 @@ final class IncomingSnapshot: Sendable {
         } catch let failure as MaintenanceFailure {
             throw failure
         } catch {
-            throw MaintenanceFailure("the snapshot from a peer: \(error)")
+            throw MaintenanceFailure("cannot install a peer's snapshot: \(error)")
         }
     }
 }

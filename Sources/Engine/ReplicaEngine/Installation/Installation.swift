@@ -2,50 +2,50 @@ package import CoreTypes
 internal import DurableLog
 internal import PeerWire
 
-/// A snapshot on its way from a peer into this replica. Confined like the engine it belongs to.
+/// The state of receiving and installing a peer's snapshot. Used only on the driver's thread.
 ///
-/// The phases, in their order; any failure goes back to the first one.
+/// The phases run in order. Any failure returns to the first phase.
 final class Installation {
     enum Phase: Equatable {
-        /// Pieces arrive, one asked for at a time.
+        /// The pieces are being received, with one request in flight at a time.
         case receiving
-        /// The file is whole on disk; it is verified, and a store is made of it beside the present one.
+        /// The file is complete. It is being verified, and a new store is being built from it next to the current one.
         case preparing
-        /// The new store is durable. The log says so once its record, at this place, is.
+        /// The new store is durable. The installation waits for its log record, at this position, to be synced.
         case recording(PreparedStore, LogSequence)
     }
 
     var phase = Phase.receiving
-    /// Who sends it. A transfer goes on only with the same file of the same replica.
+    /// The peer that sends the snapshot. A transfer can continue only with the same file from the same peer.
     var donor: ReplicaID
-    /// What it sends; `none` before the first piece.
+    /// The snapshot being received; `none` before the first piece.
     var name = SnapshotName.none
-    /// Bytes that arrived.
+    /// The number of bytes received.
     var offset: UInt64 = 0
-    /// What the donor said last of the work that it has to do first; nil once a piece came.
+    /// The donor's last reported progress in preparing the snapshot; nil once a piece has arrived.
     var donorWork: (doneByteCount: UInt64, byteCount: UInt64)?
-    /// Pieces that wait for the disk.
+    /// The number of received pieces that are not yet written.
     var unwrittenPieceCount = 0
     var notice = ProgressNotice()
-    /// When the present question is asked again.
+    /// When to repeat the current request.
     var deadline: Tick
-    /// How often it was asked again since the last piece.
+    /// The number of times the request was repeated since the last piece.
     var repetitionCount = 0
     let beginTick: Tick
-    /// The present store is damaged, or another one than the other replicas have: nothing is applied to it any more, and
-    /// a snapshot of the very slot it stands at serves, too.
+    /// Whether the current store is corrupt or differs from the other replicas' stores. Nothing more is applied to it,
+    /// and a snapshot at the applied slot itself is acceptable.
     var isRepair: Bool { repairReason != nil }
     let repairReason: String?
     /// When a donor last sent a piece, or reported work on one.
     var lastProgress: Tick
 
-    /// How long a piece is waited for.
+    /// The timeout of a request for a piece.
     static let pieceMilliseconds: UInt64 = 1_000
-    /// How long after one has no snapshot it is asked again: it takes one meanwhile.
+    /// The delay before asking again after a donor has reported that it has no snapshot.
     static let refusalMilliseconds: UInt64 = 250
-    /// How often one is asked for again before another replica is asked for its snapshot.
+    /// The number of times a request is repeated before another peer is asked.
     static let repetitionCountMax = 3
-    /// How long after a failure, of the disk for example, it is begun anew.
+    /// The delay before restarting after a failure, such as a disk error.
     static let retryMilliseconds: UInt64 = 2_000
     /// A repair without a donor gives up after this time. The peers' stores may all have failed too.
     static let repairMillisecondsMax: UInt64 = 60_000
@@ -58,12 +58,12 @@ final class Installation {
         beginTick = now
     }
 
-    /// Whether so many pieces wait for the disk that no further one is asked for.
+    /// Whether so many pieces are unwritten that no further piece is requested.
     var isWriting: Bool { unwrittenPieceCount >= Self.unwrittenPieceCountMax }
 
     private static let unwrittenPieceCountMax = 2
 
-    /// Begins from the first byte, with the same or another replica.
+    /// Restarts from the first byte, with the same donor or another one.
     func restart(from donor: ReplicaID, at tick: Tick) {
         phase = .receiving
         self.donor = donor
@@ -75,7 +75,7 @@ final class Installation {
     }
 }
 
-/// A store that was made of a snapshot, beside the present one.
+/// A store built from a peer's snapshot, next to the current store.
 package struct PreparedStore: Equatable, Sendable {
     package var slot: Slot
     package var zxid: Zxid
@@ -86,22 +86,22 @@ package struct PreparedStore: Equatable, Sendable {
     }
 }
 
-/// How far a snapshot is on its way between this replica and another one, for operators.
+/// The progress of a snapshot transfer to or from this replica, for operators.
 package struct TransferStatus: Equatable, Sendable, CustomStringConvertible {
     package enum Step: String, Sendable {
-        /// There is none on its way.
+        /// No transfer is in progress.
         case none
-        /// The one that gives it writes it.
+        /// The sender is writing the snapshot.
         case writing
-        /// The one that gives it reads it through.
+        /// The sender is verifying the snapshot.
         case verifying
         case sending
-        /// The one that takes it waits for an answer.
+        /// The receiver is waiting for a response.
         case asking
-        /// It was told that the other one is at work, and how far that is.
+        /// The receiver is waiting while the sender prepares the snapshot and reports its progress.
         case waiting
         case receiving
-        /// The one that takes it has all of it, reads it through, and makes a store of it.
+        /// The receiver has the whole file, and is verifying it and building a store from it.
         case storing
     }
 
@@ -110,7 +110,7 @@ package struct TransferStatus: Equatable, Sendable, CustomStringConvertible {
     package var peer = ReplicaID.none
     /// Bytes of this step that are done.
     package var doneByteCount: UInt64 = 0
-    /// Bytes of this step; 0 where that is not known.
+    /// The total bytes of this step; 0 if unknown.
     package var byteCount: UInt64 = 0
 
     package var description: String {

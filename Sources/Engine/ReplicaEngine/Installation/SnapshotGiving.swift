@@ -1,34 +1,36 @@
 internal import CoreTypes
 internal import SnapshotFile
 
-/// What peers asked this replica of its snapshots, and has not been answered. Confined like the engine it belongs to.
+/// The queue of peers' unanswered snapshot requests. Used only on the driver's thread.
 ///
-/// One question a peer, and one of them at a time on the thread for transfers: who asks again adds no work.
+/// It holds one request per peer, and passes one at a time to the transfer thread, so a repeated request adds no work.
 struct SnapshotGiving {
     private var questions: [SnapshotOffers.Question] = []
-    /// The thread for transfers has a question, since then.
+    /// When the transfer thread was given its current request; nil if it has none.
     private var workTick: Tick?
-    /// Nothing more is read before: others want the disk and the network, too.
+    /// The earliest time for the next read. The rate limit leaves disk and network bandwidth for other work.
     private var restTick = Tick(rawValue: 0)
     private var limit: RateLimit
-    /// No snapshot served, and a new one is taken.
+    /// No existing snapshot was suitable, so a new one is being written.
     var awaitsSnapshot = false
-    /// How far the last one is that was asked for.
+    /// The progress of the most recently requested transfer.
     private var lastStatus = TransferStatus()
-    /// When a peer was heard of last; nil if there is nothing to let go of.
+    /// When a peer last sent a request; nil if no snapshot files need to be released.
     private var questionTick: Tick?
     private var notice = ProgressNotice()
 
-    /// What does not get on for so long is not worth waiting for: the disk hangs, or much else is to be done first.
+    /// A request that makes no progress for this long is abandoned. Either the disk hangs, or the transfer thread is
+    /// busy with other work.
     static let hangMilliseconds: UInt64 = 30_000
-    /// A replica that is silent for so long has what it wanted, or is gone.
+    /// A peer that sends no request for this long has finished or failed.
     private static let silenceMilliseconds: UInt64 = 600_000
 
     init(bytesPerSecond: UInt64) { limit = RateLimit(byteCountPerSecond: bytesPerSecond, nowNanoseconds: 0) }
 
-    /// A peer asks. It waits for one answer at a time, so that an earlier question of it is void.
+    /// Queues a request. It replaces any earlier request from that peer, because a peer waits for one response at a
+    /// time.
     ///
-    /// - Returns: whether it asked the same before: then it should hear that this replica is at work.
+    /// - Returns: whether the request is a repetition. If so, the caller should send a progress report.
     mutating func take(_ question: SnapshotOffers.Question) -> Bool {
         guard let index = questions.firstIndex(where: { $0.receiver == question.receiver }) else {
             questions.append(question)
@@ -38,41 +40,41 @@ struct SnapshotGiving {
         return questions[index] == question
     }
 
-    /// Somebody takes a snapshot of this replica.
+    /// Records that a peer has sent a request.
     mutating func heard(now: Tick) { questionTick = now }
 
-    /// The question that the thread for transfers is to be given now, if any.
+    /// Returns the request to pass to the transfer thread now, if any.
     mutating func next(now: Tick) -> SnapshotOffers.Question? {
         guard workTick == nil, now >= restTick, let first = questions.first else { return nil }
         workTick = now
         return first
     }
 
-    /// The thread has read so many bytes for a question.
+    /// Records that the transfer thread has read `byteCount` bytes for a request.
     ///
-    /// - Parameter isAnswered: if not, it goes on behind those of others.
+    /// - Parameter isAnswered: if false, the request moves to the end of the queue.
     mutating func worked(on question: SnapshotOffers.Question, byteCount: Int, isAnswered: Bool, now: Tick) {
         workTick = nil
         let pause = limit.pause(after: byteCount, nowNanoseconds: now.rawValue * 1_000_000)
         restTick = now.adding(milliseconds: pause / 1_000_000)
-        // The peer may have asked something else meanwhile.
+        // The peer may have replaced its request meanwhile.
         guard let index = questions.firstIndex(of: question) else { return }
         questions.remove(at: index)
         if !isAnswered { questions.append(question) }
     }
 
-    /// Whether the thread has had a question for so long that nobody should wait for it.
+    /// Whether the transfer thread has held one request for so long that peers should stop waiting.
     func hangs(now: Tick) -> Bool { workTick.map { now >= $0.adding(milliseconds: Self.hangMilliseconds) } ?? false }
 
-    /// Notes how far it is.
+    /// Records the progress of a transfer.
     ///
-    /// - Returns: whether the operator should be told again.
+    /// - Returns: whether it is time to log the progress again.
     mutating func note(_ status: TransferStatus, now: Tick) -> Bool {
         lastStatus = status
         return notice.isDue(now: now)
     }
 
-    /// How far it is; nothing is on its way to somebody who does not ask.
+    /// The progress of the current transfer; none if no peer has sent a request recently.
     func status(now: Tick) -> TransferStatus {
         guard let questionTick, now < questionTick.adding(milliseconds: Self.hangMilliseconds) else {
             return TransferStatus()
@@ -80,7 +82,7 @@ struct SnapshotGiving {
         return lastStatus
     }
 
-    /// Whether nobody has asked for long. Says so once.
+    /// Whether no peer has sent a request for a long time. Returns true only once per idle period.
     mutating func isOver(now: Tick) -> Bool {
         guard let tick = questionTick, now >= tick.adding(milliseconds: Self.silenceMilliseconds) else { return false }
         questionTick = nil
@@ -88,7 +90,7 @@ struct SnapshotGiving {
     }
 }
 
-/// Says when an operator hears again of something that takes long.
+/// Limits progress messages about a long operation to one every five seconds.
 struct ProgressNotice {
     private var tick = Tick(rawValue: 0)
     private static let periodMilliseconds: UInt64 = 5_000

@@ -5,15 +5,15 @@ internal import SnapshotFile
 internal import Synchronization
 internal import ZooKeeperWire
 
-/// The snapshots of this replica that peers may take. Lives on the thread for transfers.
+/// The snapshots that this replica offers to peers. Used on the transfer thread.
 ///
-/// A file is read through before its first piece is sent, so that damage is not passed on: once, whoever asks how often,
-/// and in portions, so that nobody waits long behind that.
+/// A file is verified before its first piece is sent, so that corruption does not spread. It is verified once for all
+/// peers, in portions, so that other jobs on the thread do not wait long.
 ///
-/// It may be damaged later. Then whoever takes it fails and begins anew, for ever if it were offered as before: so it is read
-/// through again when somebody begins who was sent all of it, or when a piece could not be read.
+/// A file can also become corrupt later, and a receiver would then fail and restart forever. So the file is verified
+/// again when a peer that has received all of it starts over, or when a piece cannot be read.
 final class SnapshotOffers: Sendable {
-    /// What a peer asked for.
+    /// A peer's request for a piece of a snapshot.
     struct Question: Equatable, Sendable {
         var receiver: ReplicaID
         var after: Slot
@@ -23,20 +23,21 @@ final class SnapshotOffers: Sendable {
 
     enum Answer: Sendable {
         case piece(SnapshotName, [UInt8])
-        /// The next portion of the file was read through, and there is more: the question is to be asked again.
+        /// One more portion of the file was verified, but not the last. The request must be processed again.
         case verifying(portionByteCount: Int, readByteCount: UInt64, byteCount: UInt64)
-        /// No snapshot serves: there is none, only older ones, or a damaged one, or no longer the one that was begun with.
+        /// No snapshot is suitable: there is none, it is too old or corrupt, or the partly sent one is no longer
+        /// offered.
         case none
     }
 
-    /// A file that was right to its last byte.
+    /// A fully verified snapshot file.
     private struct Offer {
         var name: SnapshotName
-        /// Stays readable when the file's name is gone.
+        /// Remains readable after the file is deleted.
         var file: any File
-        /// Who was sent its last piece.
+        /// The peers that were sent the last piece.
         var receivers: Set<ReplicaID> = []
-        /// Nobody begins with it any more; who has begun may go on.
+        /// If true, no new transfer uses this file, but transfers in progress may continue.
         var isDoubted = false
     }
 
@@ -51,9 +52,9 @@ final class SnapshotOffers: Sendable {
     private let pieceByteCount: Int
     private let state = Mutex(State())
 
-    /// Older ones are let go: whoever still reads one begins anew.
+    /// Older offers are dropped. A peer that is still receiving one must restart.
     private static let offerCountMax = 3
-    /// Pieces that a portion of the verification is as long as.
+    /// The size of one portion of the verification, in pieces.
     private static let piecesPerPortion = 4
 
     init(_ snapshots: SnapshotDirectory, _ fileSystem: any FileSystem, pieceByteCount: Int) {
@@ -62,7 +63,7 @@ final class SnapshotOffers: Sendable {
         self.fileSystem = fileSystem
     }
 
-    /// Reads the piece that was asked for, or what must be read before that.
+    /// Reads the requested piece, or verifies the next portion of the file if it is not verified yet.
     func answer(_ question: Question) -> Answer {
         state.withLock { state in
             do {
@@ -77,7 +78,7 @@ final class SnapshotOffers: Sendable {
                     }
                     if !state.offers[place].isDoubted { return piece(of: &state.offers[place], for: question) }
                 }
-                // One that was begun is read to its end, though there may be a newer one by now.
+                // Finish a verification that has started, even if a newer snapshot exists by now.
                 if state.underWay.map({ $0.reader.header.slot <= question.after }) ?? true {
                     state.underWay = try open(newest)
                 }
@@ -89,7 +90,8 @@ final class SnapshotOffers: Sendable {
         }
     }
 
-    /// Nobody has asked for long: files whose names are gone need no more room on the disk.
+    /// Closes all offered files, so that deleted ones free their disk space. Called when no peer has sent a request for
+    /// a long time.
     func forget() {
         state.withLock { $0 = State() }
     }

@@ -68,7 +68,7 @@ final class SnapshotReceiver {
         let leader = engine.forwarder.leader
         guard canRepair(engine), let other = nextPeer(after: leader, engine) else { return engine.stop(reason) }
         guard !isRepairing else { return }
-        engine.counters.maintenanceTrouble = "\(reason); it is replaced by a snapshot of another replica"
+        engine.counters.maintenanceTrouble = "\(reason); replacing the store with a peer's snapshot"
         engine.counters.storeRepairs += 1
         begin(from: leader == .none || engine.isLeading ? other : leader, repairReason: reason, engine)
     }
@@ -100,7 +100,7 @@ final class SnapshotReceiver {
     func tick(_ engine: ReplicaEngine) {
         guard let installation else { return }
         if installation.notice.isDue(now: engine.now) {
-            engine.notices.append("this replica takes a snapshot of another one: \(status)")
+            engine.notices.append("receiving a snapshot from a peer: \(status)")
         }
         guard installation.phase == .receiving else { return }
         // The values have come from a peer's log after all.
@@ -166,7 +166,7 @@ final class SnapshotReceiver {
             }
         }
         engine.maintenance.transfers.perform(job) {
-            .pieceWritten(MaintenanceFailure("the store was closed before it"))
+            .pieceWritten(MaintenanceFailure("cancelled because the store was closed"))
         }
         // Only one more piece is requested while this one is written, so a slow disk cannot fill the memory.
         if !isLast, !installation.isWriting { request(installation, engine) }
@@ -204,7 +204,7 @@ final class SnapshotReceiver {
             engine.log.submit()
             installation.phase = .recording(prepared, sequence)
         } catch {
-            fail(installation, "the snapshot's record cannot be written", engine)
+            fail(installation, "cannot record the snapshot in the transaction log", engine)
         }
     }
 
@@ -221,7 +221,7 @@ final class SnapshotReceiver {
             }
             try DigestMismatch.forget(in: engine.directory)
         } catch {
-            return engine.stop("the store could not be exchanged for the snapshot of a peer: \(error); start it again")
+            return engine.stop("cannot switch to the store built from a peer's snapshot: \(error); restart this server")
         }
         engine.continueFromSnapshot(at: prepared.slot)
         let milliseconds = engine.now.rawValue - installation.beginTick.rawValue

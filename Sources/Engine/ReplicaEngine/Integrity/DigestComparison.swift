@@ -1,43 +1,43 @@
 internal import Consensus
 internal import CoreTypes
 
-/// Compares the digests that the replicas have of their trees and sessions at the same slots.
+/// Compares the replicas' digests of their trees and sessions at the same slots.
 ///
-/// Replicas apply the same commands to the same state; one whose digest differs from that of a quorum has another state,
-/// by a fault of its memory or disk or of the software, and must not serve. If no quorum agrees, nobody knows who is
-/// right, and nobody may serve.
+/// Replicas apply the same commands to the same state. A replica whose digest differs from a quorum's has diverged,
+/// through a memory, disk or software fault, and must not serve. If no quorum agrees, the correct state is unknown, and
+/// no replica may serve.
 struct DigestComparison {
     enum Verdict: Equatable {
         case undecided
-        /// A quorum, this replica in it, has the same digest.
+        /// A quorum that includes this replica has the same digest.
         case agreed
-        /// A quorum has another digest than this replica.
+        /// A quorum agrees on a digest that differs from this replica's.
         case differs
-        /// All voters have told, and no quorum agrees.
+        /// All voters have reported, and no quorum agrees.
         case nobodyKnows
     }
 
     private struct Row {
         var slot: Slot
         var own: UInt64?
-        /// One for each peer that told, by rising replica.
+        /// One entry for each peer that has reported.
         var others: [(replica: ReplicaID, digest: UInt64)] = []
     }
 
-    /// By rising slot.
+    /// In ascending order of slot.
     private var rows: [Row] = []
-    /// Every slot through this one was judged.
+    /// Comparisons up to and including this slot are finished or abandoned.
     private var judged = Slot.none
-    /// A voter has another digest than this replica, and no quorum has agreed on one since.
+    /// A voter's digest differs from this replica's, and no quorum has agreed on a digest since.
     private(set) var isDisputed = false
 
     /// Whether a peer has sent its digest at a slot, and this replica's is still missing.
     func lacksOwn(at slot: Slot) -> Bool { rows.contains { $0.slot == slot && $0.own == nil } }
 
-    /// Slots that are compared at a time: what a replica lags behind beyond that is not compared.
+    /// The number of slots under comparison at a time. A replica that lags further is not compared.
     private static let rowCountMax = 16
 
-    /// This replica's digest at a slot.
+    /// Records this replica's digest at a slot.
     mutating func note(own digest: UInt64, at slot: Slot, in membership: Membership, own replica: ReplicaID) -> Verdict
     {
         guard let index = row(of: slot) else { return .undecided }
@@ -45,7 +45,7 @@ struct DigestComparison {
         return judge(index, membership, replica)
     }
 
-    /// A peer's digest at a slot.
+    /// Records a peer's digest at a slot.
     mutating func note(
         _ digest: UInt64, of peer: ReplicaID, at slot: Slot, in membership: Membership, own replica: ReplicaID
     ) -> Verdict {

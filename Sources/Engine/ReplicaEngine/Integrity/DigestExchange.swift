@@ -55,11 +55,12 @@ final class DigestExchange {
         case .undecided: break
         case .agreed: engine.counters.agreedDigests += 1
         case .differs:
-            let reason = "the state at slot \(slot.rawValue) differs from that of the other replicas"
+            let reason = "digest mismatch: the tree at slot \(slot.rawValue) differs from that of the other replicas"
             record(.outvoted, reason, engine)
             engine.storeFailed(reason)
         case .nobodyKnows:
-            let reason = "the states of all replicas differ at slot \(slot.rawValue), and no quorum agrees on one"
+            let reason =
+                "digest mismatch: the replicas' trees differ at slot \(slot.rawValue), and no quorum agrees on one"
             record(.disputed, reason, engine)
             // The others need this replica's digest to reach the same verdict.
             engine.links.flush()

@@ -1,9 +1,9 @@
 internal import CoreTypes
 
-/// Says when a checkpoint and when a snapshot is due.
+/// Decides when checkpoints and snapshots are due.
 ///
-/// A checkpoint bounds memory and the time of the next start; a snapshot lets the log before it be recycled, since
-/// the store could be rebuilt without it.
+/// A checkpoint limits memory use and the replay time of the next start. A snapshot allows the older log to be
+/// recycled, because the store can then be rebuilt without it.
 package struct CheckpointSchedule {
     // MARK: Checkpoint
 
@@ -12,28 +12,29 @@ package struct CheckpointSchedule {
     /// Bytes of the deltas in memory.
     var deltaByteCount = 0
     private(set) var commandsSinceCheckpoint = 0
-    /// How long it took to apply what the active delta holds, and so about how long to do it once more.
+    /// The time spent applying the active delta's commands, which estimates their replay time.
     private(set) var activeReplayNanoseconds: UInt64 = 0
     /// How long a command took to apply, averaged over the last proposals.
     private var commandNanoseconds: UInt64 = 0
     private var untimedCount = 0
-    /// After this many commands the next checkpoint would copy as many pages as one should.
+    /// The number of commands after which the next checkpoint would reach its limit of copied pages.
     private var commandCountDue = Int.max
-    /// When the last one began.
+    /// When the last checkpoint began.
     var checkpointTick = Tick(rawValue: 0)
     var checkpointSlot = Slot.none
-    /// Somebody asked for one.
+    /// A checkpoint was explicitly requested.
     var isRequested = false
-    /// When to try again after one that failed.
+    /// When to retry after a failed checkpoint.
     var retryTick: Tick?
-    /// The one under way runs only while no other thread wants its processor.
+    /// The running checkpoint has idle priority: it runs only while no other thread needs the CPU.
     private var isGivingWay = false
-    /// Until then none gives way: the last one that did so took too long.
+    /// Until this time, no checkpoint uses idle priority, because the last one that did took too long.
     private var givingWayTick = Tick(rawValue: 0)
 
-    /// How long a checkpoint may give way. If it is not done by then, the machine has no time to spare, or its disk is slow.
+    /// How long a checkpoint may run at idle priority. If it needs longer, the machine has no spare CPU time or its
+    /// disk is slow.
     private static let givingWayMilliseconds: UInt64 = 1_000
-    /// How long no checkpoint gives way after that.
+    /// How long checkpoints avoid idle priority after one has exceeded that limit.
     private static let hurryingMilliseconds: UInt64 = 60_000
 
     // MARK: Snapshot
@@ -43,17 +44,18 @@ package struct CheckpointSchedule {
     var snapshotSlot = Slot.none
     var snapshotTick = Tick(rawValue: 0)
     private(set) var logByteCountSinceSnapshot = 0
-    /// When to try again after one of the directory's own that failed.
+    /// When to retry after a snapshot in the data directory has failed.
     private var snapshotRetryTick: Tick?
 
     // MARK: The log on disk
 
-    /// Each group fills whole blocks, so lonely writes take twenty times their bytes. So much of that is let pile up at least.
+    /// Each group is padded to whole blocks, so unbatched writes occupy about twenty times their size on disk. The
+    /// padded size counts towards a snapshot only once it reaches this minimum.
     private static let writtenByteCountPerSnapshotMin = 256 * 1_048_576
     private var writtenSinceCheckpoint = 0
     private var writtenSinceSnapshot = 0
 
-    /// The log has written so many more bytes.
+    /// Records that the log has written `byteCount` more bytes to disk.
     mutating func noteWritten(byteCount: Int) {
         writtenSinceCheckpoint += byteCount
         writtenSinceSnapshot += byteCount
@@ -62,16 +64,16 @@ package struct CheckpointSchedule {
         }
     }
 
-    /// Whether to measure the next apply. The thread's clock costs two system calls, more than a small proposal of quick commands:
-    /// of those a sample is enough.
+    /// Whether to time the next apply. Reading the thread's clock costs two system calls, which is more than a small
+    /// proposal of fast commands, so those are only sampled.
     func isWorthTiming(bytes: Int) -> Bool {
         bytes >= 16_384 || untimedCount >= 16 || commandNanoseconds == 0 || commandNanoseconds >= 20_000
     }
 
-    /// A proposal was applied.
+    /// Records that a proposal was applied.
     ///
-    /// - Parameter nanoseconds: how long that took; nil if it was not measured, or its znodes had been looked up before, which a replay must do itself.
-    ///   Then the average of the last proposals counts.
+    /// - Parameter nanoseconds: the duration of the apply. Nil if it was not measured, or if its znodes were
+    ///   prefetched, which a replay cannot do. The recent average is then used.
     mutating func noteApplied(commands: Int, bytes: Int, deltaByteCount: Int, nanoseconds: UInt64?) {
         untimedCount = nanoseconds == nil ? untimedCount + 1 : 0
         if let nanoseconds {
@@ -87,20 +89,21 @@ package struct CheckpointSchedule {
     /// The store was opened, or has grown.
     mutating func noteStore(byteCount: Int) { commandCountDue = Self.commandCountDue(storeByteCount: byteCount) }
 
-    /// After how many commands a checkpoint would copy as many pages of a store as one should.
+    /// The number of commands after which a checkpoint would copy its maximum number of pages.
     ///
-    /// Of P pages, n commands that each change any one of them change P (1 - exp(-n / P)); so m pages are changed by
-    /// -P ln(1 - m / P) commands, of which these are the first terms. A store of no more than m pages may be copied whole.
+    /// In a store of P pages, n commands that each change a random page change P (1 - exp(-n / P)) pages. So changing m
+    /// pages takes -P ln(1 - m / P) commands. The code computes the first terms of that series. A store of at most m
+    /// pages has no limit.
     package static func commandCountDue(storeByteCount: Int) -> Int {
         let (pages, most) = (storeByteCount / 4_096, Limits.pagesPerCheckpointMax)
         guard pages > most else { return .max }
         return most + most * most / (2 * pages) + most * most / pages * most / (3 * pages)
     }
 
-    /// The start has replayed the log into the active delta, or into a frozen one and the active one.
+    /// Records that startup has replayed the log into the active delta, or into a frozen delta and the active one.
     ///
-    /// - Parameter isCut: there are two, because it was too much for one checkpoint. Both are written at once, one after the
-    ///   other, and the first writers do not wait for that.
+    /// - Parameter isCut: the replay was too large for one checkpoint, and was split into two deltas. Both are
+    ///   checkpointed immediately, one after the other, and the first writers do not wait for them.
     mutating func noteReplayed(commands: Int, nanoseconds: UInt64, deltaByteCount: Int, isCut: Bool) {
         commandsSinceCheckpoint = commands
         activeReplayNanoseconds = isCut ? 0 : nanoseconds
@@ -120,18 +123,18 @@ package struct CheckpointSchedule {
             || now >= checkpointTick.adding(milliseconds: options.checkpointIntervalMilliseconds)
     }
 
-    /// Whether writers must wait for the checkpoint under way, so that neither memory nor the time of the next start grows
-    /// without bound.
+    /// Whether writers must wait for the running checkpoint, which bounds memory use and the replay time of the next
+    /// start.
     func mustWait(_ options: EngineOptions) -> Bool {
         guard isRunning else { return false }
         return deltaByteCount >= options.deltaByteCountMax
             || activeReplayNanoseconds >= options.replayMillisecondsWaiting * 1_000_000
     }
 
-    /// Whether the checkpoint under way must stop giving way to other threads: when writers would soon wait for it, when
-    /// somebody asked for one, or when it takes long. True once for each checkpoint.
+    /// Whether the running checkpoint must leave idle priority: writers would soon have to wait for it, a checkpoint
+    /// was requested, or it is taking too long. Returns true at most once per checkpoint.
     ///
-    /// - Parameter isAwaited: something else waits for its end.
+    /// - Parameter isAwaited: another operation is waiting for the checkpoint to finish.
     mutating func mustHurry(now: Tick, isAwaited: Bool = false, options: EngineOptions) -> Bool {
         guard isRunning, isGivingWay else { return false }
         let isLate = now >= checkpointTick.adding(milliseconds: Self.givingWayMilliseconds)
@@ -144,19 +147,20 @@ package struct CheckpointSchedule {
         return true
     }
 
-    /// Whether checkpoints fail and memory is at its bound. Then no more changes are accepted.
+    /// Whether checkpoints are failing and the deltas have reached their memory limit. If so, no more writes are
+    /// accepted.
     func isStuck(_ options: EngineOptions) -> Bool {
         retryTick != nil && deltaByteCount >= options.deltaByteCountMax
     }
 
-    /// - Parameter isNew: the active delta was frozen for it; false when an older one is tried again.
-    /// - Returns: whether it should run only while no other thread wants its processor, until `mustHurry` says otherwise.
+    /// - Parameter isNew: true if the active delta was just frozen; false if an older frozen delta is being retried.
+    /// - Returns: whether the checkpoint should run at idle priority until `mustHurry` returns true.
     @discardableResult
     mutating func checkpointBegan(now: Tick, isNew: Bool) -> Bool {
         isRunning = true
         isGivingWay = isNew && !isRequested && now >= givingWayTick
         checkpointTick = now
-        // This checkpoint lacks what came after the older delta, so another one follows at once.
+        // A retried checkpoint lacks the changes made after its delta was frozen, so another one follows at once.
         isRequested = !isNew
         if isNew {
             writtenSinceCheckpoint = 0
@@ -172,7 +176,7 @@ package struct CheckpointSchedule {
         retryTick = retry
     }
 
-    /// The store was replaced by that of a snapshot, which now belongs to the directory.
+    /// Resets the schedule after a peer's snapshot has replaced the store. That snapshot is now the directory's newest.
     mutating func installed(slot: Slot, now: Tick) {
         self = CheckpointSchedule()
         checkpointSlot = slot
@@ -190,14 +194,14 @@ package struct CheckpointSchedule {
 
     /// Whether to write a snapshot of the last checkpoint now.
     ///
-    /// - Parameter isGiving: a peer is copying the present one, and will then need the log after it, which a new snapshot would
-    ///   release. So a new one waits until the log is twice as long.
+    /// - Parameter isGiving: a peer is receiving the current snapshot, and will then need the log after it, which a new
+    ///   snapshot would release. So a new snapshot waits until the log is twice as long.
     func isSnapshotDue(
         now: Tick, isGiving: Bool = false, storeByteCount: @autoclosure () -> Int, options: EngineOptions
     ) -> Bool {
         guard !isSnapshotRunning, checkpointSlot > snapshotSlot else { return false }
         let logByteCountSinceSnapshot = isGiving ? logByteCountSinceSnapshot / 2 : logByteCountSinceSnapshot
-        // For a large store a snapshot costs more than the log it frees: not before the log is as large as the store.
+        // A snapshot of a large store costs more than the log it frees, so wait until the log is as large as the store.
         let isLogLong =
             logByteCountSinceSnapshot >= options.logByteCountPerSnapshot
             && logByteCountSinceSnapshot >= storeByteCount()
@@ -205,10 +209,10 @@ package struct CheckpointSchedule {
         return isLogLong || now >= snapshotTick.adding(milliseconds: options.snapshotIntervalMilliseconds)
     }
 
-    /// Whether a snapshot may be made on request now: not for a while after a snapshot or a checkpoint has failed.
+    /// Whether a requested snapshot may start now. False for a while after a snapshot or a checkpoint has failed.
     func mayTakeSnapshot(now: Tick) -> Bool { retryTick == nil && snapshotRetryTick.map { now >= $0 } ?? true }
 
-    /// - Parameter isOwn: the snapshot stays in the directory; others are copies for somebody and do not count here.
+    /// - Parameter isOwn: the snapshot is written to the data directory. Exported snapshots do not affect the schedule.
     mutating func snapshotBegan(now: Tick, isOwn: Bool) {
         isSnapshotRunning = true
         guard isOwn else { return }
@@ -218,15 +222,15 @@ package struct CheckpointSchedule {
         logByteCountSinceSnapshot = 0
     }
 
-    /// A snapshot of the directory's own is complete.
+    /// Records that a snapshot in the data directory is complete.
     mutating func snapshotEnded(slot: Slot) {
         isSnapshotRunning = false
         snapshotSlot = max(snapshotSlot, slot)
     }
 
-    /// A snapshot has failed, or was a copy for somebody.
+    /// Records that a snapshot has failed, or that an exported snapshot has ended.
     ///
-    /// - Parameter retry: when to try again one of the directory's own.
+    /// - Parameter retry: when to retry a failed snapshot in the data directory.
     mutating func snapshotEnded(retry: Tick? = nil) {
         isSnapshotRunning = false
         if let retry { snapshotRetryTick = retry }

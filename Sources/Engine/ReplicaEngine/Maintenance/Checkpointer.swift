@@ -185,7 +185,7 @@ final class Checkpointer {
             return .checkpoint(.success(CheckpointReport(slot: delta.meta.appliedSlot, milliseconds: milliseconds)))
         }
         engine.maintenance.checkpoints.perform(givesWay: frozen.givesWay, job) {
-            .checkpoint(.failure(MaintenanceFailure("the store was closed before it")))
+            .checkpoint(.failure(MaintenanceFailure("cancelled because the store was closed")))
         }
     }
 
@@ -208,7 +208,7 @@ final class Checkpointer {
             }
         }
         (request.isAwaited ? engine.maintenance.transfers : engine.maintenance.snapshots).perform(job) {
-            .snapshot(.failure(MaintenanceFailure("the store was closed before it")), isOwn: isOwn, done)
+            .snapshot(.failure(MaintenanceFailure("cancelled because the store was closed")), isOwn: isOwn, done)
         }
     }
 
@@ -237,7 +237,7 @@ final class Checkpointer {
         } catch {
             // The store's replacement waits until no checkpoint runs.
             schedule.isRunning = false
-            return engine.storeFailed("the store could not be read after a checkpoint: \(error)")
+            return engine.storeFailed("reading the store failed after a checkpoint: \(error)")
         }
         engine.counters.checkpoints += 1
         engine.counters.lastCheckpointMilliseconds = report.milliseconds

@@ -3,17 +3,17 @@ internal import PeerWire
 internal import PosixIO
 internal import Synchronization
 
-/// The threads for work that can wait, one for each kind, so that a checkpoint never waits for a snapshot (article *0005*).
+/// The background threads, one per kind of work, so that a checkpoint never waits for a snapshot (article *0005*).
 struct Maintenance: Sendable {
     let checkpoints: MaintenanceThread
     let snapshots: MaintenanceThread
-    /// Reads everything again.
+    /// Reads all files periodically to detect corruption.
     let scrubs: MaintenanceThread
-    /// Gives snapshots to peers, and takes theirs: somebody waits for them.
+    /// Sends and receives snapshots. It has a higher priority because a peer or a caller is waiting.
     let transfers: MaintenanceThread
 
     /// - Parameters:
-    ///   - givesWay: checkpoints may run behind all other threads.
+    ///  - givesWay: checkpoints may run at idle priority.
     ///   - onOutcome: called on these threads after each job; wakes the driver.
     init(givesWay: Bool, onOutcome: @escaping @Sendable () -> Void) {
         checkpoints = MaintenanceThread(name: "aviary-maint", niceness: 5, givesWay: givesWay, onOutcome: onOutcome)
@@ -26,13 +26,13 @@ struct Maintenance: Sendable {
         for thread in [checkpoints, snapshots, scrubs, transfers] { thread.start() }
     }
 
-    /// Waits for the jobs under way, and cancels those that have not begun.
+    /// Waits for the running jobs, and cancels the queued ones.
     func stop() {
         checkpoints.hurry()
         for thread in [scrubs, transfers, snapshots, checkpoints] { thread.stop() }
     }
 
-    /// Does one job that is due, on the caller's thread; false if there was none.
+    /// Runs one queued job on the caller's thread; false if there was none.
     func step() -> Bool { checkpoints.step() || snapshots.step() || scrubs.step() || transfers.step() }
 
     func takeOutcomes() -> [MaintenanceOutcome] {
@@ -41,15 +41,16 @@ struct Maintenance: Sendable {
     }
 }
 
-/// A thread for one kind of work that can wait. One job at a time, at low priority.
+/// A low-priority thread that runs one kind of background job, one job at a time.
 ///
-/// A job touches what it was given and never the engine; what became of it is picked up by the driver, which is woken.
+/// A job uses only the values that it captured, and never the engine. When it ends, the thread wakes the driver, which
+/// collects the outcome.
 final class MaintenanceThread: Sendable {
     private struct Job {
         var run: @Sendable () -> MaintenanceOutcome
-        /// What becomes of it if it is not run.
+        /// Produces the outcome if the job is cancelled before it runs.
         var cancel: @Sendable () -> MaintenanceOutcome
-        /// It runs only while no other thread wants the processor, until `hurry`.
+        /// Whether the job runs at idle priority until `hurry` is called.
         var givesWay: Bool
     }
 
@@ -57,14 +58,16 @@ final class MaintenanceThread: Sendable {
         var jobs: [Job] = []
         var outcomes: [MaintenanceOutcome] = []
         var isStopping = false
-        /// The thread, while it has a job that gives way.
+        /// The thread's ID, while it runs a job at idle priority.
         var idler: Int32?
-        /// It did not come back from giving way: the process gave up the right to that. Another one takes its place.
+        /// The thread could not leave idle priority, because the process has dropped the necessary privilege. A new
+        /// thread replaces it.
         var isStranded = false
     }
 
     private let state = Mutex(State())
-    /// Whether there are outcomes; changed with them. The driver asks in each turn, and need not take the lock for that.
+    /// Mirrors whether `State.outcomes` is non-empty, so that the driver can check in every iteration without taking
+    /// the lock.
     private let hasOutcomes = Atomic(false)
     private let signal = WakeSignal()
     private let onOutcome: @Sendable () -> Void
@@ -72,13 +75,14 @@ final class MaintenanceThread: Sendable {
 
     private let name: String
     private let niceness: Int32
-    /// Whether jobs can give way to everybody: only if the thread may be hurried, too.
+    /// Whether jobs may use idle priority. That requires permission to leave it again.
     private let canGiveWay: Atomic<Bool>
-    /// The job under way gives way no longer. Without the lock: whoever hurries must not wait for one that gives way.
+    /// The running job must leave idle priority. It is atomic so that `hurry` never waits for a lock held by an
+    /// idle-priority thread.
     private let isHurried = Atomic(false)
 
     /// - Parameters:
-    ///   - givesWay: jobs may ask to run behind all other threads.
+    ///  - givesWay: jobs may request idle priority.
     ///   - onOutcome: called on this thread after each job; wakes the driver.
     init(name: String, niceness: Int32, givesWay: Bool = false, onOutcome: @escaping @Sendable () -> Void) {
         self.name = name
@@ -96,9 +100,9 @@ final class MaintenanceThread: Sendable {
     /// Queues a job.
     ///
     /// - Parameters:
-    ///   - givesWay: it runs only while no other thread wants its processor, if this thread can do that. Whoever says so
-    ///     watches it, and calls `hurry` when it does not get on.
-    ///   - cancel: what becomes of it if the thread is stopped before its turn comes.
+    ///  - givesWay: runs the job at idle priority, if this thread supports that. The caller must monitor the job, and
+    ///    call `hurry` if it stalls.
+    ///   - cancel: produces the outcome if the thread is stopped before the job starts.
     func perform(
         givesWay: Bool = false, _ job: @escaping @Sendable () -> MaintenanceOutcome,
         cancel: @escaping @Sendable () -> MaintenanceOutcome
@@ -112,9 +116,9 @@ final class MaintenanceThread: Sendable {
         signal.signal()
     }
 
-    /// The job under way, and those that wait, give way no longer. Of one thread at a time, which also stops this one.
+    /// Ends idle priority for the running job and all queued jobs. Call it only from the thread that also calls `stop`.
     ///
-    /// - Returns: false if none did.
+    /// - Returns: false if no job had idle priority.
     @discardableResult
     func hurry() -> Bool {
         let (idler, didWait) = state.withLock { state in
@@ -124,12 +128,13 @@ final class MaintenanceThread: Sendable {
             isHurried.store(true, ordering: .sequentiallyConsistent)
             return (state.idler, didWait)
         }
-        // It may have ended the job meanwhile, or begun another: then that one does not give way, which does no harm.
+        // The thread may have finished the job or started another meanwhile. That job then runs at normal priority,
+        // which is harmless.
         if let idler { _ = IdleClass.leave(idler) }
         return idler != nil || didWait
     }
 
-    /// The thread that did not come back has ended, or is about to: it takes no job any more.
+    /// Replaces a thread that is stuck at idle priority. That thread takes no more jobs, and has exited or is about to.
     private func replaceThread() {
         thread.withLock { thread in
             thread?.join()
@@ -145,7 +150,7 @@ final class MaintenanceThread: Sendable {
         hasOutcomes.store(true, ordering: .sequentiallyConsistent)
     }
 
-    /// What became of the jobs that ended since the last call.
+    /// Returns the outcomes of the jobs that ended since the last call.
     func takeOutcomes() -> [MaintenanceOutcome] {
         state.withLock { state in
             guard !state.outcomes.isEmpty else { return [] }
@@ -156,7 +161,7 @@ final class MaintenanceThread: Sendable {
         }
     }
 
-    /// Ends the thread after the job it has under way; jobs behind it are cancelled. Waits for it.
+    /// Cancels the queued jobs, and waits for the thread to finish its running job and exit.
     func stop() {
         state.withLock { state in
             state.isStopping = true
@@ -171,12 +176,13 @@ final class MaintenanceThread: Sendable {
         }
     }
 
-    /// Does what the thread would, on the caller's, if that was not started: one job.
+    /// Runs one job on the calling thread. Other threads may call this only if `start` was not called.
     ///
     /// - Returns: false if there was none.
     func step() -> Bool {
         guard let job = state.withLock({ takeJob(&$0) }) else { return false }
-        // The class is changed without the lock: a thread that gives way could be put aside with it, and everybody wait.
+        // Change the scheduling class without holding the lock. An idle-priority thread could be descheduled while
+        // holding it, and block all other threads.
         if job.givesWay { giveWay() }
         let outcome = job.run()
         if job.givesWay { comeBack() }
@@ -200,7 +206,7 @@ final class MaintenanceThread: Sendable {
 
     private func giveWay() {
         guard IdleClass.enter() else { return canGiveWay.store(false, ordering: .relaxed) }
-        // Whoever hurried before this entered found nothing to bring back.
+        // A `hurry` call just before the thread entered idle priority had no effect, so check for one.
         if isHurried.load(ordering: .sequentiallyConsistent) { comeBack() }
     }
 
@@ -222,21 +228,21 @@ final class MaintenanceThread: Sendable {
     }
 }
 
-/// What became of a job of the maintenance thread.
+/// The outcome of a maintenance job.
 enum MaintenanceOutcome: Sendable {
     case checkpoint(Result<CheckpointReport, MaintenanceFailure>)
     case snapshot(
         Result<SnapshotReport, MaintenanceFailure>, isOwn: Bool,
         @Sendable (Result<SnapshotReport, MaintenanceFailure>) -> Void)
-    /// What was found damaged; nil if it was cancelled.
+    /// The corruption found by a scrub; nil if it was cancelled.
     case scrub(ScrubFindings?)
-    /// A piece of a peer's snapshot was written, or not.
+    /// A piece of a peer's snapshot was written, or the write failed.
     case pieceWritten(MaintenanceFailure?)
-    /// A peer's snapshot is here, and a store was made of it beside the present one.
+    /// A peer's snapshot is complete, and a store was built from it next to the current one.
     case prepared(PreparedStore)
-    /// What a peer asked for was read, or a part of what must be read before.
+    /// A requested piece was read, or a portion of the snapshot was verified.
     case offered(SnapshotOffers.Answer, SnapshotOffers.Question)
-    /// Nobody waits for it.
+    /// The job has no result.
     case done
 }
 
@@ -263,10 +269,10 @@ package struct SnapshotReport: Sendable {
     }
 }
 
-/// Why a checkpoint or snapshot could not be written. What was there before is whole.
+/// The reason why a checkpoint or snapshot could not be written. The previous one remains intact.
 package struct MaintenanceFailure: Error, Sendable {
     package var message: String
-    /// It may succeed once there is room on the disk.
+    /// A retry may succeed once the disk has free space.
     package var isOutOfSpace: Bool
     /// The store is corrupt or takes no more writes, so a retry cannot succeed.
     package var isPermanent = false

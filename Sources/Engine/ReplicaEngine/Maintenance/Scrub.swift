@@ -5,10 +5,10 @@ internal import SnapshotFile
 internal import Synchronization
 internal import ZnodeTree
 
-/// Reads what is seldom read, to find damage while another copy of it is still there: the store, the
-/// log and the snapshots, in this order, at a bounded rate.
+/// Reads the store, the log and the snapshots, in that order and at a limited rate, to find corruption while another
+/// copy of the data still exists.
 ///
-/// It runs on a thread of its own while the engine works; `cancel` ends it within a tenth of a second.
+/// It runs on its own thread while the engine serves. `cancel` ends it within a tenth of a second.
 final class Scrub: Sendable {
     private let bytesPerSecond: Int
     private let isCancelled = Atomic<Bool>(false)
@@ -21,9 +21,9 @@ final class Scrub: Sendable {
         cancelled.signal()
     }
 
-    /// Does it.
+    /// Runs the scrub.
     ///
-    /// - Returns: what is damaged, with file, place and remedy; nil if it was cancelled.
+    /// - Returns: the corruption found; nil if the scrub was cancelled.
     func run(_ store: any EngineStore, _ log: DurableLog, _ snapshots: SnapshotDirectory) -> ScrubFindings? {
         var findings = ScrubFindings()
         do throws(MaintenanceFailure) {
@@ -62,13 +62,13 @@ final class Scrub: Sendable {
         do throws(SnapshotError) {
             try snapshots.verify(slot) { self.rest(afterByteCount: $0) }
         } catch {
-            // A newer one may have taken its place meanwhile; what is damaged stays.
+            // The snapshot may have been deleted in favour of a newer one. Report it only if it still exists.
             let isThere = try snapshots.slots().contains(slot)
             if isThere, !isCancelled.load(ordering: .acquiring) { findings.append(error.description) }
         }
     }
 
-    /// Lets others have the disk; false once it is cancelled.
+    /// Sleeps to enforce the rate limit. Returns false once the scrub is cancelled.
     private func rest(afterByteCount count: Int) -> Bool {
         if isCancelled.load(ordering: .acquiring) { return false }
         let nanoseconds = UInt64(count) * 1_000_000_000 / UInt64(bytesPerSecond)
@@ -77,33 +77,33 @@ final class Scrub: Sendable {
     }
 }
 
-/// What a scrub found damaged, each with file, place and remedy.
+/// The corruption that a scrub found. Each finding gives the file, the position and the remedy.
 struct ScrubFindings: Sendable {
     var ofStore: [String] = []
-    /// In the log and the snapshots.
+    /// The findings in the log and the snapshots.
     var ofFiles: [String] = []
-    /// Why the store could not be looked at; nil if it was.
+    /// The reason why the store could not be checked; nil if it was checked.
     var obstacle: String?
 
     var all: [String] { ofStore + ofFiles }
 }
 
-/// When and how fast everything on disk is read again to find damage.
+/// The schedule and rate of the scrub, which reads all files to detect corruption.
 package struct ScrubOptions: Sendable {
-    /// From one to the next.
+    /// The time between two scrubs.
     package var intervalMilliseconds: UInt64 = 24 * 3_600_000
-    /// From a start after an unclean end to the first one.
+    /// The delay of the first scrub after an unclean shutdown.
     package var delayMilliseconds: UInt64 = 30_000
-    /// The rate: a tenth of what a slow disk reads.
+    /// The read rate. The default is a tenth of a slow disk's throughput.
     package var bytesPerSecond = 16 * 1_048_576
 
     package init() {}
 }
 
-/// When everything is read again.
+/// The scheduling state of the scrub.
 struct ScrubSchedule {
-    /// When the next one is due.
+    /// When the next scrub is due.
     var tick: Tick
-    /// The one under way.
+    /// The running scrub, if any.
     var running: Scrub?
 }

@@ -52,7 +52,7 @@ final class Admission {
         isVoting = engine.consensus.mayVote && (wasVoting == true || engine.isAppliedDurable)
         guard wasVoting != nil, wasVoting != isVoting else { return }
         engine.notices.append(
-            isVoting == true ? "this replica votes from now on" : "this replica does not vote any more")
+            isVoting == true ? "this server is now a voter" : "this server is no longer a voter")
     }
 
     /// True for a directory that replaces a voter's lost one, unless it was replaced itself. Also true for a learner that has
@@ -105,12 +105,12 @@ final class Admission {
     /// Why a directory cannot take over a vote now; nil if it can.
     private func obstacle(to candidate: ReplicaIdentity, _ engine: ReplicaEngine) -> String? {
         if wasMember(candidate, engine) {
-            return "incarnation \(candidate.incarnation.value) was a member before, and another took its place; "
-                + "give it an empty directory"
+            return "incarnation \(candidate.incarnation.value) is a former member that has been replaced; "
+                + "start the server with an empty data directory"
         }
         let contact = max(lastContacts[candidate.replica] ?? engine.leadingSince, engine.leadingSince)
         let isAlive = engine.now < contact.adding(milliseconds: engine.consensus.electionTimeoutMilliseconds)
-        return isAlive ? "the directory that it would replace was heard of" : nil
+        return isAlive ? "a server is still running on the data directory that it would replace" : nil
     }
 
     // MARK: Changing the membership

@@ -1,4 +1,4 @@
-/// What holds for a whole cluster, and stands beside the `server.N` lines: who leads, and whether there are leases.
+/// The cluster-wide settings that accompany the `server.N` lines: leader placement and leases.
 ///
 /// ```
 /// aviary.group.east=1:2
@@ -7,12 +7,12 @@
 /// aviary.leaseMilliseconds=250
 /// ```
 ///
-/// Colons separate, as in ZooKeeper's groups: a comma ends a line in `reconfig`.
+/// The separator is a colon, as in ZooKeeper's groups, because a comma separates lines in `reconfig`.
 package struct ClusterPolicy: Equatable, Sendable {
     package private(set) var groups: [String: [ServerID]] = [:]
-    /// Groups and numbers, the best place for the leader first.
+    /// The group names and server IDs of the preferred leaders, most preferred first.
     package private(set) var leaders: [String] = []
-    /// Groups and numbers.
+    /// The group names and server IDs that must never lead.
     package private(set) var neverLeading: [String] = []
     /// 0 for no leases.
     package private(set) var leaseMilliseconds: UInt16 = 0
@@ -21,7 +21,7 @@ package struct ClusterPolicy: Equatable, Sendable {
     package static let leadersKey = "aviary.leaders"
     package static let neverLeadKey = "aviary.neverLead"
     package static let leaseKey = "aviary.leaseMilliseconds"
-    /// A shorter lease is over before it is renewed; a longer one keeps writes waiting until sessions suffer.
+    /// A shorter lease would expire before it is renewed. A longer one could delay writes enough to endanger sessions.
     private static let leaseRange: ClosedRange<UInt16> = 50...1_000
 
     package init() {}
@@ -30,7 +30,7 @@ package struct ClusterPolicy: Equatable, Sendable {
         key.hasPrefix(groupPrefix) || [leadersKey, neverLeadKey, leaseKey].contains(key)
     }
 
-    /// Takes a line whose key it `knows`. An empty value takes back what was said.
+    /// Applies a setting whose key satisfies `knows`. An empty value clears the setting.
     package mutating func set(_ key: String, to value: String) throws(ServerEntryFlaw) {
         let words = value.split { $0 == ":" || $0 == "," || $0.isWhitespace }.map(String.init)
         switch key {
@@ -40,16 +40,22 @@ package struct ClusterPolicy: Equatable, Sendable {
             guard let number = UInt16(words.isEmpty ? "0" : value), number == 0 || Self.leaseRange.contains(number)
             else {
                 throw ServerEntryFlaw(
-                    "\(key) is from \(Self.leaseRange.lowerBound) to \(Self.leaseRange.upperBound), or 0 for no leases")
+                    """
+                    \(key) must be from \(Self.leaseRange.lowerBound) to \(Self.leaseRange.upperBound), or 0 \
+                    for no leases
+                    """)
             }
             leaseMilliseconds = number
         default:
             let name = String(key.dropFirst(Self.groupPrefix.count))
             guard name.first?.isLetter == true, name.isMadeOfLettersDigits(and: "-_") else {
-                throw ServerEntryFlaw("the name of a group begins with a letter, and has letters, digits, - and _")
+                throw ServerEntryFlaw(
+                    "a group name must start with a letter, and contain only letters, digits, - and _")
             }
             let replicas = words.compactMap { ServerID($0) }
-            guard replicas.count == words.count else { throw ServerEntryFlaw("\(key) takes servers' numbers: 1:2:3") }
+            guard replicas.count == words.count else {
+                throw ServerEntryFlaw("\(key) must list server IDs, such as 1:2:3")
+            }
             groups[name] = replicas.isEmpty ? nil : replicas
         }
     }
@@ -61,28 +67,31 @@ package struct ClusterPolicy: Equatable, Sendable {
         return pairs.filter { !$1.isEmpty }.map { "\($0)=\($1.joined(separator: ":"))" }
     }
 
-    /// Those who never lead.
+    /// The servers that must never lead.
     package var shunned: [ServerID] { neverLeading.flatMap(replicas) }
 
     /// Every ID that the policy mentions.
     var serverIDs: [ServerID] { (groups.keys.sorted() + leaders + neverLeading).flatMap(replicas) }
 
-    /// The lower, the better a place for the leader.
+    /// The server's rank as a leader. A lower rank is preferred.
     func rank(of replica: ServerID) -> Int {
         if shunned.contains(replica) { return .max }
         return leaders.firstIndex { replicas($0).contains(replica) } ?? leaders.count
     }
 
-    /// Numbers of servers that are not there are let be: they may come, or have left.
+    /// Validates the policy. IDs of unknown servers are allowed, because those servers may join later or may have left.
     package func check(voters: [ServerID]) throws(ServerEntryFlaw) {
         if let word = (leaders + neverLeading).first(where: { replicas($0).isEmpty }) {
             throw ServerEntryFlaw(
-                "\(word.quoted) is neither a server's number nor a group: define one by \(Self.groupPrefix)NAME=1:2")
+                """
+                \(word.quoted) is neither a server ID nor a group; define a group with \
+                \(Self.groupPrefix)NAME=1:2
+                """)
         }
         let never = voters.filter(shunned.contains)
         guard never.count <= voters.count / 2 else {
             throw ServerEntryFlaw(
-                "\(never.listed) would be a quorum in which nobody may lead: name fewer in \(Self.neverLeadKey)")
+                "\(never.listed) would be a quorum in which no server may lead; list fewer in \(Self.neverLeadKey)")
         }
     }
 

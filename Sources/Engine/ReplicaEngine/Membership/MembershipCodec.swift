@@ -1,7 +1,7 @@
 internal import Consensus
 internal import CoreTypes
 
-/// The membership as the log restates it in every segment, little-endian:
+/// Encodes the membership, which the log repeats in every segment. The encoding is little-endian:
 ///
 /// ```
 /// u8  version (1; 2 with leases)

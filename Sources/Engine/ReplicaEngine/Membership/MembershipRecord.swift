@@ -69,7 +69,8 @@ final class MembershipRecord {
         else { return engine.stop(MembershipSchedule.unreadable(in: "\(engine.directory.path)")) }
         guard row.firstSlot.rawValue == slot.rawValue + UInt64(engine.consensus.configuration.membershipDelaySlotCount)
         else {
-            return engine.stop("slot \(slot.rawValue) changes the membership after another delay than this version has")
+            return engine.stop(
+                "slot \(slot.rawValue) changes the membership with a delay that this version does not support")
         }
         engine.step { $0.membershipChanged(newest, chosenIn: slot, into: &$1) }
         followRemovals(newest, after: previous, firstWithheldSlot: nil, engine)
@@ -84,9 +85,9 @@ final class MembershipRecord {
             let found = try engine.shared.withLock { tree throws(StorageFault) in try tree.servers() }
             listed = try found.map { try ServerList($0.text, version: $0.version) }
         } catch let flaw as ServerEntryFlaw {
-            return engine.stop("this version cannot read the cluster's list of servers: \(flaw.text)")
+            return engine.stop("this version cannot read the cluster's server list: \(flaw.text)")
         } catch {
-            return engine.storeFailed("the list of servers could not be read: \(error)")
+            return engine.storeFailed("reading the server list from the store failed: \(error)")
         }
         let own = engine.options.replica
         isLeftOut = listed.map { $0[own] == nil } ?? !engine.isMember(own)
@@ -110,15 +111,15 @@ final class MembershipRecord {
         for member in newest.members where member.isVoter && !previous.members.contains(member) {
             let replica = member.identity.replica
             guard previous.voters.contains(replica) else {
-                engine.notices.append("\(name(replica)) has a vote \(start)")
+                engine.notices.append("voter added \(fields(replica))")
                 continue
             }
             engine.counters.readmissions += 1
             engine.notices.append(
-                "\(name(replica)) is readmitted as incarnation \(member.identity.incarnation.value): it votes \(start)")
+                "voter readmitted \(fields(replica)) incarnation=\(member.identity.incarnation.value)")
         }
         for replica in previous.voters where !newest.voters.contains(replica) {
-            engine.notices.append("\(name(replica)) has no vote \(start)")
+            engine.notices.append("voter removed \(fields(replica))")
         }
     }
 
@@ -127,7 +128,8 @@ final class MembershipRecord {
     /// Appends the newest membership to the log. If the log is full, a later call does.
     func record(_ engine: ReplicaEngine) { try? append(engine) }
 
-    /// The same, at the latest before the first value of a slot that the membership governs.
+    /// Appends the newest membership to the log. It must be called before appending any value of a slot that the
+    /// membership governs.
     ///
     /// The offline tools treat all values in a sole voter's log as chosen. So a membership that makes this replica the sole
     /// voter is recorded only once the log holds the chosen values of all earlier slots.

@@ -2,10 +2,10 @@ package import Consensus
 internal import CoreTypes
 package import ZnodeTree
 
-/// Which memberships may still matter after what a tree holds, as consensus wants to know them: by rising first slot,
-/// the first one in force at the next slot (`RecoveredState.memberships`).
+/// Derives from a tree the memberships that consensus still needs (`RecoveredState.memberships`). They are in ascending
+/// order of first slot, starting with the one that is active at the next slot.
 package enum MembershipSchedule {
-    /// - Parameter founding: the membership that the cluster began with.
+    /// - Parameter founding: the cluster's initial membership.
     /// - Returns: nil if the tree holds memberships that this version cannot read.
     package static func memberships(of tree: borrowing ZnodeTree, founding: Membership) -> [ScheduledMembership]? {
         guard let row = tree.membership else {
@@ -18,18 +18,18 @@ package enum MembershipSchedule {
         return [ScheduledMembership(firstSlot: row.previousFirstSlot, membership: previous), scheduled]
     }
 
-    /// What is said when that is nil.
+    /// The error message for a tree whose memberships cannot be read.
     static func unreadable(in path: String) -> String {
-        "\(path): the store names the cluster's members in a form that this version does not know: use the version that "
-            + "wrote it"
+        "\(path): the store holds the cluster's membership in an unknown format; use the version that wrote it"
     }
 }
 
 extension DirectoryIdentity {
-    /// The lowest number of a life of this directory.
+    /// The lowest run number of this directory.
     ///
-    /// One that took the place of another must not name its attachments as that one did, whose commands it may meet while
-    /// it catches up: it begins at a number of its own in the upper half, and the founders' lives begin at 1.
+    /// A directory that replaces a lost one may apply its predecessor's commands while it catches up, so it must not
+    /// reuse the predecessor's attachment IDs. It therefore starts at a pseudo-random number in the upper half of the
+    /// range. The initial members start at 1.
     var firstLifeNumber: UInt64 {
         let own = ReplicaIdentity(replica: replica, incarnation: incarnation)
         if firstMembership.members.contains(where: { $0.identity == own }) { return 0 }
@@ -37,13 +37,13 @@ extension DirectoryIdentity {
         return half + (incarnation.value.high ^ incarnation.value.low) % half
     }
 
-    /// Whether nobody else votes in a membership.
+    /// Whether this replica is the sole voter of a membership.
     func isOnlyVoter(of membership: Membership) -> Bool {
         let own = ReplicaIdentity(replica: replica, incarnation: incarnation)
         return membership.quorumCount == 1 && membership.voterIndex(of: own) != nil
     }
 
-    /// The membership before any change: that of the foundation, or this replica alone.
+    /// The initial membership: the one in the bootstrap record, or only this replica if it is standalone.
     package var firstMembership: Membership {
         if let foundingMembers { return foundingMembers }
         let own = Member(identity: ReplicaIdentity(replica: replica, incarnation: incarnation), isVoter: true)

@@ -5,16 +5,18 @@ internal import PeerWire
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// The list of servers: whoever is asked works out the next one, and the tree takes it if the former one still stands. The leader
-/// then brings the membership there (`Admission`). The article *0012* has the argument.
+/// Reconfiguration. The replica that receives a request computes the new server list, and the tree accepts it if the
+/// list that it was based on is still current. The leader then changes the membership to match (`Admission`). The
+/// article *0012* has the safety argument.
 extension ReplicaEngine {
-    /// The cluster's own list; nil as long as it was never changed.
+    /// The cluster's own server list; nil until the first reconfiguration.
     package var listedServers: ServerList? { membership.listed }
 
-    /// Its version; 0 without one.
+    /// The version of the cluster's own server list; 0 if there is none.
     package var listedVersion: UInt64 { membership.listed?.version ?? 0 }
 
-    /// The list that counts: the cluster's own, or the members as the configuration has them. Nil alone.
+    /// The effective server list: the cluster's own, or else the configured servers that are members. Nil for a
+    /// standalone server.
     package var servers: ServerList? {
         if let listedServers { return listedServers }
         guard let configured = options.cluster?.servers else { return nil }
@@ -24,7 +26,7 @@ extension ReplicaEngine {
 
     var policy: ClusterPolicy { (listedServers ?? options.cluster?.servers)?.policy ?? ClusterPolicy() }
 
-    /// Whether a replica is a member still, or votes on a slot that is open yet.
+    /// Whether a replica belongs to any membership that governs a slot that is not applied yet.
     package func isMember(_ replica: ReplicaID) -> Bool {
         consensus.memberships.contains { $0.membership.index(of: replica) != nil }
     }
@@ -51,18 +53,20 @@ extension ReplicaEngine {
     /// The voters of the newest membership.
     package var voters: [ReplicaID] { newestMembership.voters }
 
-    /// Whether this replica is not to belong to the cluster any more, or not yet. It learns what is chosen, and serves nobody.
+    /// Whether this replica was removed from the cluster or has not been added yet. It then learns chosen values, but
+    /// serves no clients.
     package var isLeftOut: Bool { membership.isLeftOut }
 
-    // MARK: Changing it
+    // MARK: Reconfiguration
 
-    /// Judges a change, in the order in which ZooKeeper does. Who may make it, the tree decides.
+    /// Validates a change, with the checks in the same order as ZooKeeper's. The tree checks the permission when it
+    /// applies the change.
     package func plan(_ change: ServerChange) throws(ServerChangeRefusal) -> ServerChangePlan {
         let present = try changeableServers()
         if let version = change.fromVersion, version != present.version {
             throw ServerChangeRefusal(
                 .badVersion,
-                "the list of servers is of version \(String(present.version, radix: 16)) by now: look again")
+                "the server list has changed to version \(String(present.version, radix: 16)); read it again")
         }
         let next: ServerList
         do throws(ServerEntryFlaw) {
@@ -74,14 +78,14 @@ extension ReplicaEngine {
             throw ServerChangeRefusal(
                 .badArguments,
                 next.voters.isEmpty
-                    ? "nobody would vote" : "one server would vote alone: that takes standaloneEnabled=false")
+                    ? "no voter would remain" : "only one voter would remain, which needs standaloneEnabled=false")
         }
         try checkServerIDs(from: present, to: next)
         try requireUpgradedServers(from: present, to: next)
         let far = next.servers.first { !$0.member.isOnLoopback && !$0.member.onlyDials }
         if options.cluster?.isOnLoopbackOnly == true, let far {
             throw ServerChangeRefusal(
-                .badArguments, "\(far.name) is reached over a network: give the servers a secret first")
+                .badArguments, "\(far.name) is not on a loopback address; give the servers a secret first")
         }
         let healthy = next.servers.map(\.member.replica).filter { replica in
             // A removed server can only catch up after it is added.
@@ -121,7 +125,8 @@ extension ReplicaEngine {
     private func changeableServers() throws(ServerChangeRefusal) -> ServerList {
         guard let present = servers else {
             throw ServerChangeRefusal(
-                .unimplemented, "this server stands alone: start it once with its own server.1 line and --initialize")
+                .unimplemented, "this server is standalone; restart it once with its own server.1 line and --initialize"
+            )
         }
         guard !isRemoved || isMember(options.replica) else {
             throw ServerChangeRefusal(
@@ -136,7 +141,7 @@ extension ReplicaEngine {
                 "all members must once have run this version together: start \(listed(missing)) with it, on an empty directory if need be"
             )
         }
-        // The first list is made of one server's configuration: a slip there must not change who votes.
+        // The first list is built from one server's configuration, so a mistake there must not change the voters.
         guard
             present.version > 0 || voters.allSatisfy(present.voters.contains) && present.servers.count == members.count
         else {
@@ -148,8 +153,8 @@ extension ReplicaEngine {
         return present
     }
 
-    /// Sends a change to the leader without a session. It may be lost, and be sent again: it takes effect once, since it names the
-    /// list that it was made of.
+    /// Sends a change to the leader without a session. The change may be lost, so the caller may resend it. It takes
+    /// effect at most once, because it carries the version of the list that it was based on.
     package func submit(_ plan: ServerChangePlan) {
         guard refusal(ofByteCount: plan.command.text.count) == .accepted else { return }
         let (body, batch) = (ByteBuilder(), proposals.makeBatch())

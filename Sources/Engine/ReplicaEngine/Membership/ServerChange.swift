@@ -2,19 +2,19 @@ internal import CoreTypes
 package import ZnodeTree
 package import ZooKeeperWire
 
-/// What somebody wants of the list of servers, by `reconfig`, `aviaryctl` or the library.
+/// A requested change to the server list, from `reconfig`, `aviaryctl` or the library.
 package struct ServerChange: Sendable {
-    /// Lines of a `ServerList`.
+    /// The servers to add or update and the policy settings to apply, as lines of a `ServerList`.
     package var joining: [String] = []
-    /// Numbers.
+    /// The IDs of the servers to remove.
     package var leaving: [String] = []
-    /// Whoever is not among `joining` leaves.
+    /// Whether to remove every server that is not in `joining`.
     package var replacesAll = false
-    /// Of the list that is to be changed; nil for any.
+    /// The version that the current list must have; nil for any version.
     package var fromVersion: UInt64?
-    /// It is made though those who are to vote are no healthy quorum.
+    /// Whether to make the change even if the new voters have no healthy quorum.
     package var risksOutage = false
-    /// What ZooKeeper asks of its clients.
+    /// Whether each entry must have an election port and a client port, as ZooKeeper's `reconfig` requires.
     package var needsAllPorts = false
     package var voterCountMin = 1
 
@@ -24,7 +24,7 @@ package struct ServerChange: Sendable {
     }
 }
 
-/// Why the list is not changed: what a client is told, and what a person.
+/// The reason why a change is rejected: an error code for the client, and a message for the operator.
 package struct ServerChangeRefusal: Error {
     package var code: ErrorCode
     package var reason: String
@@ -35,23 +35,23 @@ package struct ServerChangeRefusal: Error {
     }
 }
 
-/// A change that was judged, and can be submitted.
+/// A validated change that is ready to be submitted.
 package struct ServerChangePlan: Sendable {
     package let present: ServerList
     package let next: ServerList
     package let command: SetServersBody
-    /// Those of `next` that keep up with the leader.
+    /// The servers in `next` that are up to date with the leader.
     let healthy: [ReplicaID]
 
-    /// What will happen, a sentence each.
+    /// A description of the change's effects, one sentence per step.
     package var steps: [String] {
         var steps = next.servers.flatMap(steps)
         for entry in present.servers where next[entry.member.replica] == nil {
             steps.append("server \(entry.member.id) leaves, and sends its clients to the others")
         }
         let (before, after) = (present.policy.lines, next.policy.lines)
-        steps += before.filter { !after.contains($0) }.map { "\($0) ends" }
-        steps += after.filter { !before.contains($0) }.map { "\($0) begins" }
+        steps += before.filter { !after.contains($0) }.map { "\($0) is removed" }
+        steps += after.filter { !before.contains($0) }.map { "\($0) is set" }
         let (voters, quorumCount) = (next.voters, next.voters.count / 2 + 1)
         if present.voters.count == 1, voters.count > 1, voters.contains(present.voters[0]) {
             steps.append(
@@ -59,13 +59,13 @@ package struct ServerChangePlan: Sendable {
             )
         }
         let spare = voters.count(where: healthy.contains) - quorumCount
-        let outlook = spare < 0 ? "too few of them are healthy" : "\(spare) of those that are healthy now may fail"
+        let outlook = spare < 0 ? "too few of them are healthy" : "\(spare) of the healthy voters may fail"
         return steps + ["the voters will be \(next.voterIDs.listed): a write needs \(quorumCount), and \(outlook)"]
     }
 
     private func steps(for entry: ServerEntry) -> [String] {
         let (member, name) = (entry.member, "server \(entry.member.id)")
-        let when = healthy.contains(member.replica) ? "" : " when it is there and has caught up"
+        let when = healthy.contains(member.replica) ? "" : " once it is running and has caught up"
         guard var former = present[member.replica] else {
             return ["\(name) joins" + (member.isObserver ? " as an observer" : ", and gets a vote\(when)")]
         }
@@ -74,7 +74,7 @@ package struct ServerChangePlan: Sendable {
             steps.append(member.isObserver ? "\(name) becomes an observer" : "\(name) gets a vote\(when)")
         }
         former.member.isObserver = member.isObserver
-        if former.text != entry.text { steps.append("\(name) moves; restart it there: \(entry.text)") }
+        if former.text != entry.text { steps.append("\(name) changes its address; restart it with: \(entry.text)") }
         return steps
     }
 }

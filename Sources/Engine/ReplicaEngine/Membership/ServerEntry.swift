@@ -2,7 +2,7 @@ package import CoreTypes
 
 /// One `server.N=…` line of a configuration file, or one `--server N=…` option.
 ///
-/// ZooKeeper's forms are all read, and a shorter one for the one port that this server needs:
+/// All of ZooKeeper's forms are accepted. The election port is optional, because Aviary uses only one peer port:
 ///
 /// ```
 /// host:peerPort[:electionPort][:participant|observer][;[[address:]clientPort][;[address:]secureClientPort]]
@@ -11,25 +11,25 @@ package import CoreTypes
 /// An IPv6 address is written in brackets. Further peer addresses may follow the first, separated by `|`; only the first is used.
 /// As in ZooKeeper, trailing separators are ignored and an empty host means `localhost`.
 package struct ServerEntry: Equatable, Sendable {
-    /// The file, or the option's name.
+    /// The file that holds the entry, or the name of the option.
     package var file: String
-    /// From 1; 0 for an option.
+    /// The line number, starting at 1; 0 for an option.
     package var line: Int
     package var member: ConfiguredServer
-    /// ZooKeeper's second port, which is not needed here.
+    /// ZooKeeper's election port, which Aviary does not use.
     package var electionPort: Int?
-    /// Where clients are served, if the entry says it.
+    /// The address for clients, if the entry has one.
     package var clientAddress: String?
     package var clientPort: Int?
-    /// Where clients are served over TLS, if the entry says it.
+    /// The address for TLS clients, if the entry has one.
     package var secureClientAddress: String?
     package var secureClientPort: Int?
     /// The hosts of the peer addresses after the first.
     package var unusedHosts: [String] = []
 
-    /// Reads what stands before and behind the `=`.
+    /// Parses the server ID before the `=` and the addresses after it.
     ///
-    /// - Throws: what is wrong and what would be right, without the place.
+    /// - Throws: the problem and the expected form, without the file and line.
     package init(number: String, value: String, file: String, line: Int) throws(ServerEntryFlaw) {
         guard let id = ServerID(number) else {
             throw ServerEntryFlaw("a server ID is a number from 0 to \(Int.max), not \(number)")
@@ -39,7 +39,7 @@ package struct ServerEntry: Equatable, Sendable {
         guard let first = addresses.first, sections.count <= 3 else { throw ServerEntryFlaw(Self.form) }
         let roles = Set(addresses.compactMap(\.role))
         guard roles.count <= 1 else {
-            throw ServerEntryFlaw("the addresses of one server have different roles: give them the same")
+            throw ServerEntryFlaw("the addresses of one server have different roles; give them all the same role")
         }
         member = ConfiguredServer(
             id: id, host: first.host, peerPort: first.port,
@@ -53,7 +53,7 @@ package struct ServerEntry: Equatable, Sendable {
         self.line = line
     }
 
-    /// One that a program names, and that serves no clients.
+    /// Creates an entry without client ports, for a member that is configured in code.
     package init(_ member: ConfiguredServer) {
         self.member = member
         (file, line) = ("", 1)
@@ -62,8 +62,8 @@ package struct ServerEntry: Equatable, Sendable {
     /// `server.N`, or `--server N`, for messages.
     package var name: String { line > 0 ? "server.\(member.id)" : "\(file) \(member.id)" }
 
-    /// As a dynamic configuration has it. Where clients are served stands there only if this entry says it: a client that
-    /// follows the configuration would turn away from all servers but those.
+    /// The entry as a line of a dynamic configuration. It includes a client address only if the entry has one: a client
+    /// that follows the configuration would abandon all servers other than those listed with an address.
     package var text: String { text(defaultClientAddress: "0.0.0.0") }
 
     /// - Parameter defaultClientAddress: for a client port without an address; nil writes the port alone.
@@ -84,8 +84,8 @@ package struct ServerEntry: Equatable, Sendable {
     package var hasClientPort: Bool { clientPort != nil || secureClientPort != nil }
 
     private static let form =
-        "a server is host:peerPort:electionPort, then :observer for one without a vote, then ;clientPort, then "
-        + ";secureClientPort; an IPv6 address is written in brackets"
+        "expected host:peerPort:electionPort, optionally followed by :observer, ;clientPort and ;secureClientPort; "
+        + "write an IPv6 address in brackets"
 
     private typealias PeerAddress = (host: String, port: Int, electionPort: Int?, role: String?)
 
@@ -124,41 +124,41 @@ package struct ServerEntry: Equatable, Sendable {
         return String(start.reversed().drop { $0.isWhitespace }.reversed())
     }
 
-    /// What stands between the colons, but for those in brackets.
+    /// Splits the text at colons, except for those inside brackets.
     private static func parts(_ text: String) -> [String] {
         guard text.hasPrefix("["), let end = text.firstIndex(of: "]") else { return fields(text[...], separator: ":") }
         let address = String(text[text.index(after: text.startIndex)..<end])
         let rest = text[text.index(after: end)...]
         guard !rest.isEmpty else { return [address] }
-        // Whatever stands between the bracket and the first colon belongs nowhere.
+        // Text between the closing bracket and the first colon is invalid.
         guard rest.hasPrefix(":") else { return [] }
         return [address] + fields(rest.dropFirst(), separator: ":")
     }
 
     private static func port(_ text: String, _ name: String) throws(ServerEntryFlaw) -> Int {
         guard let port = Int(text), (1...65_535).contains(port) else {
-            throw ServerEntryFlaw("\"\(text)\" is no \(name): it is a number from 1 to 65535; \(form)")
+            throw ServerEntryFlaw("\"\(text)\" is not a valid \(name) (1 to 65535); \(form)")
         }
         return port
     }
 }
 
-/// What is wrong with a line about the servers, and what would be right.
+/// An error in a server entry or policy setting. The text includes the expected form.
 package struct ServerEntryFlaw: Error, Equatable, Sendable {
     package var text: String
 
     init(_ text: String) { self.text = text }
 }
 
-/// One server of a cluster, as the configuration names it.
+/// One configured server of a cluster.
 package struct ConfiguredServer: Equatable, Sendable {
     /// N of `server.N`.
     package var id: ServerID
-    /// A name or an address, that of IPv6 without brackets.
+    /// A host name or an IP address. An IPv6 address has no brackets.
     package var host: String
-    /// Where it listens for its peers.
+    /// The port on which the server listens for its peers.
     package var peerPort: Int
-    /// It learns and serves clients, and has no vote.
+    /// Whether the server is an observer, which serves clients but does not vote.
     package var isObserver: Bool
 
     package var replica: ReplicaID { id.replica }
@@ -174,7 +174,7 @@ package struct ConfiguredServer: Equatable, Sendable {
         self.isObserver = isObserver
     }
 
-    /// Whether the host is this machine whatever machine it is, told from the text alone: nothing is looked up.
+    /// Whether the host is a loopback address. This is decided from the text alone, without a DNS lookup.
     package var isOnLoopback: Bool {
         let name = host.lowercased()
         if name == "localhost" || name == "::1" { return true }
@@ -182,7 +182,7 @@ package struct ConfiguredServer: Equatable, Sendable {
         return parts.count == 4 && parts[0] == "127" && parts.allSatisfy { UInt8($0) != nil }
     }
 
-    /// Whether the host stands for every address of a machine: to listen on, not to connect to.
+    /// Whether the host is a wildcard address, which can be listened on but not connected to.
     package var isWildcard: Bool { ConfiguredServer.isWildcard(host) }
 
     /// Whether it is an observer that the others never dial, because it has no address. It connects to them.

@@ -1,28 +1,28 @@
 internal import Consensus
 package import CoreTypes
 
-/// The servers that a cluster is to have, as `/zookeeper/config` has them. Who votes on a slot is said by the membership, which the
-/// leader brings there step by step.
+/// The servers that a cluster should have, as stored in `/zookeeper/config`. The membership, not this list, determines
+/// who votes on a slot. The leader changes the membership step by step to match the list.
 package struct ServerList: Equatable, Sendable {
-    /// By rising number, none twice.
+    /// In ascending order of ID, without duplicates.
     package private(set) var servers: [ServerEntry] = []
     package private(set) var policy = ClusterPolicy()
-    /// The zxid of the last change; 0 for what a configuration says.
+    /// The zxid of the last change; 0 for a list that comes from the configuration.
     package private(set) var version: UInt64 = 0
 
-    /// What a configuration says.
+    /// Creates a list from the configuration.
     package init(_ servers: [ServerEntry], policy: ClusterPolicy = ClusterPolicy()) {
         for server in servers { put(server) }
         self.policy = policy
     }
 
-    /// Reads what the tree holds.
+    /// Parses the list as the tree stores it.
     init(_ text: [UInt8], version: UInt64) throws(ServerEntryFlaw) {
         self.version = version
         for line in String(decoding: text, as: UTF8.self).split(separator: "\n") { try take(String(line)) }
     }
 
-    /// Without the version.
+    /// The server and policy lines, without the version line.
     package var lines: [String] { servers.map(\.text) + policy.lines }
     package var text: [UInt8] { Array(lines.joined(separator: "\n").utf8) }
 
@@ -34,20 +34,21 @@ package struct ServerList: Equatable, Sendable {
 
     var hasTLSPortOrWildcard: Bool { servers.contains { $0.secureClientPort != nil || $0.member.isWildcard } }
 
-    /// Nil if they can be no cluster.
+    /// Nil if the servers are not a valid membership.
     package var members: ConfiguredMembers? {
         ConfiguredMembers(voters: voters, observers: servers.filter(\.member.isObserver).map(\.member.replica))
     }
 
     package subscript(replica: ReplicaID) -> ServerEntry? { servers.first { $0.member.replica == replica } }
 
-    /// What the list becomes, all or nothing. Who joins under a number that is there takes its place.
+    /// Returns the list with the whole change applied, or throws. A joining server replaces an existing one with the
+    /// same ID.
     package func changed(by change: ServerChange) throws(ServerEntryFlaw) -> ServerList {
         var changed = self
         if change.replacesAll { changed.servers = [] }
         for number in change.leaving {
             guard let number = Int(number) else {
-                throw ServerEntryFlaw("\(number.quoted) is no server's number: name who leaves by numbers")
+                throw ServerEntryFlaw("\(number.quoted) is not a server ID; specify the servers to remove by ID")
             }
             changed.servers.removeAll { $0.member.id.rawValue == number }
         }
@@ -56,19 +57,19 @@ package struct ServerList: Equatable, Sendable {
         return changed
     }
 
-    /// `server.N=…`, or `N=…` as people type it; or a line of the policy.
+    /// Parses `server.N=…`, its short form `N=…`, or a policy setting.
     private mutating func take(_ line: String, needsAllPorts: Bool = false) throws(ServerEntryFlaw) {
         let parts = line.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-        // What passes here is written into a file, logs and terminals.
+        // Restrict the characters, because accepted lines are written to files, logs and terminals.
         guard parts.count == 2, line.utf8.count <= 1_024, line.isMadeOfLettersDigits(and: "=.:;,-_[]%| ") else {
-            throw ServerEntryFlaw("\(line.quoted) is not N=host:port, then :observer or not, then ;clientPort")
+            throw ServerEntryFlaw("\(line.quoted) is not a server entry; expected N=host:port[:observer][;clientPort]")
         }
         if parts[0] == "version" { return }
         if ClusterPolicy.knows(parts[0]) { return try policy.set(parts[0], to: parts[1]) }
         let number = parts[0].hasPrefix("server.") ? String(parts[0].dropFirst("server.".count)) : parts[0]
         let entry = try ServerEntry(number: number, value: parts[1], file: "", line: 1)
         guard !needsAllPorts || entry.hasClientPort && entry.electionPort != nil else {
-            throw ServerEntryFlaw("\(entry.name) lacks a port: host:port:port;clientPort, as ZooKeeper asks for")
+            throw ServerEntryFlaw("\(entry.name) lacks a port; as in ZooKeeper, the form is host:port:port;clientPort")
         }
         put(entry)
     }
@@ -83,25 +84,28 @@ package struct ServerList: Equatable, Sendable {
     private func check() throws(ServerEntryFlaw) {
         guard servers.count <= Membership.memberCountMax, text.count <= Limits.serverListByteCountMax else {
             throw ServerEntryFlaw(
-                "a list has at most \(Membership.memberCountMax) servers and \(Limits.serverListByteCountMax) bytes")
+                """
+                a server list is limited to \(Membership.memberCountMax) servers and \
+                \(Limits.serverListByteCountMax) bytes
+                """)
         }
         if let reason = ids.collision { throw ServerEntryFlaw(reason) }
         for (index, entry) in servers.enumerated() {
             let member = entry.member
             guard !member.isWildcard || member.onlyDials, member.host.isMadeOfLettersDigits(and: ".:-_%") else {
                 throw ServerEntryFlaw(
-                    "\(entry.name): \(member.host.quoted) is no address to connect to: add it, in the same change, with "
-                        + "the one that it is reached by")
+                    "\(entry.name): \(member.host.quoted) is not an address that peers can connect to; add the server "
+                        + "with a reachable address in the same change")
             }
             let other = servers[..<index].first {
                 $0.member.host == member.host && $0.member.peerPort == member.peerPort
             }
             if let other, !member.onlyDials {
-                throw ServerEntryFlaw("\(entry.name) has host and peer port of \(other.name)")
+                throw ServerEntryFlaw("\(entry.name) has the same host and peer port as \(other.name)")
             }
         }
         try policy.check(voters: voterIDs)
-        // Every replica must read what one has written.
+        // The list must survive a round trip, because every replica parses the stored text.
         guard try ServerList(text, version: 0).lines == lines else {
             throw ServerEntryFlaw("an address in the list is malformed: write a host name or an IP address")
         }
@@ -109,7 +113,7 @@ package struct ServerList: Equatable, Sendable {
 }
 
 extension [ReplicaID] {
-    /// For messages.
+    /// The IDs as a comma-separated list, for messages.
     package var listed: String { map { "\($0.rawValue)" }.joined(separator: ", ") }
 }
 
@@ -118,6 +122,6 @@ extension String {
         allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || others.contains($0)) }
     }
 
-    /// Users' text in a message.
+    /// The string quoted, escaped and truncated, for including user input in a message.
     var quoted: String { String(unicodeScalars.prefix(100)).debugDescription }
 }

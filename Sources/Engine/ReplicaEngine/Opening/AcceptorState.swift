@@ -3,7 +3,7 @@ internal import CoreTypes
 internal import DurableLog
 internal import ZnodeTree
 
-/// What consensus is told at a start: the log's findings, in its words.
+/// Translates the result of log recovery into the state that consensus starts from.
 struct AcceptorState {
     private let recovered: RecoveredLog
     private let memberships: [ScheduledMembership]
@@ -76,8 +76,8 @@ struct AcceptorState {
         return batch.descriptor
     }
 
-    /// Slots of which the log has nothing because it begins above them: their segments were recycled, which the store does
-    /// not show any more, or were taken away.
+    /// The unchosen slots before the start of the log for which it has no record. Their segments were either deleted,
+    /// or recycled for a checkpoint that the store no longer holds.
     private func gone(before end: Slot, after chosen: Slot) -> [SlotRange] {
         var ranges: [SlotRange] = []
         var next = chosen.next
@@ -89,8 +89,8 @@ struct AcceptorState {
         return ranges
     }
 
-    /// What is known of the lost records of chosen slots. One up to the log's base may have come with a snapshot, and what
-    /// stood in the log may be older and something else.
+    /// Describes the lost records of chosen slots. A slot up to the log's base has no ballot bound: it may have come
+    /// from a snapshot, and its log record may hold an older, different value.
     private func damagedSlots(through last: Slot) throws(EngineError) -> [DamagedSlot] {
         var slots: [DamagedSlot] = []
         for entry in recovered.accepted where entry.slot > appliedSlot && entry.slot <= last {
@@ -109,11 +109,11 @@ struct AcceptorState {
         return slots
     }
 
-    /// Slots that are chosen and not whole here, or not there at all.
+    /// The chosen slots whose records are corrupt or missing.
     private func damaged(through last: Slot) -> [SlotRange] {
         var ranges: [SlotRange] = []
         var next = appliedSlot.next
-        // What is whole may have been superseded by a record that is lost.
+        // An intact record may have been superseded by one that is lost.
         if recovered.mayMissRecords { return next <= last ? [SlotRange(first: next, last: last)] : [] }
         func miss(_ first: Slot, _ end: Slot) {
             if first <= end { ranges.append(SlotRange(first: first, last: end)) }

@@ -6,16 +6,16 @@ internal import SnapshotFile
 internal import SystemPackage
 internal import ZnodeTree
 
-/// Opens a directory: lock, store, log, replay, lead.
+/// Opens a data directory and builds an engine from it.
 ///
-/// Order, and why:
-/// 1. a look whether a directory without an identity is free to begin in, and then the locks, so that nobody else writes;
-/// 2. the store, which says from which slot on the log is needed;
-/// 3. the log, which syncs what it reads before anything is done about it, and cuts only what was never acknowledged;
-/// 4. the identity: on a first start it becomes durable after log and store are there and before anything is
-///    acknowledged, so that a directory without one holds nothing that was promised;
-/// 5. the replay of what was accepted after the checkpoint (alone, all of that is chosen);
-/// 6. a promise of a higher ballot than in any earlier life, durable before the first proposal.
+/// The steps, in order:
+/// 1. Check that a directory without an identity holds no data, then take the locks, so that no other process writes.
+/// 2. Open the store, which determines the first slot needed from the log.
+/// 3. Open the log. Recovery syncs the records that it reads before they are used, and may truncate a torn tail.
+/// 4. On a first start, write the identity. It becomes durable after the log and the store exist, and before anything
+///    is acknowledged, so a directory without one holds no acknowledged data.
+/// 5. Replay the chosen slots after the checkpoint. On a standalone server, every accepted slot is chosen.
+/// 6. On a standalone server, promise a ballot higher than in any earlier run, and sync it before the first proposal.
 struct EngineOpening {
     let path: FilePath
     let options: EngineOptions
@@ -59,7 +59,7 @@ struct EngineOpening {
                 try DigestMismatch.refuseDisputed(directory)
                 try SyncedPositions.refuseMarked(directory)
             }
-            let notices = damage.map { ["\($0); it was written anew from its copy"] } ?? []
+            let notices = damage.map { ["\($0); rewrote the identity file from its copy"] } ?? []
             return try openOrRebuild(directory, known, notices: notices)
         } catch {
             directory.release()
@@ -71,17 +71,17 @@ struct EngineOpening {
         if let founding = options.cluster?.founding { return try directory.readIdentity(of: founding) }
         let identity = try directory.readIdentity()
         if try directory.readState() == nil { try directory.discardUnusedLog() }
-        // Alone, everything accepted would pass for chosen.
+        // A standalone server would treat every accepted value as chosen, which is unsafe for a member's log.
         guard let founding = identity?.founding else { return identity }
         let members = founding.membership.members.map { founding.serverIDs[$0.identity.replica] }.listed
         throw EngineError(
             .directoryNotUsable,
-            "\(path): this is the directory of a replica of a cluster, of the members \(members): open it with the "
-                + "configuration that names them, or those of today, even if it is the only one left")
+            "\(path): the directory belongs to a cluster with the initial members \(members); open it with a "
+                + "configuration that lists them or the current members, even if it is the only server left")
     }
 
-    /// Who began alone was given company, which a founding record does not tell of. Where there may be a list of servers, that is
-    /// judged when the tree is open.
+    /// Rejects a configuration that omits voters that a former sole voter has gained, which the bootstrap record does
+    /// not show. If the tree may hold a server list, the check is made after the tree is open instead.
     private func refuseOtherVoters(_ directory: DataDirectory, _ known: DirectoryIdentity) throws(EngineError) {
         guard known.commandVersion < CommandVersion.third, let configured = options.cluster?.voters,
             !configured.isEmpty, known.foundingMembers?.voters.count == 1,
@@ -98,11 +98,12 @@ struct EngineOpening {
         guard version > options.commandVersionMax else { return }
         throw EngineError(
             .newerVersion,
-            "\(path): the directory holds commands of version \(version), and this program executes them up to version "
-                + "\(options.commandVersionMax): start the newer program that wrote them")
+            "\(path): the directory holds commands of version \(version), but this binary supports them only "
+                + "up to version \(options.commandVersionMax); use the newer version that wrote them")
     }
 
-    /// A store that is damaged or missing is made anew, once, from what else on this disk proves what it held.
+    /// Opens the engine. If the store is corrupt or missing, makes one attempt to rebuild it from the local snapshots
+    /// and log.
     private func openOrRebuild(
         _ directory: DataDirectory, _ known: DirectoryIdentity?, notices: [String]
     ) throws(EngineError) -> ReplicaEngine {
@@ -152,7 +153,7 @@ struct EngineOpening {
             if endsInstallation, recovered.baseSlot > tree.appliedSlot {
                 let slot = recovered.baseSlot.rawValue
                 throw EngineError(
-                    .damagedStore, "the store is older than the snapshot of slot \(slot) that was to replace it")
+                    .damagedStore, "the store is older than the snapshot at slot \(slot) that should have replaced it")
             }
             if endsInstallation, log.firstRetainedSlot > tree.appliedSlot.next,
                 newestSnapshot(directory, through: recovered.reachedSlot) > tree.appliedSlot
@@ -161,13 +162,13 @@ struct EngineOpening {
             }
             try refuse(commandVersion: tree.commandVersion)
             var identity = try settleIdentity(directory, known, recovered, log, base)
-            // One that was made of a snapshot is told by the store alone.
+            // In a restored directory, only the store records the command version so far.
             if tree.commandVersion > identity.commandVersion {
                 identity.commandVersion = tree.commandVersion
                 try directory.write(identity)
             }
             if let base { recovered.beginAfter(base) }
-            // Who votes alone again has slots of a time when others did, too.
+            // A member's log may hold unchosen values, even if the member is now the sole voter.
             let isShared = options.cluster != nil && !(known ?? identity).beganAlone
             try replay(recovered, log, into: &tree, storeByteCount: store.byteCount, isShared: isShared, &report)
             store.forgetReads()
@@ -176,10 +177,11 @@ struct EngineOpening {
             return try makeEngine(directory, identity, store, tree, log, recovered, report, life)
         } catch {
             log.close()
-            // The next start finds the log already cut: what this one cut must be said now.
+            // Report the truncation now, because the next start will find no trace of it.
             guard recovered.report.cut?.mayHaveBeenAcknowledged == true else { throw error }
             throw EngineError(
-                error.kind, "\(error); the log's last group was torn and cut, and its writes may have been acknowledged"
+                error.kind,
+                "\(error); the log's last group was torn and truncated, and its writes may have been acknowledged"
             )
         }
     }
@@ -190,8 +192,8 @@ struct EngineOpening {
         _ directory: DataDirectory, _ known: DirectoryIdentity?, after checkpoint: Slot, mayBegin: Bool
     ) throws(EngineError) -> (DurableLog, RecoveredLog) {
         var logOptions = options.log
-        // A store with a checkpoint, or an identity, was made after its log: then the log must be there, unless the store
-        // was made of a snapshot.
+        // The identity and any checkpoint are written after the log is created. So if either exists, the log must exist
+        // too, unless the store was restored from a snapshot.
         logOptions.mayCreate = known == nil && (checkpoint == .none || mayBegin)
         let founding = options.cluster?.founding
         let expected =
@@ -214,12 +216,12 @@ struct EngineOpening {
             if case .missing = error, let known {
                 let rest =
                     known.hasVotedAlone
-                    ? "make a directory of a snapshot: aviaryctl restore SNAPSHOT DIRECTORY"
-                    : "begin with an empty data directory, which the other replicas fill"
+                    ? "restore a snapshot: aviaryctl restore SNAPSHOT DIRECTORY"
+                    : "start with an empty data directory to copy the data from the other servers"
                 throw EngineError(
                     .damaged,
-                    "\(path): there is no log in \(directory.logPath): \(directory.remedyWithoutLog(known)); if it is "
-                        + "lost, \(rest)")
+                    "\(path): there is no transaction log in \(directory.logPath); "
+                        + "\(directory.remedyWithoutLog(known)); if it is lost, \(rest)")
             }
             throw EngineError(log: error)
         }
@@ -227,7 +229,8 @@ struct EngineOpening {
 
     // MARK: Identity
 
-    /// The identity of the directory; on a first start it is written, after a membership is durable in the log.
+    /// Returns the directory's identity. On a first start, syncs the membership to the log, and then writes the
+    /// identity file.
     private func settleIdentity(
         _ directory: DataDirectory, _ known: DirectoryIdentity?, _ recovered: RecoveredLog, _ log: DurableLog,
         _ base: RestoredBase?
@@ -247,7 +250,7 @@ struct EngineOpening {
         identity.serverID = options.serverID
         identity.initialServerIDs = options.cluster?.founding.serverIDs ?? ServerIDTable()
         if let known {
-            // It served alone, and gets company.
+            // A standalone server is growing into a cluster.
             identity.commandVersion = known.commandVersion
             identity.isStillOnlyVoter = true
         }
@@ -258,7 +261,7 @@ struct EngineOpening {
             if let base { sequence = try log.append(base: LogBase(slot: base.slot, description: [])) }
             try waitUntilDurable(sequence, log)
         } catch {
-            throw EngineError(.diskFull, "\(directory.logPath): the log cannot be begun: \(error)")
+            throw EngineError(.diskFull, "\(directory.logPath): cannot initialize the transaction log: \(error)")
         }
         if let failure = log.failure { throw EngineError(.directoryNotUsable, "\(directory.logPath): \(failure)") }
         try directory.write(identity)
@@ -284,8 +287,8 @@ struct EngineOpening {
 
     // MARK: Replay
 
-    /// Applies what was accepted after the checkpoint, in slot order. Alone, what is accepted is chosen; of a log that several
-    /// replicas share, that which it knows to be.
+    /// Applies the slots after the checkpoint, in order. A standalone server applies every accepted slot. A cluster
+    /// member applies only the slots that its log records as chosen.
     private func replay(
         _ recovered: RecoveredLog, _ log: DurableLog, into tree: inout ZnodeTree, storeByteCount: Int, isShared: Bool,
         _ report: inout ReplayReport
@@ -297,9 +300,9 @@ struct EngineOpening {
         guard recovered.reachedSlot >= tree.appliedSlot else {
             throw EngineError(
                 .damaged,
-                "\(path): the store stands at slot \(tree.appliedSlot.rawValue), the log ends at "
-                    + "\(recovered.reachedSlot.rawValue): the log's newest segments are missing or damaged; put them back"
-            )
+                "\(path): the store is at slot \(tree.appliedSlot.rawValue), but the log ends at slot "
+                    + "\(recovered.reachedSlot.rawValue): the log's newest segments are missing or corrupt; "
+                    + "restore them")
         }
         let commandCountMax = min(
             options.commandsPerCheckpointMax, CheckpointSchedule.commandCountDue(storeByteCount: storeByteCount))
@@ -308,17 +311,17 @@ struct EngineOpening {
             bytes.removeAll()
             output.removeAll()
             guard entry.slot == tree.appliedSlot.next, try read(entry, log, into: bytes) else {
-                // The others have it.
+                // A cluster member fetches the slot from its peers.
                 if isShared { break }
                 throw EngineError(
                     .damagedStore,
-                    "\(path): the log has no whole proposal for slot \(tree.appliedSlot.next.rawValue), which the store "
-                        + "needs next: run aviaryctl verify on the directory")
+                    "\(path): the log has no intact record for slot \(tree.appliedSlot.next.rawValue), which the store "
+                        + "needs next; run aviaryctl verify on the directory")
             }
             try apply(entry.slot, bytes, &tree, output)
             report.activeCommandCount += max(output.results.count, 1)
-            // Before the end there may have been a checkpoint under way and almost another on top: together they would
-            // take the memory of two.
+            // The previous run may have ended with a checkpoint in progress and almost a full delta on top. Split the
+            // replay, because one checkpoint of both would need twice the memory.
             if tree.frozenDelta == nil, report.activeCommandCount >= commandCountMax {
                 _ = tree.freeze()
                 report.activeCommandCount = 0
@@ -328,10 +331,10 @@ struct EngineOpening {
         report.replayNanoseconds = MonotonicClock.nanoseconds - start
     }
 
-    /// Reads what recovery found.
+    /// Reads a record that recovery found.
     ///
-    /// - Returns: false if it is not there, whole: no bytes at all would pass for a no-op. The disk may have changed its
-    ///   mind since recovery read the record.
+    /// - Returns: false if the record is missing or corrupt, which can happen even after recovery has read it. The
+    ///   caller must check, because empty bytes would be applied as a no-op.
     private func read(
         _ entry: AcceptedEntry, _ log: DurableLog, into bytes: ByteBuilder
     ) throws(EngineError) -> Bool {
@@ -352,7 +355,7 @@ struct EngineOpening {
         do throws(StorageFault) {
             try tree.apply(slot: slot, proposal: bytes.bytes, into: output)
         } catch {
-            throw EngineError(.damagedStore, "the store could not be read while the log was replayed: \(error)")
+            throw EngineError(.damagedStore, "reading the store failed during log replay: \(error)")
         }
         observer?.applied(slot, proposal: bytes.bytes, lastZxid: tree.lastZxid, output: output)
     }
@@ -408,16 +411,16 @@ struct EngineOpening {
         return configuration
     }
 
-    /// As ZooKeeper makes them, the replica in the top byte and then the time, so that they rise from life to life; and
-    /// above any that was given out before.
+    /// The first session ID of this run. As in ZooKeeper, the top byte is the server ID and the time follows, so IDs
+    /// increase across restarts. The result is also higher than any ID that this replica has issued.
     private func firstSessionNumber(_ tree: borrowing ZnodeTree, _ time: WallClockTime) -> UInt64 {
         let fromTime = (UInt64(bitPattern: time.rawValue) << 24) >> 8
         let number = UInt64(options.replica.rawValue) << 56 | (fromTime & 0x00FF_FFFF_FFFF_FFFF)
         return max(number, tree.highestSessions[options.replica.rawValue].rawValue + 1)
     }
 
-    /// The newest snapshot by name; whether it is whole is found out when it is used. One of a slot that was never
-    /// reached here belongs to something else.
+    /// The slot of the newest snapshot, judged by file name; the snapshot is verified when it is used. Snapshots beyond
+    /// `slot` are ignored, because they cannot belong to this replica's history.
     private func newestSnapshot(_ directory: DataDirectory, through slot: Slot) -> Slot {
         let snapshots = directory.snapshots
         try? snapshots.removeTemporaries()
@@ -426,16 +429,17 @@ struct EngineOpening {
 }
 
 extension ReplicaEngine {
-    /// Begins as one of several: it waits for a leader, or for its time-out.
+    /// Starts as a cluster member, which waits for a leader or for its election timeout.
     fileprivate func follow() {
         membership.readList(self)
         step { $0.start(at: now, into: &$1) }
         if DigestMismatch.outvoted.isRecorded(in: directory) {
-            storeFailed("before this start, the tree was found to differ from that of the other replicas")
+            storeFailed(
+                "digest mismatch: before this start, the tree was found to differ from that of the other replicas")
         }
     }
 
-    /// Takes the lead before anything is served: the promise must be durable first.
+    /// Makes a standalone server the leader. Blocks until its promise is durable, which must precede serving.
     fileprivate func lead() throws(EngineError) {
         step { $0.start(at: now, into: &$1) }
         log.submit()
@@ -457,7 +461,7 @@ extension ReplicaEngine {
 extension DurableLog {
     /// Waits for the next write.
     ///
-    /// - Returns: true if none came, and the disk is full.
+    /// - Returns: true if no write completed and the disk is full.
     fileprivate func isStuckOnFullDisk(_ progress: WakeSignal, _ options: LogOptions) -> Bool {
         let hasWritten = options.runsOwnThreads ? progress.wait(nanoseconds: 5_000_000_000) : stepWriter()
         return !hasWritten && status.isShortOfSpace
@@ -465,10 +469,10 @@ extension DurableLog {
 }
 
 extension EngineError {
-    /// From what the log says.
+    /// Wraps an error from the transaction log.
     package init(log error: LogError) {
         switch error {
-        case .file(let cause): self.init(file: cause, purpose: "the log cannot be opened")
+        case .file(let cause): self.init(file: cause, purpose: "cannot open the transaction log")
         case .newerVersion: self.init(.newerVersion, error.description)
         case .options: self.init(.directoryNotUsable, error.description)
         case .missing, .identityMismatch, .damaged, .missingSegment: self.init(.damaged, error.description)

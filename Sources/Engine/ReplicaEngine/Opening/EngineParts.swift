@@ -3,7 +3,7 @@ package import CoreTypes
 package import DurableLog
 internal import PosixIO
 
-/// What an engine is made of, once everything is open and replayed.
+/// The components of an engine, after everything has been opened and replayed.
 struct EngineParts {
     var options: EngineOptions
     var directory: DataDirectory
@@ -26,19 +26,19 @@ struct EngineParts {
     var replay: ReplayReport
 }
 
-/// What a start found and did, for the status line and for tests.
+/// A report of recovery and replay at startup, for the status line and for tests.
 package struct ReplayReport: Sendable {
-    /// What the log's recovery found.
+    /// The result of the log's recovery.
     package var log = RecoveryReport()
-    /// The slot of the checkpoint that the start began from.
+    /// The slot of the checkpoint from which the replay started.
     package var checkpointSlot = Slot.none
-    /// Slots that were replayed, and how long it took.
+    /// The number of replayed slots.
     package var slotCount = 0
     package var replayNanoseconds: UInt64 = 0
-    /// Commands that were replayed into the active delta, about.
+    /// The approximate number of commands replayed into the active delta.
     package var activeCommandCount = 0
-    /// From the call to the engine's being ready.
+    /// The time from the call of `open` until the engine was ready.
     package var openNanoseconds: UInt64 = 0
-    /// What an operator should know: a store that was rebuilt, bytes that could not be proven.
+    /// Messages for the operator, such as a rebuilt store or data that could not be verified.
     package var notices: [String] = []
 }

@@ -6,17 +6,17 @@ internal import SnapshotFile
 internal import SystemPackage
 internal import ZnodeStore
 
-/// Whether a replica may begin empty in a data directory that has no identity.
+/// Checks whether a replica may start empty in a data directory that has no identity.
 ///
-/// Invariant: it does only where nobody's data lies, in the data directory or in that of its log. What is found is named
-/// and refused, before anything is made or written.
+/// Invariant: a replica starts empty only if neither the data directory nor the log's directory holds any data.
+/// Otherwise the start fails with an error that identifies the data, before anything is created or written.
 ///
-/// So the look comes before the locks. Of what it looks for only a log can come into being in between, by the start of
-/// another replica; and a log is looked at again under its lock, before it is touched (`DataDirectory.discardUnusedLog`).
+/// The check therefore runs before the locks are taken. Only a log can appear in between, if another replica starts. So
+/// the log is checked again under its lock before it is changed (`DataDirectory.discardUnusedLog`).
 struct FirstStart {
     let path: FilePath
     let logPath: FilePath
-    /// The replica's incarnation, if it has drawn one.
+    /// The replica's incarnation, if it already has one.
     let incarnation: Incarnation?
     let fileSystem: any FileSystem
 
@@ -25,14 +25,14 @@ struct FirstStart {
         if let work = try names(in: path).first(where: NewDirectory.isWork) {
             throw EngineError(
                 .directoryNotUsable,
-                "\(path) is being restored, or a restore was ended: run aviaryctl restore again, or remove "
-                    + "\(path.appending(work)) to begin empty")
+                "\(path) is being restored, or a restore was interrupted; run aviaryctl restore again, or remove "
+                    + "\(path.appending(work)) to start empty")
         }
         if try isDataDirectory(logPath) {
             throw EngineError(
                 .damaged,
-                "\(logPath), which is to hold the log, is a data directory, and \(path) is none: are the two exchanged? "
-                    + "Else give each server a directory of its own for its log")
+                "the log directory \(logPath) is a data directory, but \(path) is not; check whether the two are "
+                    + "swapped, or give each server its own log directory")
         }
         var places = [path, DataDirectory.logPath(in: path)]
         if !places.contains(logPath) { places.append(logPath) }
@@ -46,14 +46,14 @@ struct FirstStart {
         do throws(FileError) {
             return try fileSystem.exists(directory.appending("identity"))
         } catch {
-            throw EngineError(file: error, purpose: "the directory cannot be looked at")
+            throw EngineError(file: error, purpose: "cannot read the directory")
         }
     }
 
-    /// A log that somebody relies on belongs to an identity that is elsewhere, or was taken away.
+    /// Rejects a log that is in use. Its identity file is either in another directory or was deleted.
     ///
-    /// Nobody relies on one in which nothing was promised or accepted, but for a replica that waits for other members; the
-    /// article *ReplicaEngine* has the argument.
+    /// A log without promises or accepted values is unused, unless it belongs to another replica that is waiting for
+    /// its peers. The article *ReplicaEngine* has the safety argument.
     func refuseUsedLog(in directory: FilePath) throws(EngineError) {
         if try names(in: directory).isEmpty { return }
         let log: RecoveredLog
@@ -61,7 +61,7 @@ struct FirstStart {
             log = try DurableLog.inspect(
                 fileSystem: fileSystem, directory: directory, policy: .alone, firstSlotNeeded: .none)
         } catch {
-            // Files that are no segments are none of the log's business.
+            // The directory holds no segments. Other files are irrelevant here.
             if case .missing = error { return }
             throw EngineError(log: error)
         }
@@ -71,9 +71,9 @@ struct FirstStart {
         throw EngineError(
             .damaged,
             "\(path): the file \"identity\" is missing, but \(directory) holds the log of a replica of cluster "
-                + "\(log.identity.clusterID.value), up to slot \(log.highestSlot.rawValue): if it is another server's, name "
-                + "another directory; if it belongs here, put the file back (identity.copy is the same, if it is there; else from a backup), or, where other replicas have the "
-                + "data, move the log away")
+                + "\(log.identity.clusterID.value), up to slot \(log.highestSlot.rawValue); if the log is another "
+                + "server's, use another directory; if it belongs here, restore the file from identity.copy or a backup, "
+                + "or, if other servers have the data, move the log away")
     }
 
     private func refuseStore() throws(EngineError) {
@@ -87,7 +87,7 @@ struct FirstStart {
         throw EngineError(
             .damaged,
             "\(path): the file \"identity\" and the log are missing, but \(store) holds znodes up to slot "
-                + "\(slot.rawValue): put them back from a backup, or make a directory of a snapshot: aviaryctl restore "
+                + "\(slot.rawValue); restore them from a backup, or restore a snapshot: aviaryctl restore "
                 + "SNAPSHOT DIRECTORY")
     }
 
@@ -103,20 +103,20 @@ struct FirstStart {
         guard let newest else { return }
         throw EngineError(
             .damaged,
-            "\(path) holds snapshots and no other data: make a directory of the newest with \"aviaryctl restore "
-                + "\(snapshots.path(of: newest)) DIRECTORY\"; to begin without it, move \(snapshots.path) away")
+            "\(path) holds snapshots and no other data; restore the newest with \"aviaryctl restore "
+                + "\(snapshots.path(of: newest)) DIRECTORY\", or move \(snapshots.path) away to start empty")
     }
 
-    /// ZooKeeper keeps its snapshots and its log in a folder of this name.
+    /// Rejects ZooKeeper's snapshots and transaction logs, which it keeps in the folder `version-2`.
     private func refuseZooKeeperData(in directory: FilePath) throws(EngineError) {
         let folder = directory.appending("version-2")
         let found = try names(in: folder).first { $0.hasPrefix("snapshot.") || $0.hasPrefix("log.") }
         guard let found else { return }
         throw EngineError(
             .directoryNotUsable,
-            "\(folder.appending(found)) is data of ZooKeeper, and \(path) has none of its own: make a new directory of it and "
-                + "serve that one: \(importCommand); to begin with an empty tree, name another directory, or move \(folder) "
-                + "away")
+            "\(folder.appending(found)) is ZooKeeper data, and \(path) has no Aviary data; convert it to a new "
+                + "directory and serve that one: \(importCommand); to start with an empty tree, use another directory, "
+                + "or move \(folder) away")
     }
 
     private var importCommand: String {
@@ -125,7 +125,7 @@ struct FirstStart {
         return "aviaryctl import-zookeeper \(Self.word(path.string)) \(Self.word(path.string + "-aviary"))\(log)"
     }
 
-    /// A path as one word of a shell's command line.
+    /// Quotes a path as one shell word.
     private static func word(_ path: String) -> String {
         let isPlain = path.utf8.allSatisfy { byte in
             (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20) || "/._-0123456789".utf8.contains(byte)
@@ -134,13 +134,13 @@ struct FirstStart {
             ? path : "'" + path.split(separator: "'", omittingEmptySubsequences: false).joined(separator: "'\\''") + "'"
     }
 
-    /// Nothing where there is no directory: what is wrong with its name is said when it is to be made.
+    /// Lists a directory. Returns nothing if the path is not a directory, because creating it will report that error.
     private func names(in directory: FilePath) throws(EngineError) -> [String] {
         do throws(FileError) {
             return try fileSystem.list(directory)
         } catch {
             if error.errno == .noSuchFileOrDirectory || error.errno == .notDirectory { return [] }
-            throw EngineError(file: error, purpose: "the directory cannot be looked at")
+            throw EngineError(file: error, purpose: "cannot read the directory")
         }
     }
 }

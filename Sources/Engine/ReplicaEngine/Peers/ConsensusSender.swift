@@ -102,7 +102,10 @@ final class ConsensusSender {
         switch message {
         case .held, .accept:
             engine.stop(
-                "the value accepted in slot \(slot.rawValue) cannot be read any more; start the replica again: a peer has it"
+                """
+                the value accepted in slot \(slot.rawValue) cannot be read from the log; restart this server to \
+                fetch it from a peer
+                """
             )
         default: break
         }

@@ -1,22 +1,25 @@
 internal import CoreTypes
 
-/// Up to when the applied state holds everything that was acknowledged anywhere.
+/// Tracks the latest time up to which the applied state contains every acknowledged write.
 ///
-/// *Why it does.* A leader that a quorum confirmed at some moment had chosen, by then, whatever was acknowledged before;
-/// what it said of chosen slots after that covers it. (A new leader may know less at first, of what its predecessor had
-/// chosen. It tells of no such moment before it knows.) So once those are applied, the state is as new as that moment. That
-/// a leader is heard says nothing: a replica whose disk is full or slow hears it all the time, and applies nothing.
+/// When a quorum confirms a leader, that leader has already chosen every write acknowledged before that moment, so the
+/// chosen slots that it announces afterwards include them. (A new leader may not yet know all slots that its
+/// predecessor chose. It reports no confirmation until it does.) Once the announced slots are applied, the state is as
+/// fresh as the confirmation.
+///
+/// Contact with a leader alone proves nothing: a replica with a full or slow disk receives every heartbeat, but applies
+/// nothing.
 struct Freshness {
-    /// Nil before the state was new for the first time in this life.
+    /// Nil until the state has been up to date once in this run.
     private(set) var tick: Tick?
-    /// When these slots are applied, the state is as new as this.
+    /// Once `slot` is applied, the state is as fresh as `tick`.
     private var mark: (slot: Slot, tick: Tick)?
 
-    /// To be called many times a second.
+    /// Call this many times a second.
     ///
     /// - Parameters:
-    ///   - announced: the last slot that the leader said to be chosen.
-    ///   - confirmed: when a quorum confirmed the leader, before it said so.
+    ///   - announced: the last slot that the leader has announced as chosen.
+    ///   - confirmed: when a quorum confirmed the leader, before that announcement.
     mutating func note(applied: Slot, announced: Slot, confirmed: Tick?) {
         if let mark, applied >= mark.slot {
             tick = max(tick ?? mark.tick, mark.tick)

@@ -2,13 +2,14 @@ internal import Consensus
 internal import CoreTypes
 internal import PeerWire
 
-/// What time it is for the whole cluster: what the leader's clock shows, unless most clocks show something else.
+/// Computes the cluster's time: the leader's clock, unless it is far from the median of all clocks.
 ///
-/// Stamps of proposals never go back. So one leader whose clock is a year ahead, for a moment, would hold replicated time
-/// still for all of that year, and nothing with a time to live would go. Every replica tells its peers once a second what
-/// its clock shows. Of an even number of clocks the lower one in the middle counts: time that is late can be made good.
+/// Proposal timestamps never decrease. So if a leader's clock jumped a year ahead even briefly, replicated time would
+/// stand still for that year, and no TTL znode would expire. To prevent that, every replica sends its clock to its
+/// peers once a second. With an even number of clocks, the lower median is used, because time that lags can still catch
+/// up.
 struct PeerClocks {
-    /// What a clock showed at some tick, from which it goes on.
+    /// A clock's value at a tick, from which later values are extrapolated.
     private struct Reading {
         var time: WallClockTime
         var tick: Tick
@@ -18,30 +19,30 @@ struct PeerClocks {
         }
     }
 
-    /// When the peers are told again what the own clock shows.
+    /// When to send the local clock to the peers again.
     var nextTick = Tick(rawValue: 0)
     private var readings: [ReplicaID: Reading] = [:]
-    /// What most clocks show; nil while no other is known.
+    /// The median of all clocks; nil while no peer's clock is known.
     private var common: Reading?
 
     static let periodMilliseconds: UInt64 = 1_000
-    /// How long a new leader waits for what others have to tell.
+    /// How long a new leader waits for its peers' clocks.
     static let waitMilliseconds: UInt64 = 2 * periodMilliseconds
-    /// Clocks that somebody keeps right differ by much less.
+    /// Synchronized clocks differ by much less than this.
     static let toleranceMilliseconds: Int64 = 10_000
-    /// Who has not told for longer does not count.
+    /// Older readings are ignored.
     private static let readingMillisecondsMax: UInt64 = 60_000
 
     /// No other clock is known.
     var isAlone: Bool { common == nil }
 
-    /// A peer tells what its clock shows.
+    /// Records a peer's clock.
     mutating func heard(_ time: WallClockTime, of replica: ReplicaID, own: WallClockTime, now: Tick) {
         readings[replica] = Reading(time: time, tick: now)
         compare(own: own, now: now)
     }
 
-    /// Finds out again what most clocks show.
+    /// Recomputes the median of the clocks.
     mutating func compare(own: WallClockTime, now: Tick) {
         readings = readings.filter { now < $0.value.tick.adding(milliseconds: Self.readingMillisecondsMax) }
         let times = (readings.values.map { $0.time(at: now) } + [own]).sorted()

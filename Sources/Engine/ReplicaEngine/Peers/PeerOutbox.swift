@@ -1,24 +1,24 @@
 package import CoreTypes
 
-/// What carries an engine's messages to its peers: a network, or other engines of the same process.
+/// The transport for an engine's messages to its peers: a network, or other engines in the same process.
 ///
-/// Messages may be lost, doubled, delayed and reordered; they are never changed. The engine calls it on the driver's
-/// thread, and never from inside a call of the outbox into the engine.
+/// Messages may be lost, duplicated, delayed and reordered, but never altered. The engine calls the outbox on the
+/// driver's thread, and never from within a call that the outbox has made into the engine.
 package protocol PeerOutbox: AnyObject {
-    /// Queues a message, as `PeerWire` writes it, for a peer; dropped if that one is not connected.
+    /// Queues a message encoded by `PeerWire`. The message is dropped if the peer is not connected.
     ///
     /// - Parameter body: copied.
     func send(_ body: RawSpan, to replica: ReplicaID)
 
-    /// Queues a message that nobody waits for at present: it leaves a moment later if another one is likely to take it
-    /// along.
+    /// Queues a message that is not urgent. It may be delayed briefly if it is likely to share a write with another
+    /// message.
     func sendUnhurried(_ body: RawSpan, to replica: ReplicaID)
 
-    /// Queues a message for a peer whose part in what is under way is not waited for: it leaves with the next one that is
-    /// sent otherwise, or a moment later.
+    /// Queues a message for a peer whose response is not needed for a quorum. It is sent with the next other message,
+    /// or after a short delay.
     func sendLater(_ body: RawSpan, to replica: ReplicaID)
 
-    /// The turn is over: what was queued may leave, in one write a peer.
+    /// Sends the queued messages at the end of an event-loop iteration, with one write per peer.
     func flush()
 }
 

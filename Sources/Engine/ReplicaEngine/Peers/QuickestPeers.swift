@@ -1,21 +1,21 @@
 internal import CoreTypes
 
-/// Who had the last slot on disk first: as many peers as a leader needs for a quorum beside itself.
+/// Tracks the peers that synced the last slot first, as many as the leader needs for a quorum besides itself.
 ///
-/// A slot is chosen when they and the leader have it. What all others do for it meanwhile keeps processors and, where
-/// several replicas share one, the disk from those who are waited for; so while commands come one at a time, others who
-/// have no clients may be sent theirs a moment later, several in one message. (Not sending to more than a quorum is
-/// called *thrifty* by Moraru et al., "There Is More Consensus in Egalitarian Parliaments", SOSP 2013, §6; here everybody
-/// is sent everything.)
+/// A slot is chosen once these peers and the leader have it. The other peers' work on that slot competes with them for
+/// CPU time, and for the disk if replicas share one. So while commands arrive one at a time, other peers that have no
+/// clients may receive them slightly later, several per message. (Moraru et al., "There Is More Consensus in
+/// Egalitarian Parliaments", SOSP 2013, §6, call sending only to a quorum *thrifty*. Here every peer still receives
+/// every command.)
 ///
-/// Who is slow or gone drops out with the next slot that others acknowledge first.
+/// A slow or failed peer drops out as soon as others acknowledge a slot first.
 struct QuickestPeers: Equatable {
-    /// Those of the last slot that enough peers acknowledged. Empty: nothing is known, and everybody is waited for.
+    /// The fastest peers for the last slot that enough peers acknowledged. If empty, no peer's messages are delayed.
     private(set) var members: [ReplicaID] = []
     private var slot = Slot.none
     private var arriving: [ReplicaID] = []
 
-    /// A peer has everything up to a slot on disk.
+    /// Records that a peer has synced all slots through `last`.
     ///
     /// - Parameter neededCount: how many peers make a quorum with the leader.
     mutating func acknowledged(_ last: Slot, by replica: ReplicaID, neededCount: Int) {
@@ -29,9 +29,9 @@ struct QuickestPeers: Equatable {
         if arriving.count == neededCount { members = arriving }
     }
 
-    /// Whether enough others are known to be quicker.
+    /// Whether enough other peers are known to be faster than `replica`.
     func areQuicker(than replica: ReplicaID) -> Bool { !members.isEmpty && !members.contains(replica) }
 
-    /// One of them is gone, or there is another leader: everybody is waited for until more is known.
+    /// Resets the tracking after a peer disconnects or the leader changes.
     mutating func forget() { self = QuickestPeers() }
 }

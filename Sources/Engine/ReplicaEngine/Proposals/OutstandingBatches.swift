@@ -1,27 +1,28 @@
 internal import CoreTypes
 internal import DequeModule
 
-/// The batches of this replica's own sessions that were not seen applied, in the order of their submission.
+/// The batches of this replica's own sessions that have not been applied yet, in submission order.
 ///
-/// They are *sent*, to the leader or into its own proposals, and sent again, all of them and in order, when the leader
-/// changed or its connection broke. The tree executes each command once: what arrives twice is a
-/// repetition and skipped; what arrives before something that was lost is a gap and refused, and comes again with it.
+/// A batch is *sent* either to the leader or, on the leader, to its own proposal queue. All batches are resent in order
+/// when the leader changes or the connection to it breaks. The tree still executes each command once. It skips a
+/// duplicate as a repetition. It rejects a command whose predecessor was lost as a gap, and both are then resent.
 ///
-/// Invariant: `sentCount` batches at the front were sent to the present leader since it became that.
+/// Invariant: the first `sentCount` batches have been sent to the current leader during its current leadership.
 struct OutstandingBatches {
     private var batches: Deque<ProposalBatch> = []
     private(set) var sentCount = 0
     private(set) var byteCount = 0
-    /// Of the batches that were sent.
+    /// The bytes of the batches that were sent.
     private var sentByteCount = 0
-    /// The oldest batch when `takeProgress` was asked last.
+    /// The number of the oldest batch at the last call of `takeProgress`.
     private var lookedAtNumber: UInt64?
-    /// The batch that was the oldest when a command behind it was seen in a slot, since it was sent last.
+    /// The number of the oldest batch, if a later command has appeared in a slot since that batch was last sent.
     private var overtakenNumber: UInt64?
-    /// So many commands may still be seen that left before the oldest batch was sent again: they overtake nothing.
+    /// The number of commands sent before the last resend that may still appear. They do not count as overtaking the
+    /// oldest batch.
     private var earlierCommandCount = 0
 
-    /// Less than this holds up no link for long, and costs little if it is sent twice.
+    /// Less data than this is transmitted quickly, and is cheap to send twice.
     private static let transferByteCountMin = 16_384
 
     var isEmpty: Bool { batches.isEmpty }
@@ -32,13 +33,13 @@ struct OutstandingBatches {
     /// The number of the oldest batch.
     var firstNumber: UInt64? { batches.first?.number }
 
-    /// The number of the oldest batch of which something is awaited.
+    /// The number of the oldest batch that still has a command awaiting its result.
     var firstAwaitedNumber: UInt64? { batches.first { !$0.isDone }?.number }
 
-    /// Whether a link that is busy may be so with the oldest batch, or with others that would be sent again along with it.
+    /// Whether a busy link may still be transmitting the oldest batch, or others that would be resent with it.
     ///
-    /// A link can be busy for ever with what comes later: that must not keep a lost batch from being sent again. It keeps
-    /// the order, so a batch that was overtaken is not on it.
+    /// Later traffic can keep a link busy indefinitely, which must not prevent resending a lost batch. A link preserves
+    /// order, so a batch that was overtaken is no longer in transit.
     var mayBeInTransfer: Bool { sentByteCount >= Self.transferByteCountMin && overtakenNumber != firstNumber }
 
     mutating func append(_ batch: ProposalBatch) {
@@ -46,9 +47,10 @@ struct OutstandingBatches {
         byteCount += batch.bytes.count
     }
 
-    /// The next batch to send. What was seen applied is sent no more.
+    /// Returns the next batch to send, skipping batches that are completely applied.
     ///
-    /// - Parameter byteCountMax: with so much sent and not done, the next one waits.
+    /// - Parameter byteCountMax: the limit on bytes that are sent but not yet applied. A batch that would exceed it
+    ///   waits.
     mutating func nextUnsent(byteCountMax: Int = .max) -> ProposalBatch? {
         while sentCount < batches.count {
             let next = batches[sentCount]
@@ -62,7 +64,7 @@ struct OutstandingBatches {
         return nil
     }
 
-    /// Everything must be sent again.
+    /// Marks all batches as unsent.
     mutating func rewind() {
         earlierCommandCount += batches.prefix(sentCount).reduce(0) { $0 + $1.commandCount }
         sentCount = 0
@@ -70,25 +72,26 @@ struct OutstandingBatches {
         overtakenNumber = nil
     }
 
-    /// A command was refused for the want of an earlier one.
+    /// Records that a command was rejected because an earlier one is missing.
     mutating func noteGap() { if let firstAwaitedNumber { noteCommand(behind: firstAwaitedNumber) } }
 
     private mutating func noteCommand(behind number: UInt64) {
         if earlierCommandCount > 0 { earlierCommandCount -= 1 } else { overtakenNumber = number }
     }
 
-    /// Whether the oldest batch is another one than when this was asked last.
+    /// Whether the oldest batch has changed since the last call.
     ///
-    /// Commands are applied in the order in which they are sent: if the oldest stays while later ones are applied, it was
-    /// lost, or part of it was refused for the want of what was. Its client would wait for as long as others are served.
+    /// Only the oldest batch counts as progress. Commands are applied in the order sent, so if later batches are
+    /// applied first, the oldest was lost or partly rejected as a gap. Without a resend, its client would wait for as
+    /// long as other clients keep writing.
     mutating func takeProgress() -> Bool {
         defer { lookedAtNumber = firstNumber }
         return lookedAtNumber != firstNumber
     }
 
-    /// A command was seen applied.
+    /// Records that a command was applied.
     ///
-    /// - Returns: false if it was not awaited: it had been seen before.
+    /// - Returns: false if the command was not outstanding, because it was applied earlier.
     /// - Complexity: O(1) when commands are applied in the order in which they were submitted.
     mutating func complete(_ attachment: AttachmentID, _ sequence: UInt64) -> Bool {
         var awaitedNumber: UInt64?
@@ -102,7 +105,8 @@ struct OutstandingBatches {
         return false
     }
 
-    /// Whether a command is awaited that was submitted behind a batch, and nothing of its attachment up to that batch.
+    /// Whether the given command is outstanding in a batch after `number`, and its attachment has no outstanding
+    /// command in that batch or an earlier one.
     func isNext(_ attachment: AttachmentID, _ sequence: UInt64, behind number: UInt64) -> Bool {
         var isFound = false
         for batch in batches {
@@ -115,15 +119,13 @@ struct OutstandingBatches {
         return isFound
     }
 
-    /// Nobody waits for an attachment's commands any more.
-    ///
-    /// They were accepted, and stay to be executed; only a command that would attach is dropped: it would take the
-    /// session from whoever holds it then.
+    /// Drops an attachment's open or attach command after its connection has closed, because that command could take
+    /// the session from its next holder. The attachment's other commands were accepted, and are still executed.
     mutating func forgetAttaching(_ attachment: AttachmentID) {
         for batch in batches { _ = batch.complete(attachment, 0) }
     }
 
-    /// Takes out the batches at the front of which nothing is awaited.
+    /// Removes and returns the oldest batch if none of its commands is outstanding.
     mutating func popDone() -> ProposalBatch? {
         guard let first = batches.first, first.isDone else { return nil }
         batches.removeFirst()

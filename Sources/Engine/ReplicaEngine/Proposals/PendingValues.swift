@@ -3,14 +3,14 @@ internal import CoreTypes
 internal import DequeModule
 internal import DurableLog
 
-/// The last value that was accepted in a slot, from its acceptance to its apply.
+/// The last value accepted in a slot, held until the slot is applied.
 struct PendingValue {
     /// The ballot of the last accept record.
     var ballot: Ballot
     var value: ValueDescriptor
-    /// Its bytes; nil for a no-op, and for what is read from the log again when it is needed.
+    /// The value's bytes; nil for a no-op, and for a value that will be read back from the log when needed.
     var batch: ProposalBatch?
-    /// Its place in the log; `none` until it is there.
+    /// The value's position in the log; `none` until it is appended.
     var sequence = LogSequence.none
 }
 
@@ -21,19 +21,19 @@ struct PendingValues {
     /// The last applied slot.
     private(set) var base: Slot
     private var entries: Deque<PendingValue?> = []
-    /// Commands in the slots that are held.
+    /// The number of commands in the held values.
     private(set) var commandCount = 0
-    /// Bytes of their values.
+    /// The total bytes of the held values.
     private(set) var byteCount = 0
 
     init(after base: Slot) { self.base = base }
 
     var isEmpty: Bool { entries.isEmpty }
 
-    /// The last slot that something is held for.
+    /// The highest slot that has a value.
     var lastSlot: Slot { Slot(rawValue: base.rawValue + UInt64(entries.count)) }
 
-    /// Slots from the first one not applied through the last one that something is held for.
+    /// The number of slots from the first unapplied slot through `lastSlot`.
     var slotCount: Int { entries.count }
 
     subscript(_ slot: Slot) -> PendingValue? {
@@ -46,13 +46,13 @@ struct PendingValues {
         for case let entry? in entries { if let batch = entry.batch { body(batch) } }
     }
 
-    /// The first of those batches that a condition holds for.
+    /// The first batch in memory that satisfies `condition`.
     func firstBatch(where condition: (ProposalBatch) -> Bool) -> ProposalBatch? {
         for case let entry? in entries { if let batch = entry.batch, condition(batch) { return batch } }
         return nil
     }
 
-    /// Holds a value in place of an older one of its slot.
+    /// Stores a slot's value, replacing any older one.
     mutating func hold(_ value: PendingValue, in slot: Slot) {
         invariant(slot > base, "slot \(slot.rawValue) is applied")
         let index = Int(slot.rawValue - base.rawValue) - 1
@@ -65,13 +65,13 @@ struct PendingValues {
         byteCount -= Int(former?.byteCount ?? 0)
     }
 
-    /// Notes where in the log the value of a slot stands.
+    /// Records the log position of a slot's value.
     mutating func note(_ sequence: LogSequence, of slot: Slot) {
         guard slot > base, slot.rawValue - base.rawValue <= UInt64(entries.count) else { return }
         entries[Int(slot.rawValue - base.rawValue) - 1]?.sequence = sequence
     }
 
-    /// The first slot is applied.
+    /// Removes the first slot after it has been applied.
     mutating func removeFirst() {
         base = base.next
         guard let first = entries.popFirst() else { return }
@@ -79,7 +79,7 @@ struct PendingValues {
         byteCount -= Int(first?.value.byteCount ?? 0)
     }
 
-    /// Everything through a slot came from a snapshot.
+    /// Drops all slots through `slot`, which an installed snapshot covers.
     mutating func skip(through slot: Slot) {
         while base < slot, !entries.isEmpty { removeFirst() }
         base = max(base, slot)

@@ -2,30 +2,31 @@ internal import Consensus
 internal import CoreTypes
 internal import ZnodeTree
 
-/// The commands that will share a slot: bytes of one proposal, from the first command to the apply.
+/// The commands that share a slot, encoded as one proposal. A batch lives from its first command until it is applied.
 ///
-/// The bytes are written once, here; log, peers and apply read the same ones. Reused: the engine keeps a few.
+/// The bytes are encoded once, and the log, the peers and the apply all read this buffer. The engine keeps a few
+/// batches for reuse.
 final class ProposalBatch {
     /// The proposal: header, then commands. Its time is stamped when it is proposed.
     let bytes = ByteBuilder(capacity: 64 * 1024)
     private(set) var commandCount = 0
 
-    /// Rises from batch to batch of this replica; 0 for what came from a peer.
+    /// Increases with each batch of this replica; 0 for a batch from a peer.
     var number: UInt64 = 0
-    /// In a cluster: the commands of this replica's sessions that were not seen applied; see `OutstandingBatches`.
+    /// In a cluster, the commands of this replica's sessions that await their results; see `OutstandingBatches`.
     @safe @exclusivity(unchecked) private var outstanding: [OutstandingCommand] = []
-    /// Of `outstanding`, at its front, those that were seen applied.
+    /// The number of leading entries of `outstanding` that have been applied.
     private var doneCount = 0
-    /// It was handed to the proposer, which may hold it: if it must be proposed again, that is a copy.
+    /// The batch was passed to the proposer, which may still hold it. Proposing it again requires a copy.
     var isTaken = false
-    /// Its bytes are those of a slot: they do not change any more.
+    /// The batch has a slot, so its bytes no longer change.
     private(set) var isSealed = false
 
-    /// Of its commands, those whose znodes were looked up before it is applied; see `lookUp`.
+    /// The number of commands whose znodes were prefetched; see `lookUp`.
     private(set) var lookedUpCount = 0
-    /// Of those, multis and others that nothing is looked up for.
+    /// The number of commands that the prefetch skipped, such as multis.
     private var leftCount = 0
-    /// Where the first command behind those begins.
+    /// The offset of the first command that is not prefetched yet.
     private var lookedUpEnd = ProposalHeader.encodedByteCount
 
     var isEmpty: Bool { commandCount == 0 }
@@ -35,19 +36,19 @@ final class ProposalBatch {
 
     init() { removeAll() }
 
-    /// Takes a command in.
+    /// Encodes and appends a command.
     func append(_ command: CommandHeader, identities: RawSpan, body: RawSpan) {
         CommandWriter.append(command, identities: identities, body: body, to: bytes)
         commandCount += 1
     }
 
-    /// Takes commands in that were encoded elsewhere.
+    /// Appends commands that are already encoded.
     func append(commands: RawSpan, count: Int) {
         bytes.append(commands)
         commandCount += count
     }
 
-    /// Becomes a proposal that was made elsewhere.
+    /// Replaces the contents with a complete proposal from a peer or the log.
     func replace(with proposal: RawSpan, commandCount: Int) {
         bytes.removeAll()
         bytes.append(proposal)
@@ -73,7 +74,7 @@ final class ProposalBatch {
         ).overwrite(bytes)
     }
 
-    /// The version that the header names.
+    /// The command version in the header.
     var commandVersion: UInt16 {
         let bytes = bytes
         return (try? ProposalHeader(bytes.bytes))?.version ?? 1
@@ -82,11 +83,11 @@ final class ProposalBatch {
     /// Nothing is left to look up.
     var isLookedUp: Bool { lookedUpCount == commandCount }
 
-    /// Whether the time that its apply takes says nothing of a replay's: look-ups, which are most of that, were done before.
-    /// A multi takes its time in any case.
+    /// Whether the apply time underestimates the replay time, because the lookups, which dominate it, were prefetched.
+    /// A multi is never prefetched, so a batch with one is still worth timing.
     var hidesReplayTime: Bool { lookedUpCount > 0 && leftCount == 0 }
 
-    /// Looks up what the next few commands will change; they are not taken back afterwards.
+    /// Prefetches the znodes that the next `count` commands will change. Those commands must not be removed afterwards.
     func lookUp(in shared: SharedTree, count: Int) {
         let bytes = bytes
         let wanted = min(count, commandCount - lookedUpCount)
@@ -97,10 +98,10 @@ final class ProposalBatch {
         leftCount += done.leftCount
     }
 
-    /// It got a slot: from here on the bytes do not change.
+    /// Marks the batch as proposed. Its bytes must not change afterwards.
     func seal() { isSealed = true }
 
-    /// What consensus is told of it.
+    /// The description of the value that consensus uses.
     var descriptor: ValueDescriptor {
         let bytes = bytes
         return ValueDescriptor(
@@ -116,22 +117,22 @@ final class ProposalBatch {
 
     // MARK: Outstanding commands
 
-    /// The last command taken in is awaited.
+    /// Records that the last appended command awaits its result.
     func expect(_ attachment: AttachmentID, _ sequence: UInt64) {
         outstanding.append(OutstandingCommand(attachment: attachment, sequence: sequence))
     }
 
-    /// Nothing of it is awaited.
+    /// Whether no command awaits its result.
     var isDone: Bool { doneCount == outstanding.count }
 
-    /// Whether a command of an attachment is awaited whose sequence is one that is asked for.
+    /// Whether the attachment has an outstanding command whose sequence number satisfies `isAskedFor`.
     func awaits(_ attachment: AttachmentID, _ isAskedFor: (UInt64) -> Bool) -> Bool {
         outstanding[doneCount...].contains { !$0.isDone && $0.attachment == attachment && isAskedFor($0.sequence) }
     }
 
-    /// A command was seen applied, or is not awaited any more.
+    /// Marks a command as applied or abandoned.
     ///
-    /// - Returns: false if it is not among those awaited.
+    /// - Returns: false if the command was not outstanding.
     func complete(_ attachment: AttachmentID, _ sequence: UInt64) -> Bool {
         let found = outstanding[doneCount...].firstIndex {
             !$0.isDone && $0.attachment == attachment && $0.sequence == sequence
@@ -142,7 +143,7 @@ final class ProposalBatch {
         return true
     }
 
-    /// Forgets the commands and keeps the memory, unless it grew beyond what is usual.
+    /// Removes all commands, and keeps the buffer for reuse.
     func removeAll() {
         bytes.removeAll()
         commandCount = 0
@@ -158,7 +159,7 @@ final class ProposalBatch {
     }
 }
 
-/// A command of one of this replica's sessions that must be executed once, whoever leads.
+/// A command of one of this replica's sessions that must be executed exactly once, even if the leader changes.
 struct OutstandingCommand {
     var attachment: AttachmentID
     /// 0 for the command that opens or attaches.

@@ -2,35 +2,38 @@ internal import CoreTypes
 internal import DequeModule
 internal import ZnodeTree
 
-/// Commands on their way to a slot: those of this turn, and closed batches that wait for room.
+/// The commands that have no slot yet: those of the current event-loop iteration, and closed batches that wait for
+/// capacity.
 struct ProposalQueue {
-    /// Commands of this turn.
+    /// The commands of the current iteration.
     private(set) var current = ProposalBatch()
-    /// Rises with every batch that is closed.
+    /// Increases with every closed batch.
     private(set) var batchNumber: UInt64 = 0
-    /// Closed batches that wait for room in the window, in the log or in the delta; at the leader alone.
+    /// Leader only: closed batches that wait for capacity in the proposal window, the log or the delta.
     var waiting = WaitingBatches()
-    /// Bytes of this replica's own commands that are not done with: applied in a cluster, proposed where it is alone.
+    /// The bytes of this replica's own commands in flight. They count until they are applied in a cluster, or until
+    /// they are proposed on a standalone server.
     var byteCount = 0
     private(set) var isCongested = false
     private var spares: [ProposalBatch] = []
 
-    /// Bytes of commands that may be under way before gateways are asked to take no more, until it is half as much.
+    /// Above this many bytes in flight, gateways are asked to stop submitting until the amount has halved.
     private static let congestionByteCount = 8 * 1_048_576
 
-    /// A batch that had more is not used again, or a few long commands would keep their memory for ever.
+    /// Larger batches are not reused, or a few large commands would pin their memory forever.
     private static let keptByteCountMax = 2 * 1_048_576
 
-    /// Whether nothing was taken in that has no slot.
+    /// Whether every accepted command has a slot.
     var isEmpty: Bool { current.isEmpty && waiting.isEmpty }
 
-    /// The number of the batch that has, or will have, the command that was taken in last.
+    /// The number that the batch with the most recent command has, or will have when it is closed.
     var lastNumber: UInt64 { current.isEmpty ? batchNumber : batchNumber + 1 }
 
-    /// Batches that wait for a slot, that of this turn included.
+    /// The number of batches that wait for a slot, including the current one.
     var slotCount: Int { waiting.count + (current.isEmpty ? 0 : 1) }
 
-    /// Adds a command to the batch of this turn, unless that is full; an empty one takes any.
+    /// Adds a command to the current batch. Returns false if the batch is full. An empty batch accepts a command of any
+    /// size.
     mutating func hasTaken(_ header: CommandHeader, identities: RawSpan, body: RawSpan, byteCount count: Int) -> Bool {
         let batch = current
         guard batch.hasRoom(commandByteCount: count) else { return false }
@@ -39,7 +42,7 @@ struct ProposalQueue {
         return true
     }
 
-    /// Ends the batch of this turn; nil if there is none.
+    /// Closes and returns the current batch; nil if it is empty.
     mutating func closeCurrent() -> ProposalBatch? {
         guard !current.isEmpty else { return nil }
         let closed = current
@@ -49,24 +52,24 @@ struct ProposalQueue {
         return closed
     }
 
-    /// Forgets what was taken in: its clients were sent away.
+    /// Drops all queued commands, after their clients were disconnected.
     mutating func removeAll() {
         waiting.removeAll()
         current = ProposalBatch()
         byteCount = 0
     }
 
-    /// Judges anew whether too much is under way; true if that has changed.
+    /// Updates `isCongested`, and returns true if it changed.
     mutating func judgeCongestion() -> Bool {
         let before = isCongested
         isCongested = byteCount > (before ? Self.congestionByteCount / 2 - 1 : Self.congestionByteCount)
         return isCongested != before
     }
 
-    /// An empty batch, of those that were used before if there is one.
+    /// Returns an empty batch, reusing a spare one if possible.
     mutating func makeBatch() -> ProposalBatch { spares.popLast() ?? ProposalBatch() }
 
-    /// Keeps a batch that nobody holds for later use.
+    /// Keeps a batch for reuse. The caller must hold the only reference.
     mutating func reuse(_ batch: ProposalBatch) {
         guard spares.count < 16, batch.bytes.count <= Self.keptByteCountMax else { return }
         batch.removeAll()

@@ -3,10 +3,10 @@ internal import CoreTypes
 internal import DequeModule
 internal import DurableLog
 
-/// Records that consensus wants to be durable: on their way into the log, and then to its disk.
+/// The records that consensus has asked to persist, from the request until they are synced.
 ///
-/// Invariant: records enter the log in the order in which consensus gave them. The log is durable in prefixes, so a token
-/// is durable once the last record before it is.
+/// Invariant: records enter the log in the order in which consensus issued them. The log becomes durable in order, so a
+/// token is durable once the last record before it is.
 struct RecordQueue {
     /// A record, and the bytes of its value.
     struct Held {
@@ -14,36 +14,37 @@ struct RecordQueue {
         var batch: ProposalBatch?
     }
 
-    /// Everything up to a token is durable once the log stands at a sequence.
+    /// All records up to `token` are durable once the log is durable through `sequence`.
     private struct Mark {
         var token: PersistToken
         var sequence: LogSequence
     }
 
-    /// Not in the log yet: it had no room for the first of them. Tried again when it gets on.
+    /// The records that are not in the log yet, because it had no space for the first one. They are retried when the
+    /// log makes progress.
     private var refused: Deque<Held> = []
-    /// The token of the last of them.
+    /// The token of the last record in `refused`.
     private var refusedThrough = PersistToken.none
-    /// Both of their numbers grow.
+    /// In ascending order of both token and sequence.
     private var marks: Deque<Mark> = []
-    /// So much waits for the own disk that nothing more is taken in until half of it is written.
+    /// The unsynced backlog has reached its limit, so no more values are accepted until half of it is written.
     private(set) var isDiskBehind = false
 
-    /// Whether everything is in the log.
+    /// Whether all records have been appended to the log.
     var isTaken: Bool { refused.isEmpty }
-    /// Whether everything is durable.
+    /// Whether all appended records are durable.
     var isDurable: Bool { marks.isEmpty }
-    /// The record that the log is to take next.
+    /// The next record to append to the log.
     var next: Held? { refused.first }
 
     mutating func append(_ held: Held) { refused.append(held) }
 
-    /// What was appended since the last call is durable with this token.
+    /// Sets the token that covers the records queued since the last call.
     mutating func append(_ token: PersistToken) { refusedThrough = token }
 
-    /// The log took the next record.
+    /// Records that the log has appended the next record.
     ///
-    /// - Returns: whether it was the last one.
+    /// - Returns: whether the queue is now empty.
     mutating func taken(at sequence: LogSequence) -> Bool {
         refused.removeFirst()
         guard refused.isEmpty else { return false }
@@ -51,7 +52,8 @@ struct RecordQueue {
         return true
     }
 
-    /// The highest token that is durable, since the last call, now that the log is up to a sequence.
+    /// Returns the highest token that has become durable since the last call, given that the log is durable through
+    /// `sequence`.
     mutating func takeDurable(through sequence: LogSequence) -> PersistToken? {
         var token: PersistToken?
         while let mark = marks.first, mark.sequence <= sequence {
@@ -64,14 +66,14 @@ struct RecordQueue {
     /// Whether a record that is not in the log holds a batch.
     func holds(_ batch: ProposalBatch) -> Bool { refused.contains { $0.batch === batch } }
 
-    /// Whether a value of a slot up to this one is not in the log.
+    /// Whether a value of `slot` or an earlier slot is still waiting to be appended to the log.
     func lacksValue(through slot: Slot) -> Bool {
         refused.contains { held in
             if case .accept(let accept) = held.record { accept.slot <= slot } else { false }
         }
     }
 
-    /// Judges anew whether the disk is behind.
+    /// Updates `isDiskBehind` from the size of the unsynced backlog.
     mutating func note(waitingByteCount: Int, max: Int) {
         if waitingByteCount >= max { isDiskBehind = true }
         if waitingByteCount <= max / 2 { isDiskBehind = false }

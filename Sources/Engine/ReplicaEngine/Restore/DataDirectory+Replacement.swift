@@ -2,21 +2,23 @@ internal import CoreTypes
 package import PosixIO
 package import SystemPackage
 
-/// A new directory takes the place of one that is beyond repair.
+/// Replaces the contents of a data directory that cannot be repaired.
 extension DataDirectory {
-    /// The contents of a data directory that names no place for its log.
+    /// The entries of a data directory, other than its identity and its log.
     private static let parts = ["life", "store", "snapshots"]
 
-    /// Puts the directory that was made in `made`, below this one, in the place of what is here; all of that is kept in
-    /// `aside`, and the log's segments in a folder of the same name beside them. Durable on return.
+    /// Replaces this directory's contents with those of its subdirectory `made`. The old contents are moved to the
+    /// subdirectory `aside`, and the old log segments to a subdirectory of the same name in the log's directory.
+    /// Durable on return.
     ///
-    /// Crash safety: `identity` says first that the directory is not finished, and last what it is then. So a start takes the
-    /// old directory, none, or the new one; and each move is done unless it was already, so that the same call goes on.
+    /// Crash safety: `identity` first marks the directory as incomplete, and gets its final contents last. So a server
+    /// starts from the old directory, from the new one, or not at all. Moves that are already done are skipped, so
+    /// repeating the call completes the replacement.
     package func replaceContents(with made: FilePath, keepingIn aside: String) throws(EngineError) {
         let kept = path.appending(aside)
         guard case .restored(let identity, let base?)? = try DataDirectory.state(in: made, fileSystem) else {
             throw EngineError(
-                .directoryNotUsable, "\(made): it is not finished, and does not take the place of \(path)")
+                .directoryNotUsable, "cannot replace \(path): the new directory \(made) is incomplete")
         }
         do throws(FileError) {
             try fileSystem.createDirectories(kept)
@@ -26,7 +28,7 @@ extension DataDirectory {
                 try unsafe fileSystem.replaceFile(kept.appending("identity"), with: former.span.bytes)
             }
         } catch {
-            throw EngineError(file: error, purpose: "the old directory cannot be set aside")
+            throw EngineError(file: error, purpose: "cannot move the old directory aside")
         }
         try write(.restored(identity, nil))
         do throws(FileError) {
@@ -42,24 +44,27 @@ extension DataDirectory {
             }
             try fileSystem.syncDirectory(path)
         } catch {
-            throw EngineError(file: error, purpose: "the new directory cannot take its place; run the same again")
+            throw EngineError(
+                file: error, purpose: "cannot move the new directory into place (run the same command again)")
         }
         try write(.restored(identity, base))
         do throws(FileError) {
             for name in try fileSystem.list(made) { try fileSystem.remove(made.appending(name)) }
             try fileSystem.remove(made)
         } catch {
-            throw EngineError(file: error, purpose: "the new directory cannot take its place; run the same again")
+            throw EngineError(
+                file: error, purpose: "cannot move the new directory into place (run the same command again)")
         }
     }
 
-    /// Moves something that is there to where nothing is yet.
+    /// Renames `source` to `target`, unless `source` is missing or `target` already exists.
     private func move(_ source: FilePath, to target: FilePath) throws(FileError) {
         let isDone = try fileSystem.exists(target)
         if !isDone, try fileSystem.exists(source) { try fileSystem.rename(source, to: target) }
     }
 
-    /// What the identity in a directory says that nobody else uses, or its copy; nil if there is none, or both are damaged.
+    /// Reads the identity file, or its copy, of a directory that is not in use. Returns nil if there is none or both
+    /// are corrupt.
     package static func state(in path: FilePath, _ fileSystem: any FileSystem) throws(EngineError) -> DirectoryState? {
         do throws(EngineError) {
             return try state(from: path.appending("identity"), fileSystem)

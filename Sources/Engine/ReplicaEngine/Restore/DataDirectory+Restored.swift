@@ -5,21 +5,21 @@ internal import PosixIO
 internal import SnapshotFile
 internal import ZnodeTree
 
-/// The first start of a directory that was made of a snapshot; the article *Restore* has the order of the steps.
+/// The first start of a restored directory. The article *Restore* gives the order of the steps.
 extension DataDirectory {
-    /// Whether a replica that stands alone may begin in the directory.
+    /// Checks that a standalone server may start from this restored directory.
     func checkRestored(_ identity: ReplicaIdentity, _ base: RestoredBase?) throws(EngineError) {
         guard base != nil else { throw unfinished }
         guard identity.replica == .none else {
             throw EngineError(
                 .directoryNotUsable,
-                "\(path): the directory was prepared for replica \(identity.replica.rawValue) of a cluster that is not "
-                    + "founded yet: start it with the configuration that names the cluster's members")
+                "\(path): the directory was prepared for server \(identity.replica.rawValue) of a cluster that is not "
+                    + "bootstrapped yet; start the server with the configuration that lists the cluster's members")
         }
     }
 
-    /// Gives the directory its number in the cluster; durable on return. The incarnation was drawn together with the base,
-    /// and neither ever changes: who knows the one knows the other.
+    /// Records the directory's server ID. Durable on return. The incarnation is kept: it was generated together with
+    /// the base, and so identifies that base.
     func prepareRestored(
         _ replica: ReplicaID, _ identity: ReplicaIdentity, _ base: RestoredBase?
     ) throws(EngineError) -> DirectoryState {
@@ -33,37 +33,34 @@ extension DataDirectory {
     private var unfinished: EngineError {
         EngineError(
             .directoryNotUsable,
-            "\(path): the directory was to be made of a snapshot, and that was not finished: run aviaryctl restore again, "
-                + "or aviaryctl repair if it was that"
-        )
+            "\(path): incomplete restore; run aviaryctl restore again, or aviaryctl repair if a repair was interrupted")
     }
 
-    /// The base that a first start begins with; nil unless the directory was made of a snapshot. What an earlier first
-    /// start left of a log, in which nothing was promised, is gone on return.
+    /// Returns the base for the first start of a restored directory; nil for any other directory. Deletes the unused
+    /// log that an interrupted first start may have left.
     ///
-    /// - Throws: also if the store is not what was made.
+    /// - Throws: also if the store does not match the base.
     func restoredBase(in tree: inout ZnodeTree) throws(EngineError) -> RestoredBase? {
         guard case .restored(_, let base?) = try readState() else { return nil }
         guard RestoredBase(of: &tree) == base else {
             throw EngineError(
                 .damaged,
-                "\(path): the store is not the one that was made of the snapshot: empty the directory and run aviaryctl "
-                    + "restore again")
+                "\(path): the store has changed since the restore; empty the directory and run aviaryctl restore again")
         }
         do throws(EngineError) {
             try discardUnusedLog()
         } catch {
             throw EngineError(
                 error.kind,
-                "\(path) was made of a snapshot and needs a new log, and \(logPath) holds an older one: move that away, "
-                    + "or name another directory for the log")
+                "\(path) was restored and needs a new transaction log, but \(logPath) holds an older one; move that "
+                    + "away, or use another log directory")
         }
         return base
     }
 }
 
 extension RecoveredLog {
-    /// The record of a base became durable behind what was recovered.
+    /// Accounts for a base record that was synced after recovery.
     mutating func beginAfter(_ base: RestoredBase) {
         self.base = LogBase(slot: base.slot, description: [])
         baseSlot = base.slot

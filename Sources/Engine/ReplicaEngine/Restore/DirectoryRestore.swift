@@ -6,27 +6,27 @@ internal import SystemPackage
 internal import ZnodeStore
 package import ZnodeTree
 
-/// Makes a data directory of one snapshot file, for a replica that stands alone or for one of a new cluster.
+/// Creates a data directory from one snapshot file, for a standalone server or a member of a new cluster.
 package struct DirectoryRestore {
-    /// What is under way, for whoever waits.
+    /// The progress of a restore.
     package struct Progress: Sendable {
         package enum Step: String, Sendable {
             case verifying = "verifying the snapshot"
-            case loading = "making the store"
-            case endingSessions = "ending the old sessions"
+            case loading = "building the store"
+            case endingSessions = "expiring the old sessions"
         }
 
         package var step: Step
-        /// Of `total`, in a unit of the step's own.
+        /// The completed part of `total`. The unit depends on the step.
         package var done: UInt64
         package var total: UInt64
     }
 
-    /// What the snapshot holds.
+    /// A description of the snapshot.
     package struct Source: Equatable, Sendable {
         package var slot: Slot
         package var zxid: Zxid
-        /// When it was taken.
+        /// When the snapshot was taken.
         package var time: WallClockTime
         package var cluster: ClusterID
         package var byteCount: UInt64
@@ -34,8 +34,8 @@ package struct DirectoryRestore {
         fileprivate var checksum: UInt64
     }
 
-    /// Zxids that are left out, unless told otherwise: what the old cluster can have given out after the snapshot. At a
-    /// million commands a second that takes nine years.
+    /// The default and minimum number of zxids to skip, which covers those that the old cluster may have assigned after
+    /// the snapshot. At a million commands per second, using this many takes nine years.
     package static let skippedZxidCountMin: UInt64 = 1 << 48
 
     private let snapshot: FilePath
@@ -45,8 +45,8 @@ package struct DirectoryRestore {
     private let onProgress: (Progress) -> Void
 
     /// - Parameters:
-    ///   - path: a directory that is empty, or is not there yet.
-    ///   - logDirectory: where the log is to lie, if not in the data directory; it must be empty, too.
+    ///  - path: an empty or missing directory.
+    ///   - logDirectory: a separate directory for the log, which must be empty too.
     ///   - skippedZxidCount: at least `skippedZxidCountMin`.
     ///   - onProgress: called many times a second.
     package init(
@@ -61,7 +61,7 @@ package struct DirectoryRestore {
 
     // MARK: Steps
 
-    /// Looks whether the directory is free, and reads the snapshot to its last byte. Changes nothing.
+    /// Checks that the directory is empty, and verifies the whole snapshot. Changes nothing.
     package func check() throws(EngineError) -> Source {
         try directory.refuseContents()
         return try Self.verify(snapshot.string) { done, total in
@@ -69,9 +69,9 @@ package struct DirectoryRestore {
         }
     }
 
-    /// Reads a snapshot to its last byte.
+    /// Verifies a whole snapshot.
     ///
-    /// - Parameter onProgress: called many times a second with the bytes read and their number.
+    /// - Parameter onProgress: called many times a second with the bytes read and the file's size.
     package static func verify(
         _ path: String, onProgress: @escaping (_ done: UInt64, _ total: UInt64) -> Void
     ) throws(EngineError) -> Source {
@@ -80,7 +80,7 @@ package struct DirectoryRestore {
             let reader = try SnapshotReader(snapshot, fileSystem: RealFileSystem())
             guard reader.header.stateMachineVersion <= UInt32(ProposalHeader.stateMachineVersion) else {
                 throw SnapshotError(
-                    .newerVersion(reader.header.stateMachineVersion), snapshot, field: "version of the commands")
+                    .newerVersion(reader.header.stateMachineVersion), snapshot, field: "command version")
             }
             var done: UInt64 = 0
             try reader.verify { byteCount in
@@ -97,7 +97,7 @@ package struct DirectoryRestore {
         }
     }
 
-    /// Makes the directory of what `check` found. Durable on return.
+    /// Creates the directory from the snapshot that `check` verified. Durable on return.
     package func run(_ source: Source) throws(EngineError) -> RestoredBase {
         try directory.make { store throws(EngineError) in
             try load(source, into: store)
@@ -110,7 +110,8 @@ package struct DirectoryRestore {
             let reader = try SnapshotReader(snapshot, fileSystem: fileSystem)
             guard reader.checksum == source.checksum else {
                 throw EngineError(
-                    .directoryNotUsable, "\(snapshot) is being changed: restore a copy that stays as it is")
+                    .directoryNotUsable,
+                    "\(snapshot) changed during the restore; restore from a copy that is not being written")
             }
             var done: UInt64 = 0
             try ZnodeStore.restore(in: storePath, from: reader) { byteCount in
@@ -147,7 +148,7 @@ package struct DirectoryRestore {
 }
 
 extension EngineError {
-    /// From what a snapshot file says.
+    /// Wraps an error from reading a snapshot.
     package init(snapshot error: SnapshotError) {
         let kind: Kind =
             switch error.kind {
@@ -159,13 +160,13 @@ extension EngineError {
     }
 }
 
-/// The state that a directory begins with that was made of a snapshot: equal at all replicas that were made of the same
-/// file in the same way, and different at others.
+/// Identifies the initial state of a restored directory. It is equal on all replicas that were restored from the same
+/// file with the same options, and differs otherwise.
 package struct RestoredBase: Hashable, Sendable {
     package var slot: Slot
-    /// The zxid that counts as the last one given out.
+    /// The zxid that counts as the last one assigned.
     package var zxid: Zxid
-    /// Of all rows.
+    /// The digest of all rows.
     package var digest: UInt64
 
     package init(slot: Slot, zxid: Zxid, digest: UInt64) {
@@ -174,18 +175,18 @@ package struct RestoredBase: Hashable, Sendable {
         self.digest = digest
     }
 
-    /// What a tree holds now.
+    /// Describes a tree's current state.
     package init(of tree: inout ZnodeTree) {
         let digest = tree.digest()
         self.init(slot: tree.appliedSlot, zxid: tree.lastZxid, digest: digest.znodes &+ digest.sessions)
     }
 
-    /// As it stands in the file `identity`, and as an operator compares it: slot, zxid and digest.
+    /// The slot, zxid and digest, as written to the file `identity` and shown to operators.
     package var text: String {
         "\(slot.rawValue) \(String(zxid.rawValue, radix: 16)) \(String(digest, radix: 16))"
     }
 
-    /// Reads what `text` gives, and nothing else.
+    /// Parses the output of `text`; nil for anything else.
     init?(_ text: String) {
         let words = text.split(separator: " ", omittingEmptySubsequences: false)
         guard words.count == 3, let slot = UInt64(words[0]), let zxid = UInt64(words[1], radix: 16),

@@ -2,31 +2,31 @@ internal import CoreTypes
 internal import ZnodeStore
 internal import ZnodeTree
 
-/// Turns the state of a snapshot into one that another cluster can begin with.
+/// Converts the state of a snapshot into the initial state of a new cluster.
 ///
-/// It ends every session, with commands as a leader's, so that the state machine's own rules say what becomes of
-/// ephemerals and their parents. Everything that the result depends on is in the snapshot: equal files give equal states.
+/// It expires every session with the same commands that a leader would use, so the state machine's normal rules apply
+/// to ephemerals and their parents. The result depends only on the snapshot, so equal files give equal states.
 struct NewLife: ~Copyable {
     let store: ZnodeStore
     var tree: ZnodeTree
 
-    /// Sessions that one proposal ends.
+    /// The number of sessions expired per proposal.
     private static let sessionCountPerSlot = 1_024
 
-    /// Does it. Durable on return.
+    /// Skips `count` zxids, drops the server list and expires all sessions. Durable on return.
     ///
-    /// - Parameter onProgress: called with the sessions that were ended, and with all of them.
+    /// - Parameter onProgress: called with the number of expired sessions and the total number.
     mutating func begin(
         skippingZxids count: UInt64, onProgress: (_ done: Int, _ total: Int) -> Void
     ) throws -> RestoredBase {
         guard tree.beginAnew(skippingZxids: count) else {
             throw EngineError(
-                .directoryNotUsable, "there are not so many zxids behind \(tree.lastZxid.rawValue): skip fewer")
+                .directoryNotUsable, "too few zxids remain after \(tree.lastZxid.rawValue); skip fewer")
         }
         try tree.forgetServers()
         let sessions = tree.openSessions
         var next = 0
-        // At least one slot, so that no base is slot 0, which stands for none.
+        // Apply at least one slot, because a base at slot 0 would mean that there is no base.
         repeat {
             let end = min(next + Self.sessionCountPerSlot, sessions.count)
             try apply(expiring: sessions[next..<end])
@@ -40,7 +40,7 @@ struct NewLife: ~Copyable {
 
     private mutating func apply(expiring sessions: ArraySlice<Session>) throws(StorageFault) {
         let proposal = ByteBuilder(capacity: 64 * 1_024)
-        // The snapshot's own time, and not that of this machine, which would be another one on each.
+        // Use the snapshot's time, because the local time would differ between machines.
         ProposalHeader(commandCount: UInt32(sessions.count), time: tree.lastTime).append(to: proposal)
         for session in sessions {
             let command = CommandHeader(.expireSession, session: session.id, attachment: session.attachment)

@@ -1,70 +1,73 @@
 package import CoreTypes
 package import ZnodeTree
 
-/// What stands between the engine and those who use it: the server's connections, or the embedded API.
+/// The layer between the engine and its users: the server's connections, or the embedded API.
 ///
-/// The engine calls it on the driver's thread only, and never from inside a call of the gateway into the engine, except
-/// where a method of the engine says so. For one attachment the calls come in the order in which its replies must
-/// leave. Within a slot that is the order of its commands, whose effects are all visible from the first call on: what is
-/// read for a client, and the watches that it sets, must wait for `slotEnded`.
+/// The engine calls a gateway only on the driver's thread. It never does so from within a gateway's call into the
+/// engine, unless that engine method says otherwise. For each attachment, the calls arrive in the order in which its
+/// replies must be sent. Within a slot, that is the order of the commands. The whole slot is already visible at the
+/// first call, so reads, and the watches that they set, must wait for `slotEnded`.
 package protocol ClientGateway: AnyObject {
     /// A command that this gateway submitted was executed, skipped or refused at apply.
     ///
-    /// - Parameter body: what follows the reply header on the wire; empty after an error. Valid during the call only.
+    /// - Parameter body: the reply after its header, in wire format; empty after an error. Valid only during the call.
     func commandApplied(_ result: CommandResult, body: RawSpan)
 
     /// A session of one of this gateway's attachments was opened, attached, refused, closed, expired or moved away.
     func sessionEvent(_ event: SessionEvent)
 
-    /// A watch fired. Comes before the result of the command that fired it.
+    /// A watch fired. This call precedes the result of the command that triggered the watch.
     ///
     /// - Parameters:
-    ///   - path: the path of the event; valid during the call only.
-    ///   - accessList: of the znode when it changed, as `AccessCheck` takes it; valid during the call only. Whoever may not
-    ///     read the znode is not to be told.
-    ///   - watchers: those of this gateway's attachments that watch it, each once.
+    ///   - path: the path of the event; valid only during the call.
+    ///   - accessList: the znode's ACL at the time of the change, in the form that `AccessCheck` expects; valid only
+    ///     during the call. Watchers without read permission must not be notified.
+    ///   - watchers: this gateway's attachments that watch the path, without duplicates.
     func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID])
 
-    /// The events and results of a slot are all delivered, and nothing of the next one is applied: what waited behind a
-    /// result may be read now, and watches may be set. Called if `ReplicaEngine.isSlotEndAwaited` was set meanwhile.
+    /// All events and results of a slot have been delivered, and the next slot is not applied yet. The gateway may now
+    /// execute the reads queued after those results, and set watches. Called only if `ReplicaEngine.isSlotEndAwaited`
+    /// was set.
     func slotEnded()
 
-    /// A barrier that `ReplicaEngine.barrier` set is reached: everything accepted before it is applied here.
+    /// A barrier from `ReplicaEngine.barrier` was reached: all commands accepted before it have been applied here.
     func barrierReached(_ attachment: AttachmentID, token: UInt64)
 
-    /// The engine takes fewer inputs (true) or as many as before (false): a gateway stops reading while it is congested.
+    /// The engine has become congested (true) or has recovered (false). A gateway stops reading requests during
+    /// congestion.
     func congestionChanged(_ isCongested: Bool)
 
-    /// This replica is too far behind for values and takes a snapshot of another one (false): connections are closed, and
-    /// none is taken, until it has it (true). What was submitted and not answered will not be.
+    /// Called with false when this replica starts to install a peer's snapshot, and with true when it has finished. In
+    /// between, the gateway must close its connections and accept none. Outstanding commands get no result.
     func servingChanged(_ isServing: Bool)
 
-    /// A snapshot was installed: no command that was submitted before will be answered.
+    /// A snapshot was installed, so commands submitted before that get no result.
     func commandsDropped()
 
-    /// The results of a batch are all delivered: replies that were collected may leave now, in one write a connection.
+    /// All results of the applied slots have been delivered. The gateway may now flush its replies, with one write per
+    /// connection.
     func batchEnded()
 
-    /// The engine stopped serving for good, for the reason given: no command will be answered any more.
+    /// The engine has stopped permanently, and will deliver no more results.
     func engineStopped(_ reason: String)
 }
 
 extension ClientGateway {
-    /// For those who read nothing on behalf of clients.
+    /// The default for gateways that execute no reads for clients.
     package func slotEnded() {}
 
-    /// For gateways that keep no count of their commands.
+    /// The default for gateways that do not track their outstanding commands.
     package func commandsDropped() {}
 }
 
-/// The gateways of an engine, and the attachments that name their connections.
+/// The gateways of an engine, and the attachment IDs of their connections.
 ///
-/// The bits of an attachment from the top: 8 for the replica, 20 for its life, 34 for the number in it, 2 for the gateway.
-/// Lives and numbers may begin anew: nobody holds a session for a million starts, or for seventeen thousand million
-/// connections.
+/// From the most significant bit, an attachment ID has 8 bits of server ID, 20 bits of run number, a 34-bit counter and
+/// 2 bits of gateway index. The run number and the counter may wrap around, because no attachment lasts for a million
+/// restarts or seventeen billion connections.
 struct Gateways {
     private(set) var all: [any ClientGateway] = []
-    /// The upper bits of attachments, replica and life: nobody else has the same, and no other life had.
+    /// The server ID and run number bits of attachment IDs, which are unique to this run of this replica.
     private let prefix: UInt64
     private var count: UInt64 = 0
 
@@ -88,7 +91,7 @@ struct Gateways {
         return AttachmentID(rawValue: prefix | (count << 2) | UInt64(index))
     }
 
-    /// The one that holds an attachment of this life; nil for one of an earlier life or of another replica.
+    /// The gateway of an attachment from this run; nil for an attachment from an earlier run or another replica.
     subscript(attachment: AttachmentID) -> (any ClientGateway)? {
         let index = Int(attachment.rawValue & 3)
         guard attachment.rawValue >> Self.lifeShift == prefix >> Self.lifeShift, index < all.count else { return nil }

@@ -1,17 +1,18 @@
 internal import CoreTypes
 
-/// Decides which sessions have not been heard of for longer than their timeout.
+/// Finds the sessions that have been inactive for longer than their timeout.
 ///
-/// A wheel of buckets, one a period; a session lies in the bucket of a deadline it had once, and is looked at again
-/// when that bucket comes due: if it was heard of since, it moves on. So a touch is one table access, and the work of
-/// a tick is proportional to the sessions that come due, not to all of them; where a million do so at once, it is what
-/// the caller allows.
+/// This is a timer wheel with one bucket per period. A session stays in the bucket of an earlier deadline, and is
+/// checked when that bucket is due. If the session has been active since, it moves to a later bucket. So a touch costs
+/// one table access, and a tick's work is proportional to the number of due sessions. The caller can limit that work
+/// further.
 ///
-/// Nothing here is replicated: an expiry takes effect by a command, which names the attachment that was seen.
+/// The tracker is not replicated. An expiry takes effect through a command, which carries the attachment that the
+/// leader saw.
 struct SessionTracker {
     private struct Entry {
         var timeoutMilliseconds: UInt64
-        /// The last tick at which the session was heard of. Never decreases.
+        /// The tick of the last contact with the session. Never decreases.
         var heard: Tick
     }
 
@@ -19,43 +20,43 @@ struct SessionTracker {
     private let periodMilliseconds: UInt64
     private var entries: [SessionID: Entry] = [:]
     private var buckets: [UInt64: [SessionID]] = [:]
-    /// The first bucket that has not come due. Invariant: every session lies in a bucket at or after it, or in `due`.
+    /// The first bucket that is not due yet. Invariant: every session is in this bucket, a later one, or `due`.
     private var firstBucket: UInt64
-    /// What is left of the last bucket that came due.
+    /// The unchecked sessions of the last bucket that became due.
     private var due: [SessionID] = []
-    /// Where in the tree's table sessions begin that may not be known here yet; nil if all are.
+    /// The position in the tree's session table from which sessions may be untracked; nil once all are tracked.
     var unseenPlace: Int? = 0
 
     init(periodMilliseconds: UInt64, now: Tick) {
-        invariant(periodMilliseconds > 0, "a period of no length")
+        invariant(periodMilliseconds > 0, "the session period is zero")
         self.periodMilliseconds = periodMilliseconds
         self.firstBucket = now.rawValue / periodMilliseconds
     }
 
-    /// Sessions that are watched over.
+    /// The number of tracked sessions.
     var count: Int { entries.count }
 
-    /// Starts to watch over a session, or starts its time anew.
+    /// Starts tracking a session, or restarts its timeout.
     mutating func add(_ session: SessionID, timeoutMilliseconds: UInt64, now: Tick) {
         let isNew = entries[session] == nil
         entries[session] = Entry(timeoutMilliseconds: timeoutMilliseconds, heard: now)
         if isNew { place(session, deadline: now.rawValue + timeoutMilliseconds) }
     }
 
-    /// Stops to watch over a session; its bucket forgets it when it comes due.
+    /// Stops tracking a session. Its bucket entry is dropped when the bucket is due.
     mutating func remove(_ session: SessionID) { entries[session] = nil }
 
-    /// A session was heard of.
+    /// Records contact with a session.
     mutating func touch(_ session: SessionID, now: Tick) {
         entries[session]?.heard = now
     }
 
-    /// Takes out sessions whose time is over, in the order of their numbers. Those that are left for the next time expire
-    /// later, never earlier.
+    /// Removes and returns expired sessions, in ascending order of ID. Sessions left for the next call expire late, but
+    /// never early.
     ///
     /// - Parameters:
-    ///   - lookCount: so many sessions are looked at, at most.
-    ///   - isEnough: asked behind each one that is over.
+    ///   - lookCount: the maximum number of sessions to check.
+    ///   - isEnough: called after each expired session; return true to stop.
     mutating func takeExpired(
         now: Tick, lookCount: Int, isEnough: (SessionID) -> Bool = { _ in false }
     ) -> [SessionID] {
@@ -85,7 +86,7 @@ struct SessionTracker {
     }
 
     private mutating func place(_ session: SessionID, deadline: UInt64) {
-        // The bucket that is wholly past only when the deadline is.
+        // Choose the bucket that becomes due only after the deadline has passed.
         buckets[max(deadline / periodMilliseconds, firstBucket), default: []].append(session)
     }
 }

@@ -1,12 +1,12 @@
 package import CoreTypes
 package import ZnodeTree
 
-/// Sees everything that a replica applies: for an audit log, and for a simulation, which compares it with what others apply.
+/// Is notified of every slot that a replica applies. Used by the audit log, and by the simulator to compare replicas.
 package protocol ApplyObserver: AnyObject {
-    /// A slot was applied, and nobody has been told of its results yet.
+    /// Called after a slot is applied, and before its results are delivered.
     ///
     /// - Parameters:
     ///   - proposal: empty for a no-op.
-    ///   - output: the results of all its commands, whoever submitted them.
+    ///  - output: the results of all commands in the slot, including those from other replicas.
     func applied(_ slot: Slot, proposal: RawSpan, lastZxid: Zxid, output: ApplyOutput)
 }

@@ -1,32 +1,36 @@
 package import CoreTypes
 internal import DurableLog
 
-/// What those need of a status who do not know the log's own types.
+/// Status values for modules that do not import the log's types.
 extension EngineStatus {
-    /// How groups are made durable, for example `O_DIRECT|O_DSYNC`.
+    /// The log's sync mode, for example `O_DIRECT|O_DSYNC`.
     package var logMode: String { log.syncMode.rawValue }
 
-    /// Median time of a durable write of 4 KiB in that mode, as measured when the log was opened; nil if it was not.
+    /// The median time to sync 4 KiB in that mode, measured when the log was opened; nil if it was not measured.
     package var probedSyncNanoseconds: UInt64? {
         log.probe.first { $0.mode == log.syncMode }?.medianNanoseconds
     }
 
-    /// How long durable writes took.
+    /// The distribution of sync times.
     package var syncTimes: TimeHistogram { log.syncTime }
 
     package var isUnsafeNoSync: Bool { log.isUnsafeNoSync }
 
-    /// Bytes on disk of the log.
+    /// The size of the log on disk, in bytes.
     package var logByteCount: UInt64 { log.segmentByteCount }
 
-    /// What the log's recovery has to say to an operator; empty after a clean stop.
+    /// Messages for the operator about recovery at startup; empty after a clean shutdown.
     package var recoveryNotices: [String] {
         var notices = replay.notices
         if let cut = replay.log.cut {
             let fate =
                 cut.mayHaveBeenAcknowledged
-                ? "its writes may have been acknowledged and cannot be proven" : "nothing in it was acknowledged"
-            notices.append("the last group of the log was torn and cut: \(cut.path) at byte \(cut.offset); \(fate)")
+                ? "its writes may have been acknowledged and cannot be verified" : "nothing in it was acknowledged"
+            notices.append(
+                """
+                the last group of the transaction log was torn and truncated: \(cut.path) at byte \(cut.offset); \
+                \(fate)
+                """)
         }
         if replay.log.cut == nil, let torn = replay.log.damages.last, !torn.wasDurable {
             notices.append(
@@ -34,22 +38,26 @@ extension EngineStatus {
                     + "from other servers, or discarded if no server has them")
         }
         if replay.log.wasUnsafeNoSync {
-            notices.append("the log was written without syncs in an earlier life: its last writes may be missing")
+            notices.append(
+                "an earlier run wrote the transaction log without syncing, so its last writes may be missing")
         }
         return notices
     }
 
-    /// What the log waits for before it takes writes again, and what to do about it; nil as a rule.
+    /// The resource that the log lacks before it can accept writes again, with the remedy; normally nil.
     package var shortage: String? { log.shortage.map { "\($0)" } }
 
-    /// Damage that was found, or what is wrong with the work in the background; nil if nothing is.
+    /// The current health warning: corruption found by the scrub, or a failure of background work. Nil if there is
+    /// none.
     package var trouble: String? {
         if let finding = counters.scrubFindings.first { return finding }
-        if let failure = log.archiveFailure { return "the log grows, since it cannot be archived: \(failure)" }
+        if let failure = log.archiveFailure {
+            return "cannot archive the transaction log, so it keeps growing: \(failure)"
+        }
         return counters.maintenanceTrouble.isEmpty ? acls.warning : counters.maintenanceTrouble
     }
 
-    /// Keys and values for monitoring, most important first. Keys are lower case with underscores, units last.
+    /// The metrics, most important first. Keys are lower case with underscores, and end with their unit.
     package var figures: [(key: String, value: String)] {
         let sync = log.syncTime
         func microseconds(_ quantile: Double) -> String { "\(sync.nanoseconds(quantile: quantile) / 1_000)" }

@@ -4,7 +4,7 @@ package import DurableLog
 internal import SystemPackage
 internal import ZnodeTree
 
-/// What a replica is and does, at one moment: for status output, four-letter words and metrics.
+/// A point-in-time view of a replica's state, for status output, four-letter words and metrics.
 package struct EngineStatus: Sendable {
     package var identity: DirectoryIdentity
     package var dataDirectory: String
@@ -23,26 +23,26 @@ package struct EngineStatus: Sendable {
     package var watchCount: Int
     package var storeByteCount: Int
     package var storeFigures: [(key: String, value: String)]
-    /// The snapshot that this replica takes, and the one that it gives.
+    /// The progress of receiving a snapshot (`taking`) and of sending one (`giving`).
     package var taking: TransferStatus
     package var giving: TransferStatus
     /// Commands that wait for a slot, in bytes.
     package var pendingByteCount: Int
     package var isCongested: Bool
-    /// `ReplicaEngine.unconfirmedMilliseconds`; 0 alone.
+    /// `ReplicaEngine.unconfirmedMilliseconds`; 0 for a standalone server.
     package var unconfirmedMilliseconds: UInt64
-    /// So much waits for the disk that no more is taken from peers.
+    /// The unsynced backlog has reached its limit, so no more values are accepted from peers.
     package var isDiskBehind: Bool
-    /// Whether its acceptances count; never those of an observer.
+    /// Whether the replica's vote counts; always false for an observer.
     package var isVoting: Bool
-    /// Whether it answers linearizable reads without asking.
+    /// Whether the replica holds a lease, and so serves linearizable reads without contacting the leader.
     package var holdsLease: Bool
     package var stopReason: String?
     package var acls: ACLStatus
 }
 
 extension ReplicaEngine {
-    /// What it is doing now.
+    /// The engine's current status.
     package var status: EngineStatus {
         let checkpoints = checkpointer.schedule
         let acls = aclStatus
@@ -63,58 +63,59 @@ extension ReplicaEngine {
     }
 }
 
-/// What a replica is, in ZooKeeper's words.
+/// A replica's mode, as ZooKeeper reports it.
 package enum ReplicaMode: String, Sendable {
     case standalone
     case leader
     case follower
     case observer
-    /// Nobody leads that this replica knows of; clients wait.
+    /// The replica knows of no leader, and clients wait.
     case electing = "leaderelection"
 }
 
-/// What an engine counted since its start.
+/// The engine's counters since startup.
 package struct EngineCounters: Sendable {
     package var proposals: UInt64 = 0
     package var commands: UInt64 = 0
     package var checkpoints: UInt64 = 0
     package var failedCheckpoints: UInt64 = 0
     package var lastCheckpointMilliseconds: UInt64 = 0
-    /// Checkpoints that let all other threads go first, until writers would soon have waited for them or they took long.
+    /// Checkpoints that had to leave idle priority, because writers would soon have waited or the checkpoint took too
+    /// long.
     package var hurriedCheckpoints: UInt64 = 0
     package var snapshots: UInt64 = 0
     package var failedSnapshots: UInt64 = 0
-    /// How often everything was read again, and what the last time found damaged.
+    /// The number of completed scrubs. `scrubFindings` holds the corruption that the last one found.
     package var scrubs: UInt64 = 0
     package var scrubFindings: [String] = []
     package var expiredSessions: UInt64 = 0
-    /// Commands that were skipped because they had been executed before, and those that came before one that was lost.
+    /// Commands skipped as duplicates. `refusedGaps` counts commands rejected because an earlier one was lost.
     package var repeatedCommands: UInt64 = 0
     package var refusedGaps: UInt64 = 0
-    /// How often this replica began to follow another leader, or to lead.
+    /// The number of times this replica learned of a new leader, including itself.
     package var leaderChanges: UInt64 = 0
     /// Batches of commands that peers sent to this leader.
     package var forwardedBatches: UInt64 = 0
-    /// Digests of the state that a quorum agreed on, this replica with it.
+    /// Digest comparisons in which this replica agreed with a quorum.
     package var agreedDigests: UInt64 = 0
     /// Slots whose values could not be read here, and were fetched from a peer.
     package var damagedSlots: UInt64 = 0
-    /// How often this replica was too far behind for values, and needed a snapshot.
+    /// The number of times a peer reported that its log no longer holds the values that this replica needs.
     package var snapshotNeeds: UInt64 = 0
-    /// How often the store was found damaged, or other than that of the other replicas, and was to be replaced.
+    /// The number of store replacements started because the store was corrupt or differed from the other replicas'.
     package var storeRepairs: UInt64 = 0
-    /// Snapshots of peers that were installed here, how long the last one took, and bytes that came and went.
+    /// The number of peers' snapshots installed.
     package var installations: UInt64 = 0
-    /// How often one was begun anew: what came was not what was sent, or could not be written.
+    /// The number of installations that restarted because the snapshot was corrupt or could not be written.
     package var failedInstallations: UInt64 = 0
     package var lastInstallationMilliseconds: UInt64 = 0
     package var installedByteCount: UInt64 = 0
     package var sentSnapshotByteCount: UInt64 = 0
-    /// Bytes of own snapshots that were read through before they were sent.
+    /// The bytes of local snapshots verified before sending.
     package var verifiedSnapshotByteCount: UInt64 = 0
-    /// Members that a change of the membership named anew.
+    /// The number of voters whose incarnation a membership change has replaced.
     package var readmissions: UInt64 = 0
-    /// How often this leader was asked for a readmission and did not grant it.
+    /// The number of readmission requests that this leader has refused.
     package var refusedAdmissions: UInt64 = 0
     package var reapedNodes: UInt64 = 0
     /// How often input had to wait for a checkpoint or for the log.

@@ -1,21 +1,21 @@
 internal import Consensus
 package import CoreTypes
 
-/// What a leader knows of the others.
+/// A leader's view of its followers.
 package struct FollowingStatus: Sendable, Equatable {
-    /// Voters in all, the leader among them.
+    /// The total number of voters, including the leader.
     package var voterCount = 0
-    /// Voters that follow: they were heard of lately.
+    /// The number of other voters with recent contact.
     package var followerCount = 0
     package var observerCount = 0
     package var leadingMilliseconds: UInt64 = 0
 }
 
 extension ReplicaEngine {
-    /// Members send something several times a second.
+    /// A member without contact for this long is not counted. Members send messages several times a second.
     private static let silenceMilliseconds: UInt64 = 2_000
 
-    /// Nil unless this replica leads others.
+    /// Nil unless this replica is the leader of a cluster.
     package var following: FollowingStatus? {
         guard isClustered, isProposing else { return nil }
         var status = FollowingStatus(leadingMilliseconds: now.rawValue - min(leadingSince.rawValue, now.rawValue))
@@ -29,7 +29,7 @@ extension ReplicaEngine {
         return status
     }
 
-    /// How long ago the others were heard of, in milliseconds; known to a leader alone.
+    /// The milliseconds since the last contact with each peer; empty unless this replica leads.
     package var silences: [ReplicaID: UInt64] {
         guard isLeading else { return [:] }
         return admission.lastContacts.mapValues { now.rawValue - min($0.rawValue, now.rawValue) }

@@ -26,8 +26,8 @@ final class Notices {
         let path = String(decoding: excess.path, as: UTF8.self)
         // The limits are user input.
         let limits = String(decoding: excess.limits, as: UTF8.self).filter { $0.isASCII && !$0.isWhitespace }
-        let problem = excess.isRefused ? "is refused more than its quota allows" : "has more than its quota asks for"
-        append("\(path) \(problem): \(excess.nodeCount) znodes, \(excess.byteCount) bytes; \(limits)")
+        let problem = excess.isRefused ? "hard quota exceeded, write refused" : "soft quota exceeded"
+        append("\(path): \(problem): \(excess.nodeCount) znodes, \(excess.byteCount) bytes; \(limits)")
     }
 
     func takeAll() -> [String] { lines.isEmpty ? [] : exchange(&lines, with: []) }

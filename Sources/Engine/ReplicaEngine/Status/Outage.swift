@@ -33,7 +33,7 @@ extension ReplicaEngine {
         guard isClustered else { return nil }
         if isLeftOut {
             return Outage(
-                .notMember, cause: "this server is no member of the cluster",
+                .notMember, cause: "this server is not a member of the cluster",
                 remedy: "add it with aviaryctl cluster add on a member, or stop it")
         }
         let isCurrent = freshness.tick != nil && unconfirmedMilliseconds ?? 0 <= ageMax

@@ -1,13 +1,13 @@
 internal import Consensus
 package import CoreTypes
 
-/// How a replica is, as far as another one knows.
+/// A replica's health, as far as another replica knows.
 package enum ReplicaHealth: String, Sendable {
-    /// It keeps up with a leader.
+    /// Up to date with a leader.
     case current
-    /// It catches up, or knows of no leader.
+    /// Catching up, or without a known leader.
     case behind
-    /// It is not connected, or silent.
+    /// Disconnected or unresponsive.
     case away
 }
 
@@ -15,11 +15,11 @@ package enum ReplicaHealth: String, Sendable {
 package struct ServerState: Sendable {
     package enum Role: String, Sendable {
         case voter, observer
-        /// It is to vote, once it has caught up.
+        /// Listed as a voter, and gets its vote once it has caught up.
         case learner
-        /// It is not listed any more, and votes still.
+        /// No longer listed, but still a voter.
         case leaving
-        /// It is connected, and not listed.
+        /// Connected, but not listed.
         case guest
     }
 
@@ -46,26 +46,26 @@ extension ReplicaEngine {
             && reports.hasQuorumSyncedEarlierSlots(self)
     }
 
-    /// Those who are to have a vote and have none yet.
+    /// The servers that are listed as voters but do not vote yet.
     package var learners: [ReplicaID] { servers?.voters.filter { !voters.contains($0) || isReplaced($0) } ?? [] }
 
-    /// Whether the vote of a number is that of another directory than the one that is there.
+    /// Whether a server's vote belongs to another incarnation than the one that is running.
     func isReplaced(_ replica: ReplicaID) -> Bool {
         let there = replica == options.replica ? identity.incarnation : reports[replica]?.incarnation
         return there != nil
             && members.contains { $0.isVoter && $0.identity.replica == replica && $0.identity.incarnation != there }
     }
 
-    /// What the last change of the servers waits for; nil if it is complete.
+    /// What the last reconfiguration is waiting for; nil if it is complete.
     package var changeUnderWay: String? {
         if let learner = learners.first {
             return "server \(serverID(of: learner)) is to get a vote, and is \(health(of: learner).rawValue)"
         }
-        guard hasReleasedLeavers else { return "the votes are being handed over" }
+        guard hasReleasedLeavers else { return "the change of voters is in progress" }
         guard let listedServers, consensus.leaseMilliseconds != listedServers.policy.leaseMilliseconds else {
             return nil
         }
-        return "the leases are being changed"
+        return "the change of the lease duration is in progress"
     }
 
     /// All servers that are listed, vote or are connected, in ascending order of ID.

@@ -20,12 +20,12 @@ package final class DiskStore: EngineStore {
     /// About 20 seconds of retries, which outlast a brief outage of network storage.
     private static let ioErrorCountMax = 10
 
-    /// Opens the store of a data directory, or makes an empty one.
+    /// Opens the store of a data directory, or creates an empty one.
     ///
     /// - Parameters:
-    ///   - byteCountMax: address space to reserve for it.
-    ///   - checkedByteCountMax: bytes of a file up to which all pages are always checked first; those of a longer one are
-    ///     when its process died too often.
+    ///   - byteCountMax: the address space to reserve for the store.
+    ///   - checkedByteCountMax: the file size up to which all pages are checked on opening. A larger file is checked
+    ///     only after repeated crashes of the process.
     package init(
         _ directory: DataDirectory, byteCountMax: Int, checkedByteCountMax: Int = Limits.auditedAtOpenByteCountMax
     ) throws(EngineError) {
@@ -91,9 +91,9 @@ package final class DiskStore: EngineStore {
             }
             let written = try store.writeSnapshot(to: target, origin: origin, fileSystem: fileSystem)
             let final = path ?? snapshots.path(of: written.slot)
-            // A checkpoint may have come between looking at the slot and reading the state.
+            // A checkpoint may have completed between reading the slot and reading the state.
             if final != target { try rename(target, to: final, in: snapshots) }
-            // What was written is read back before anything relies on it.
+            // Verify the snapshot before anything relies on it.
             try verify(final)
             return SnapshotReport(
                 path: final.string, slot: written.slot, zxid: written.zxid, byteCount: written.byteCount,
@@ -118,7 +118,7 @@ package final class DiskStore: EngineStore {
             try fileSystem.rename(source, to: target)
             try fileSystem.syncDirectory(snapshots.path)
         } catch {
-            throw StoreError(.failed, target.string, "rename the snapshot: \(error)")
+            throw StoreError(.failed, target.string, "cannot rename the snapshot: \(error)")
         }
     }
 
@@ -126,7 +126,7 @@ package final class DiskStore: EngineStore {
         do throws(SnapshotError) {
             try SnapshotReader(path, fileSystem: fileSystem).verify()
         } catch {
-            throw StoreError(.damaged, path.string, "the snapshot just written does not read back: \(error)")
+            throw StoreError(.damaged, path.string, "the new snapshot failed verification: \(error)")
         }
     }
 
@@ -145,7 +145,7 @@ package final class DiskStore: EngineStore {
         close()
         do throws(StoreError) {
             try ZnodeStore.switchToPrepared(in: path)
-            // The deaths were those of another file.
+            // The recorded crashes concerned the old file.
             deaths.pagesAreInOrder()
             deaths.lifeBegins()
             ioErrorCount.store(0, ordering: .relaxed)
@@ -197,7 +197,7 @@ extension MaintenanceFailure {
 }
 
 extension EngineError {
-    /// From what the store says.
+    /// Wraps an error from the store.
     package init(store error: StoreError) {
         let kind: Kind =
             switch error.kind {

@@ -3,58 +3,59 @@ package import SnapshotFile
 package import SystemPackage
 package import ZnodeTree
 
-/// What the engine asks of its store: the base of the tree, checkpoints into it, and snapshots of it.
+/// The engine's interface to its store, which holds the base of the tree, receives checkpoints and produces snapshots.
 ///
-/// Implemented on LMDB; in tests and simulation a model with the same contract stands for it. Checkpoints and snapshots
-/// block and run on the maintenance thread; the rest is for the driver.
+/// The real store uses LMDB. Tests and the simulator use a model with the same contract. Checkpoints and snapshots
+/// block, and run on the maintenance threads. The driver calls the other methods.
 package protocol EngineStore: ZnodeBase {
     /// For the server log; nil unless its file was converted to another format when it was opened.
     var conversionNotice: String? { get }
 
-    /// Moves a frozen delta into the base: wholly and durably on return, or not at all.
+    /// Writes a frozen delta to the base atomically. Durable on return.
     func writeCheckpoint(_ delta: Delta) throws(MaintenanceFailure)
 
-    /// Writes a snapshot of the last checkpoint, durable and read back on return.
+    /// Writes a snapshot of the last checkpoint. Durable and verified on return.
     ///
     /// - Parameters:
-    ///   - path: of the file; nil for one in `snapshots`, under the name of its slot.
-    ///   - identity: what the snapshot says whose it is.
+    ///   - path: the file to write; nil to write into `snapshots`, with the slot as the name.
+    ///   - identity: the origin to record in the snapshot.
     func writeSnapshot(
         to path: FilePath?, in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime
     ) throws(MaintenanceFailure) -> SnapshotReport
 
-    /// Makes a store of a snapshot beside this one; durable on return. Blocks.
+    /// Builds a new store from a snapshot, next to this one. Blocks, and is durable on return.
     ///
-    /// - Parameter afterStep: called now and then with the bytes stored since. False gives up.
+    /// - Parameter afterStep: called periodically with the bytes stored since the last call. Return false to cancel.
     func prepare(
         from reader: SnapshotReader, afterStep: @escaping (_ byteCount: Int) -> Bool
     ) throws(MaintenanceFailure) -> PreparedStore
 
-    /// Puts the prepared store in the place of this one; durable on return. Nobody reads or writes meanwhile, and readers
-    /// made before are of no use any more.
+    /// Replaces this store with the prepared one. Durable on return. No other thread may use the store meanwhile, and
+    /// existing readers become invalid.
     ///
-    /// - Throws: and then the store is closed.
+    /// - Throws: if the switch fails, which leaves the store closed.
     func switchToPrepared() throws(MaintenanceFailure)
 
-    /// Reads all of the last checkpoint and checks it, beside everything else.
+    /// Verifies the whole last checkpoint, concurrently with other work.
     ///
-    /// - Parameter afterBytes: called now and then with the bytes read since; may wait. False gives up.
-    /// - Returns: what is damaged, with file, place and remedy.
-    /// - Throws: why it could not be looked at, which proves nothing.
+    /// - Parameter afterBytes: called periodically with the bytes read since the last call. It may block. Return false
+    ///   to cancel.
+    /// - Returns: the corruption found, each finding with its file, position and remedy.
+    /// - Throws: if the store could not be checked, which does not imply corruption.
     func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) throws(MaintenanceFailure) -> [String]
 
-    /// Much was read that will hardly be read again soon: memory that was taken for it may go.
+    /// Releases the memory of cached pages, after a bulk read whose data is unlikely to be needed soon.
     func forgetReads()
 
-    /// The same if little was read since the last call; called about once a second.
+    /// Releases the memory of cached pages if little was read since the last call. Called about once a second.
     func forgetReadsIfIdle()
 
     /// Bytes on disk.
     var byteCount: Int { get }
 
-    /// Further figures for `mntr` and metrics.
+    /// The store's own metrics, for `mntr` and the metrics endpoint.
     var figures: [(key: String, value: String)] { get }
 
-    /// Nothing may be called afterwards.
+    /// Closes the store. No method may be called afterwards.
     func close()
 }

@@ -3,52 +3,55 @@ internal import PosixIO
 internal import Synchronization
 internal import ZnodeTree
 
-/// Looks up, while the driver's thread waits for the disk, the znodes that the commands being written will change.
+/// Prefetches the znodes that pending commands will change, while the driver's thread waits for the disk.
 ///
-/// A look-up in the store takes longer than all the rest of applying a small command, most of it waiting for memory; and
-/// while a group is written, the processors have nothing to do. So a thread does the look-ups then, and the apply finds
-/// its znodes in memory. The driver does some itself before, while it waits for writers (`ReplicaEngine.prepare`).
+/// A lookup in the store takes longer than the rest of applying a small command, mostly because of cache misses. The
+/// CPUs are idle while a group is synced, so a helper thread does the lookups then, and the apply finds its znodes in
+/// memory. The driver does some lookups itself earlier, while it waits for writers (`ReplicaEngine.prepare`).
 ///
-/// It has batches only between `begin` and `end`, which the driver calls before and after it writes, so their bytes do
-/// not change meanwhile. The tree is touched under its lock, for one command at a time.
+/// The thread holds batches only between `begin` and `end`, which the driver calls around its write, so their bytes
+/// cannot change meanwhile. It takes the tree's lock for one command at a time.
 final class Prefetcher: @unchecked Sendable {
-    // Sendable because everything that changes is touched with `lock` held only, and `thread` by the driver alone.
+    // Sendable because mutable state is accessed only while `lock` is held, except `thread`, which only the driver
+    // accesses.
     private let shared: SharedTree
     private let lock = Lock()
     private var batches: [ProposalBatch] = []
     private var isStopping = false
-    /// The driver wants its batches back: it would wait again and again for a lock that is free for nanoseconds only.
+    /// Tells the thread to stop because the driver needs its batches. Otherwise the driver could starve on a lock that
+    /// is free only for nanoseconds.
     private let isEnding = Atomic<Bool>(false)
-    /// There will be batches at once.
+    /// A call of `begin` is imminent.
     private let isExpected = Atomic<Bool>(false)
     private let wake = WakeSignal()
     private var thread: DedicatedThread?
 
-    /// Waking the thread is not worth it for fewer commands, nor where it would run in the driver's place.
+    /// Waking the thread does not pay off for fewer commands, or on a single CPU, where it would displace the driver.
     static let commandCountMin = 16
     static let isWorthwhile = DedicatedThread.processorCount > 1
 
     init(_ shared: SharedTree) { self.shared = shared }
 
-    /// Is a batch left to the apply? How long a replay would take is learned from what is applied without look-ups.
+    /// Whether a batch is exempt from prefetching. The replay time is estimated from the applies of such batches.
     static func leavesOut(_ batch: ProposalBatch) -> Bool { batch.number.isMultiple(of: batchPeriodLeftOut) }
 
-    /// A prime, so that each place in a group has its turn.
+    /// A prime, so that the exempt batch rotates through all positions in a group.
     private static let batchPeriodLeftOut: UInt64 = 61
 
-    /// Wakes the thread for a `begin` that comes within microseconds: to wake it takes the driver that long, and whoever calls
-    /// this has nothing else to do. Any thread.
+    /// Wakes the thread for a `begin` that follows within microseconds. The caller, which is otherwise idle, then pays
+    /// for the wake-up instead of the driver. Any thread.
     func expect() {
         isExpected.store(true, ordering: .relaxed)
         wake.signal()
     }
 
-    /// How long the thread looks for that before it sleeps again.
+    /// How long the thread spins for an expected `begin` before it sleeps again.
     private static let expectedNanoseconds: UInt64 = 30_000
 
-    /// Takes batches whose bytes will not change before `end`; starts the thread the first time.
+    /// Passes the pending batches to the thread, which is started on first use. Their bytes must not change before
+    /// `end`.
     ///
-    /// - Returns: false if it is not worth it: then they were not taken.
+    /// - Returns: false if there are too few commands, in which case no batch is held.
     func begin(_ pending: PendingValues) -> Bool {
         var count = 0
         lock.lock()
@@ -60,7 +63,7 @@ final class Prefetcher: @unchecked Sendable {
         }
         batches.reverse()
         if count < Self.commandCountMin { batches.removeAll(keepingCapacity: true) }
-        // Last: whoever looks for it goes on with what is there.
+        // Clear this flag last, because the spinning thread then proceeds with the batches that it finds.
         isExpected.store(false, ordering: .relaxed)
         lock.unlock()
         guard count >= Self.commandCountMin else { return false }
@@ -69,7 +72,7 @@ final class Prefetcher: @unchecked Sendable {
         return true
     }
 
-    /// Gives all batches back, looked up or not.
+    /// Releases all batches, whether they were prefetched or not.
     func end() {
         isEnding.store(true, ordering: .relaxed)
         lock.lock()
@@ -99,7 +102,7 @@ final class Prefetcher: @unchecked Sendable {
         }
     }
 
-    /// Woken a moment too early on purpose, it looks for what is to come; woken for what is there, it does not.
+    /// Spins until `begin` is called, if `expect` woke the thread early. Otherwise returns at once.
     private func awaitBegin() {
         let start = MonotonicClock.nanoseconds
         while isExpected.load(ordering: .relaxed), MonotonicClock.nanoseconds - start < Self.expectedNanoseconds {
@@ -108,7 +111,7 @@ final class Prefetcher: @unchecked Sendable {
         isExpected.store(false, ordering: .relaxed)
     }
 
-    /// Looks a command up; `end` waits for no more than that.
+    /// Prefetches one command, so that `end` waits for at most one lookup.
     private func step() -> Bool {
         lock.lock()
         defer { lock.unlock() }

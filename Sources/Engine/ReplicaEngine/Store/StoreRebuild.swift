@@ -4,17 +4,21 @@ internal import PosixIO
 internal import SnapshotFile
 internal import SystemPackage
 
-/// Makes the store of a data directory anew, from the newest snapshot that is whole and the log after it.
+/// Rebuilds the store of a data directory from the newest intact snapshot and the log after it.
 ///
-/// Nothing acknowledged is lost by that. Retention keeps every slot above the lower of checkpoint and newest verified
-/// snapshot, so some snapshot (or none, while slot 1 is still in the log) and the log together prove all that the store
-/// held. That they do is checked before anything is changed: the snapshot to its last byte; the log to its end, without a
-/// gap between the two and within; that the log is this directory's, and reaches as far as every snapshot and the old
-/// store, as far as it can be asked, say that there were slots. One of several replicas needs no whole log: it fetches from
-/// the others what it lacks.
+/// No acknowledged write is lost. Retention keeps every slot after the checkpoint or the newest verified snapshot,
+/// whichever is lower. So a snapshot and the log, or the log alone if it still has slot 1, hold everything that the
+/// store held. These checks run before anything is changed:
+/// - The whole snapshot is intact.
+/// - The log is intact to its end, and has no gap, either after the snapshot or within.
+/// - The log belongs to this directory.
+/// - The log reaches the slot of every snapshot, and of the old store if that is readable.
 ///
-/// Crash safety: the new file is made beside the old one, which is renamed only once the new one is whole and durable,
-/// and never over another one. A crash between the two renames leaves no store; the next start does the same once more.
+/// A replica with other voters needs no complete log, because it fetches missing slots from its peers.
+///
+/// Crash safety: the new file is built next to the old one. The old file is renamed only once the new one is complete
+/// and durable, and never over another file. A crash between the two renames leaves no store, and the next start
+/// repeats the rebuild.
 package struct StoreRebuild {
     private let directory: DataDirectory
     private let identity: DirectoryIdentity
@@ -22,12 +26,12 @@ package struct StoreRebuild {
     private var hasOtherVoters: Bool { !identity.hasVotedAlone }
     private let snapshots: SnapshotDirectory
     private let store: any ClosedStore
-    /// Only says whether it can be done.
+    /// Only checks whether a rebuild is possible.
     private let isTrial: Bool
 
     /// - Parameters:
     ///   - store: nil for the directory's LMDB file.
-    ///   - isTrial: changes nothing, and throws if there is no way.
+    ///  - isTrial: changes nothing, and throws if a rebuild is impossible.
     package init(
         _ directory: DataDirectory, _ identity: DirectoryIdentity, store: (any ClosedStore)? = nil,
         isTrial: Bool = false
@@ -39,9 +43,9 @@ package struct StoreRebuild {
         snapshots = SnapshotDirectory(directory.snapshotPath, fileSystem: directory.fileSystem)
     }
 
-    /// Rebuilds the store of a directory that no process has open, whether it is damaged or not.
+    /// Rebuilds the store of a directory that is not in use, whether the store is corrupt or not.
     ///
-    /// - Returns: what was done, for the operator.
+    /// - Returns: a report for the operator.
     package static func run(
         _ path: String, logDirectory: String?
     ) throws(EngineError) -> String {
@@ -50,24 +54,25 @@ package struct StoreRebuild {
         guard let identity = try directory.readIdentity() else {
             throw EngineError(
                 .directoryNotUsable,
-                "\(path): the directory was made of a snapshot and never started, so there is nothing to make its store "
-                    + "of but that snapshot: aviaryctl restore")
+                "\(path): the directory was restored and never started, so it has no log or snapshot to rebuild from; "
+                    + "run aviaryctl restore again")
         }
         let notice = try StoreRebuild(directory, identity)
-            .run(EngineError(.damagedStore, "a rebuild was asked for"))
+            .run(EngineError(.damagedStore, "a rebuild was requested"))
         do throws(FileError) {
             // A replica that was outvoted still takes a peer's snapshot: its own may hold the same wrong tree.
             if !DigestMismatch.outvoted.isRecorded(in: directory) { try DigestMismatch.forget(in: directory) }
         } catch {
-            throw EngineError(file: error, purpose: "the record of the digest mismatch cannot be removed")
+            throw EngineError(file: error, purpose: "cannot remove the record of the digest mismatch")
         }
         return notice
     }
 
-    /// Does it.
+    /// Rebuilds the store.
     ///
-    /// - Parameter cause: why; it is thrown, with what is in the way, where there is no way.
-    /// - Returns: what was done, for the operator.
+    /// - Parameter cause: the reason for the rebuild. If a rebuild is impossible, the error includes it and the
+    ///   obstacles.
+    /// - Returns: a report for the operator.
     package func run(_ cause: EngineError) throws(EngineError) -> String {
         var obstacles: [String] = []
         let highest = try highestKnownSlot(cause)
@@ -83,23 +88,24 @@ package struct StoreRebuild {
         throw EngineError(
             .damagedStore,
             "\(cause); the store cannot be rebuilt from this directory: \(obstacles.joined(separator: "; ")); "
-                + "put back a copy of the directory, or make a new one of a snapshot: aviaryctl restore")
+                + "restore a backup of the directory, or restore a snapshot with aviaryctl restore")
     }
 
-    /// One of several replicas promised and accepted in its log; what its store held the others have.
+    /// Starts a cluster member with an empty store. That is safe because its promises and accepted values are in the
+    /// log, and its peers have the store's data.
     private func beginEmpty(_ cause: EngineError) throws(EngineError) -> String {
         let aside = try beginStore(cause)
         let kept = aside.map { "; the old file is kept as \($0)" } ?? ""
-        return "\(cause); the store is empty now, and filled from the other replicas\(kept)"
+        return "\(cause); the store is now empty, and will be filled from the other servers\(kept)"
     }
 
-    /// An empty store takes the place of the old one, so that nobody takes the directory for damaged.
+    /// Replaces the old store with an empty one, so that the directory no longer appears corrupt.
     private func beginStore(_ cause: EngineError) throws(EngineError) -> FilePath? {
         if isTrial { return nil }
         do throws(MaintenanceFailure) {
             return try store.replace(in: directory, with: nil)
         } catch {
-            throw EngineError(.directoryNotUsable, "\(cause); the store could not be set aside: \(error.message)")
+            throw EngineError(.directoryNotUsable, "\(cause); cannot move the store aside: \(error.message)")
         }
     }
 
@@ -115,7 +121,7 @@ package struct StoreRebuild {
         }
     }
 
-    /// Rebuilds from one snapshot; nil if that cannot be.
+    /// Rebuilds from one snapshot; nil if that is impossible.
     private func rebuild(
         from slot: Slot, reaching highest: Slot, _ obstacles: inout [String]
     ) throws(EngineError) -> String? {
@@ -128,11 +134,11 @@ package struct StoreRebuild {
             obstacles.append(error.description)
             return nil
         }
-        // One of several replicas may have it from another one, though it alone votes.
+        // A cluster member may hold a snapshot from another replica, even if it is now the sole voter.
         guard reader.header.cluster == identity.cluster,
             identity.foundingMembers != nil || reader.header.incarnation == identity.incarnation
         else {
-            obstacles.append("\(path) is of another cluster or incarnation")
+            obstacles.append("\(path) belongs to another cluster or incarnation")
             return nil
         }
         guard let log = wholeLog(after: slot, reaching: highest, &obstacles) else { return nil }
@@ -153,12 +159,13 @@ package struct StoreRebuild {
             return "the store was rebuilt from \(source)\(aside.map { "; the old file is kept as \($0)" } ?? "")"
         }
         let isDoubtful = log.mayHaveLostLastGroup || log.report.wasUnsafeNoSync
-        let verdict = isDoubtful ? "the log's last writes cannot be proven" : "nothing is missing"
+        let verdict = isDoubtful ? "the log's last writes cannot be verified" : "nothing is missing"
         let kept = aside.map { "; the old file is kept as \($0)" } ?? ""
         return "the store was rebuilt from \(source), and \(verdict)\(kept)"
     }
 
-    /// The log, if it is this directory's and has every slot after one, whole, as far as slots are known to exist.
+    /// Returns the log if it belongs to this directory and holds every slot after `slot` intact, at least through
+    /// `highest`.
     private func wholeLog(
         after slot: Slot, reaching highest: Slot, _ obstacles: inout [String]
     ) -> RecoveredLog? {
@@ -175,10 +182,10 @@ package struct StoreRebuild {
             obstacles.append("\(directory.logPath) is the log of another directory")
             return nil
         }
-        // The other replicas have values that are missing after the snapshot; what this one promised nobody else has.
+        // Peers can supply values that are missing after the snapshot. They cannot supply this replica's promises.
         if hasOtherVoters, slot > .none, found.reachedSlot >= highest { return found }
         guard found.baseSlot <= slot else {
-            obstacles.append("the log begins behind slot \(found.baseSlot.rawValue), which came from a snapshot")
+            obstacles.append("the log starts after slot \(found.baseSlot.rawValue), which came from a snapshot")
             return nil
         }
         var next = slot.next
@@ -187,24 +194,27 @@ package struct StoreRebuild {
             next = next.next
         }
         guard found.highestSlot < next else {
-            obstacles.append("the log has no whole proposal for slot \(next.rawValue)")
+            obstacles.append("the log has no intact record for slot \(next.rawValue)")
             return nil
         }
         guard found.highestSlot >= highest else {
             obstacles.append(
-                "the log ends at slot \(found.highestSlot.rawValue), and there were slots up to \(highest.rawValue)")
+                """
+                the log ends at slot \(found.highestSlot.rawValue), but there were slots up to \
+                \(highest.rawValue)
+                """)
             return nil
         }
         return found
     }
 
-    /// How far slots are known to exist without the log. Reads the pages of the old store.
+    /// The highest slot known from the snapshots and the old store. Reads the old store's pages.
     private func highestKnownSlot(_ cause: EngineError) throws(EngineError) -> Slot {
         let named = (try? snapshots.slots().first) ?? .none
         do throws(MaintenanceFailure) {
             return max(named, try store.checkpointSlot(in: directory) ?? .none)
         } catch {
-            throw EngineError(.directoryNotUsable, "\(cause); the old store could not be looked at: \(error.message)")
+            throw EngineError(.directoryNotUsable, "\(cause); cannot examine the old store: \(error.message)")
         }
     }
 }
