@@ -4,54 +4,61 @@ import ZnodeTree
 import ZooKeeperWire
 
 extension MetadataStore {
-    /// The replicas of this store's cluster, to be looked at and changed.
+    /// The interface for inspecting and reconfiguring this store's cluster.
     public var cluster: Cluster { Cluster(store: self) }
 }
 
-/// Changes who the replicas are, while they serve.
+/// Reconfigures a running cluster.
 ///
 /// ```swift
-/// // The new program has opened an empty directory, with the members and itself in its configuration.
+/// // The new replica has opened an empty directory, configured with the existing members and itself.
 /// try await store.cluster.add(.init(number: 4, host: "10.0.0.4", peerPort: 2888))
 /// try await store.cluster.remove(1)
 /// ```
 ///
-/// A change may be made at any replica. It returns when it is complete: new voters have caught up and vote, and who has left may
-/// be closed and erased. That waits for a new voter that is not running; `MetadataStore.withTimeout` bounds the wait.
+/// Any replica accepts a change. The call returns when the change is complete: new voters have caught up and vote, and
+/// removed replicas can be closed and erased. The call waits if a new voter is not running. Limit the wait with
+/// `MetadataStore.withTimeout`.
 ///
-/// All calls throw `AviaryError`: `badArguments` (also of a store that stands alone); `notReady` if the voters would be no healthy
-/// quorum; `badVersion` if somebody else made a change meanwhile; `outcomeUnknown` if the time is over, or the task cancelled, and the change goes on;
-/// `closed`.
+/// All calls throw `AviaryError`:
+/// - `badArguments` if the change is invalid or the store is standalone.
+/// - `notReady` if the new voters would not form a healthy quorum.
+/// - `badVersion` if another change was made concurrently.
+/// - `outcomeUnknown` if the call times out or its task is cancelled. The change continues in the background.
+/// - `closed` if the store is closed.
 public struct Cluster: Sendable {
-    /// One replica, as this one sees it.
+    /// The state of one replica, as seen from the local replica.
     public struct Replica: Hashable, Sendable {
-        /// Its number.
+        /// The replica's number (its server ID).
         public var number: Int
-        /// What it is to be; nil if it is no member: it has left, or was not added yet.
+        /// The replica's entry in the server list, or nil if the replica was removed or has not been added yet.
         public var member: ClusterConfiguration.Member?
-        /// Whether it has a vote now.
+        /// Whether the replica currently votes.
         public var isVoting: Bool
-        /// Whether it is connected, and keeps up with the leader.
+        /// Whether the replica is connected and up to date with the leader.
         public var isCurrent: Bool
     }
 
-    /// What is to change, all of it or nothing.
+    /// A reconfiguration. It is applied atomically.
     public struct Change: Sendable {
-        /// Under a number that is there, a member gets another address, or becomes a voter or an observer.
+        /// The members to add. An entry with an existing member's number updates that member's address or role (voter
+        /// or observer).
         public var joining: [ClusterConfiguration.Member]
-        /// Their numbers.
+        /// The numbers of the members to remove.
         public var leaving: [Int]
-        /// Where the leader is to be: groups of numbers, the best first. Nil leaves it as it is.
+        /// The preferred leaders, as groups of replica numbers in descending order of preference. Nil keeps the current
+        /// setting.
         public var preferredLeaders: [[Int]]?
-        /// Who is not to lead. Nil leaves it as it is.
+        /// The numbers of the replicas that must never become leader. Nil keeps the current setting.
         public var neverLeading: [Int]?
-        /// How long a lease for linearizable reads lasts, 50 to 1000; 0 for none. Nil leaves it as it is.
+        /// The lease duration for linearizable reads, from 50 to 1000 ms. Zero disables leases. Nil keeps the current
+        /// setting.
         public var leaseMilliseconds: Int?
-        /// Makes the change though the new voters are no healthy quorum: who leaves takes no writes, and must stay open until
-        /// they are.
+        /// Whether to apply the change even if the new voters do not form a healthy quorum. Removed replicas accept no
+        /// writes, but must stay open until the new voters form one.
         public var risksOutage = false
 
-        /// A change of members.
+        /// Creates a change that adds and removes members.
         public init(joining: [ClusterConfiguration.Member] = [], leaving: [Int] = []) {
             self.joining = joining
             self.leaving = leaving
@@ -60,7 +67,7 @@ public struct Cluster: Sendable {
 
     let store: MetadataStore
 
-    /// The members, and whoever else is connected, by rising number.
+    /// Returns the members and any connected non-member replicas, sorted by number.
     public func replicas() async throws(AviaryError) -> [Replica] {
         try requireReplica()
         return try await store.onEngine { engine, _ in engine.serverStates }.map { state in
@@ -75,29 +82,32 @@ public struct Cluster: Sendable {
         }
     }
 
-    /// Adds members, or gives those that are there another address or role.
+    /// Adds members, or updates the address or role of existing members.
     public func add(_ members: ClusterConfiguration.Member...) async throws(AviaryError) {
         try await apply(Change(joining: members))
     }
 
-    /// Removes members. Their stores refuse writes from then on.
+    /// Removes members. A removed replica rejects writes.
     public func remove(_ numbers: Int...) async throws(AviaryError) { try await apply(Change(leaving: numbers)) }
 
-    /// Gives the place of one member to a new one.
+    /// Replaces one member with a new one, in a single change.
     public func replace(_ number: Int, with member: ClusterConfiguration.Member) async throws(AviaryError) {
         try await apply(Change(joining: [member], leaving: [number]))
     }
 
-    /// What a change would do, a sentence each; throws what `apply` would refuse it with.
+    /// Describes the steps of a change, one sentence per step, without applying it. Throws the error that `apply` would
+    /// throw.
     public func steps(of change: Change) async throws(AviaryError) -> [String] { try await plan(change).steps }
 
-    /// Makes a change.
+    /// Applies a change and waits until it is complete.
     public func apply(_ change: Change) async throws(AviaryError) {
         let plan = try await plan(change)
         _ = try await store.write(.reconfig, "/zookeeper/config", in: store.own) { plan.command.append(to: $0) }
         while let awaited = try await store.onEngine({ engine, _ in engine.changeUnderWay }) {
             if CallLimit.isOver || Task.isCancelled {
-                throw AviaryError(.outcomeUnknown, "the change goes on, and is not complete: \(awaited)")
+                throw AviaryError(
+                    .outcomeUnknown,
+                    "the reconfiguration is not complete yet and continues in the background: \(awaited)")
             }
             if let reason = try await store.onEngine({ engine, _ in engine.stopReason }) {
                 throw AviaryError(.stopped, reason)
@@ -106,7 +116,8 @@ public struct Cluster: Sendable {
         }
     }
 
-    /// A replica that was opened a moment ago has not told the others yet that it keeps up: it is given a second or two.
+    /// Plans a change, retrying for up to two seconds, because a newly opened replica has not yet reported that it is
+    /// up to date.
     private func plan(_ change: Change) async throws(AviaryError) -> ServerChangePlan {
         try requireReplica()
         let deadline = ContinuousClock.now + .seconds(2)
@@ -118,7 +129,7 @@ public struct Cluster: Sendable {
             case .success(let plan): return plan
             case .failure(let refusal):
                 if refusal.code == .badArguments { throw AviaryError(.badArguments, refusal.reason) }
-                if Task.isCancelled { throw CallLimit.error("the change") }
+                if Task.isCancelled { throw CallLimit.error("the reconfiguration") }
                 if ContinuousClock.now > deadline || CallLimit.isOver { throw AviaryError(.notReady, refusal.reason) }
             }
             await Self.pause()
@@ -130,7 +141,7 @@ public struct Cluster: Sendable {
     private func requireReplica() throws(AviaryError) {
         if store.isReplica { return }
         throw AviaryError(
-            .badArguments, "the store stands alone: open it with a cluster whose only member it is, number 1")
+            .badArguments, "the store is standalone; open it as replica 1 of a single-member cluster first")
     }
 }
 
@@ -141,7 +152,7 @@ extension ServerChange {
             throw ServerChangeRefusal(.badArguments, "a member's number is 0 or more, not \(member.number)")
         }
         for number in change.leaving where present?.ids.contains(where: { $0.rawValue == number }) != true {
-            throw ServerChangeRefusal(.badArguments, "\(number) is no member")
+            throw ServerChangeRefusal(.badArguments, "replica \(number) is not a member")
         }
         let isInProcess = present?.servers.first?.member.host == ClusterConfiguration.Member.hostInProcess
         self.init(

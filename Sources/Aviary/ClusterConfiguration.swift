@@ -3,7 +3,7 @@ internal import CoreTypes
 public import Logging
 internal import ReplicaEngine
 
-/// The cluster that a store is a replica of: who is in it, and which one this store is.
+/// The members of a cluster, and the number of the replica that this store runs.
 ///
 /// ```swift
 /// let cluster = ClusterConfiguration(
@@ -17,23 +17,24 @@ internal import ReplicaEngine
 /// let store = try await MetadataStore.open("data", cluster: cluster)
 /// ```
 ///
-/// The members are the same on each of them. What counts after the first start is what the cluster was founded with: a
-/// configuration that names other voters is refused. `Cluster` changes the members; from then on the cluster's own list counts, and
-/// the configuration says where this replica listens, and where to begin to look for the others.
+/// Give every replica the same members. After the first start, the cluster's stored membership is authoritative, and a
+/// configuration that lists different voters is rejected. Use `Cluster` to change the members. After such a change, the
+/// cluster's own server list applies. The configuration then only supplies this replica's listen address and the
+/// initial addresses of its peers.
 public struct ClusterConfiguration: Sendable {
-    /// One replica.
+    /// One replica of the cluster.
     public struct Member: Hashable, Sendable {
         /// Its server ID, which never changes: 0 or more. IDs from 1 to 254 can be combined freely; for others, see
         /// `docs/reference/configuration.md`.
         public var number: Int
-        /// The name or address that the others reach it by. Not used in a process.
+        /// The host name or IP address that peers connect to. The in-process transport ignores it.
         public var host: String
-        /// The TCP port that it listens on for the others. Not used in a process.
+        /// The TCP port on which the replica listens for peers. The in-process transport ignores it.
         public var peerPort: Int
-        /// It follows and can be read, and has no vote.
+        /// Whether the replica is an observer, which replicates the tree and serves reads but does not vote.
         public var isObserver: Bool
 
-        /// A replica that is reached over the network.
+        /// Creates a member that is reachable over the network.
         public init(number: Int, host: String, peerPort: Int, isObserver: Bool = false) {
             self.number = number
             self.host = host
@@ -42,69 +43,72 @@ public struct ClusterConfiguration: Sendable {
         }
     }
 
-    /// What all replicas know and nobody else: they prove it to each other, and never send it.
+    /// The shared secret with which replicas authenticate each other. The secret itself is never transmitted.
     public struct Secret: Hashable, Sendable, CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
         let bytes: [UInt8]
 
-        /// From random bytes, 16 to 4 096 of them.
+        /// Creates a secret from 16 to 4096 random bytes.
         public init(_ bytes: [UInt8]) { self.bytes = bytes }
 
-        /// Not the secret, which must not get into logs.
+        /// A description that omits the secret, to keep it out of logs.
         public var description: String { "a secret of \(bytes.count) bytes" }
-        /// The same.
+        /// A debug description that omits the secret.
         public var debugDescription: String { description }
-        /// Nothing.
+        /// An empty mirror, so that reflection does not reveal the secret.
         public var customMirror: Mirror { Mirror(self, children: []) }
     }
 
-    /// How replicas reach each other.
+    /// The transport between replicas.
     public enum Transport: Sendable {
-        /// Over TCP. Without `tls`, a connection is authenticated at its start and not encrypted.
+        /// TCP. Without `tls`, connections are authenticated during the handshake but are not encrypted.
         case network
-        /// Within this process, for tests: no sockets, and no ports.
+        /// An in-process transport for tests, which uses no sockets or ports.
         case inProcess(InProcessNetwork)
     }
 
-    /// The steps by which a cluster that serves goes from its secret to TLS; every replica takes one before any takes the next.
+    /// The stages of a rolling migration from the shared secret to TLS. Move every replica to one stage before moving
+    /// any replica to the next.
     public enum TLSUse: Sendable {
-        /// Others may connect with TLS or the secret; this one connects with the secret.
+        /// Accepts connections with TLS or the secret, and connects to peers with the secret.
         case answered
-        /// Others may connect with either; this one connects with TLS.
+        /// Accepts connections with TLS or the secret, and connects to peers with TLS.
         case preferred
-        /// Nothing but TLS.
+        /// Uses only TLS.
         case required
     }
 
-    /// The number of this store among the members.
+    /// The number of the member that this store runs.
     public var replica: Int
-    /// All replicas, this one among them. Of those with a vote more than half must be up for writes, so their number is
-    /// best odd.
+    /// All replicas, including this one. Writes need a majority of the voters, so an odd number of voters is best.
     public var members: [Member]
-    /// The same for all. Needed without `tls`, unless every member is on this machine (127.0.0.1 or ::1).
+    /// The shared secret, which must be identical on all replicas. It is required unless `tls` is set or every member
+    /// has a loopback address (127.0.0.1 or ::1).
     public var secret: Secret?
-    /// With these the replicas are known by their certificates, and what they send is encrypted: see `docs/operating/tls.md`.
+    /// The certificates with which replicas authenticate each other and encrypt their traffic. See
+    /// `docs/operating/tls.md`.
     public var tls: TLSFiles?
-    /// How far `tls` is used.
+    /// Whether `tls` is required, preferred or only accepted.
     public var tlsUse = TLSUse.required
-    /// How replicas reach each other.
+    /// The transport between replicas.
     public var transport = Transport.network
-    /// How long opening waits, in milliseconds, until the cluster is there and this replica serves. The very first start
-    /// of a cluster waits for all voters, later ones for more than half.
+    /// How long `open` waits for this replica to start serving, in milliseconds. A cluster's first start needs all
+    /// voters. Later starts need a majority.
     public var openTimeoutMilliseconds = 60_000
-    /// How long the ephemerals of the store's own session outlive a process that was killed, or that was cut off from the
-    /// others, in milliseconds.
+    /// The timeout of the store's built-in session, in milliseconds. The session's ephemeral znodes are deleted this
+    /// long after the process is killed or partitioned from the cluster.
     public var sessionTimeoutMilliseconds = 10_000
-    /// Is told who connects and who is missing; nil for nobody.
+    /// The logger for peer connections and unreachable peers, or nil for no logging.
     public var logger: Logger?
 
-    /// A cluster over the network.
+    /// Creates the configuration of a cluster that communicates over the network.
     public init(replica: Int, members: [Member], secret: Secret? = nil) {
         self.replica = replica
         self.members = members
         self.secret = secret
     }
 
-    /// A cluster within this process, for tests: its replicas are 1 to `count`, all with a vote.
+    /// Creates the configuration of an in-process cluster for tests. The replicas are numbered 1 to `count`, and all of
+    /// them vote.
     public init(replica: Int, of count: Int, in network: InProcessNetwork) {
         self.replica = replica
         members = (1...min(max(count, 1), Limits.replicaNumberMax + 1)).map {
@@ -114,7 +118,7 @@ public struct ClusterConfiguration: Sendable {
     }
 }
 
-/// Joins stores of one process to a cluster, without sockets: for tests of programs that embed a cluster.
+/// Connects stores in one process into a cluster without sockets, for testing programs that embed a cluster.
 ///
 /// ```swift
 /// let network = InProcessNetwork()
@@ -123,22 +127,22 @@ public struct ClusterConfiguration: Sendable {
 /// async let third = MetadataStore.open("3", cluster: .init(replica: 3, of: 3, in: network))
 /// ```
 ///
-/// Messages arrive in order and at once. What a replica is sent faster than it takes in is bounded to 96 MiB; beyond,
-/// its connection is ended and made anew, as a network would do it. May be used from any thread.
+/// Messages are delivered immediately and in order. If more than 96 MiB is queued for a slow replica, its connection is
+/// closed and reopened, as on a real network. This class is thread-safe.
 public final class InProcessNetwork: Sendable {
     let peers = InProcessPeers()
 
-    /// A network that nobody is connected to.
+    /// Creates a network with no replicas.
     public init() {}
 
-    /// Cuts a replica off from all others, as a broken cable would.
+    /// Partitions a replica from all other replicas.
     ///
-    /// - Parameter replica: its number; it need not be there yet.
+    /// - Parameter replica: the replica's number. The replica does not have to be open yet.
     public func isolate(_ replica: Int) {
         if let id = ServerID(exactly: replica) { peers.isolate(id.replica) }
     }
 
-    /// Connects a replica again that was cut off.
+    /// Reconnects an isolated replica.
     public func rejoin(_ replica: Int) {
         if let id = ServerID(exactly: replica) { peers.rejoin(id.replica) }
     }

@@ -3,31 +3,33 @@ internal import Consensus
 internal import CoreTypes
 internal import ReplicaEngine
 
-/// What a store is in its cluster, at one moment, as far as it knows.
+/// A replica's current view of its cluster.
 public struct ClusterStatus: Hashable, Sendable {
-    /// What a replica does.
+    /// The role of a replica.
     public enum Role: Hashable, Sendable {
-        /// It gives writes their order.
+        /// The replica orders the cluster's writes.
         case leader
-        /// It votes, and hands writes to the leader.
+        /// The replica votes, and forwards writes to the leader.
         case follower
-        /// It follows and has no vote.
+        /// The replica follows the leader but does not vote.
         case observer
-        /// Nobody leads that it knows of: writes and `sync` wait.
+        /// The replica knows of no leader. Writes and `sync` wait.
         case electing
     }
 
     /// The number of this replica.
     public var replica: Int
-    /// What it does now.
+    /// The current role of this replica.
     public var role: Role
-    /// The number of the replica that leads; nil while nobody is known to.
+    /// The number of the leader, or nil if no leader is known.
     public var leader: Int?
-    /// The numbers of those that it is connected with, rising.
+    /// The numbers of the connected peers, in ascending order.
     public var connectedReplicas: [Int]
-    /// How long ago more than half of the voters confirmed the leader, in milliseconds, if this replica has applied what was
-    /// written until then; else, how long ago it had last. Within about this time a read may miss what others wrote. When it
-    /// exceeds a session's timeout, the others may have ended that session.
+    /// The approximate staleness of local reads, in milliseconds.
+    ///
+    /// This is the age of the latest quorum confirmation of the leader for which this replica has applied all earlier
+    /// writes. A read may miss writes that other replicas made within this period. If the value exceeds a session's
+    /// timeout, the cluster may have expired that session.
     public var unconfirmedMilliseconds: Int
 }
 

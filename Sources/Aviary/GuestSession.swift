@@ -2,24 +2,25 @@ internal import CoreTypes
 internal import PosixIO
 internal import ZnodeTree
 
-/// A session that a program opens for somebody else. Access rules bind its reads, writes and events, as they bind a client of a server.
+/// A session whose reads, writes and watch events are checked against ACLs, like those of a server's client.
 ///
 /// ```swift
 /// let guest = try await store.openSession(for: [.init(scheme: "user", name: "billing")])
 /// try await guest.set("/billing/rate", Array("7".utf8))
 /// ```
 ///
-/// Who that somebody is, the program has to find out. What the rules do not allow throws `notAuthorized`. The session ends when it
-/// is closed, or nobody refers to it any more; then its watches end, and its calls throw `sessionExpired`.
+/// A program opens such a session on behalf of a user, and must authenticate that user itself. Operations that the ACLs
+/// deny throw `notAuthorized`. The session ends when it is closed or its last reference is released. Its watches then
+/// end, and its calls throw `sessionExpired`.
 public final class GuestSession: CoordinationStore {
-    /// Somebody, as an `AccessRule` names them.
+    /// An authenticated identity, in the form that an `AccessRule` uses.
     public struct Identity: Hashable, Sendable {
-        /// `user`, `x509`, `sasl`, `digest` or `ip`.
+        /// The authentication scheme: `user`, `x509`, `sasl`, `digest` or `ip`.
         public var scheme: String
-        /// In the scheme's own form; for `ip` one address.
+        /// The ID, in the scheme's format. For `ip`, this is a single address.
         public var name: String
 
-        /// Somebody of a scheme.
+        /// Creates an identity.
         public init(scheme: String, name: String) {
             self.scheme = scheme
             self.name = name
@@ -38,39 +39,40 @@ public final class GuestSession: CoordinationStore {
 
     private var store: MetadataStore {
         get throws(AviaryError) {
-            guard session.isOpen else { throw AviaryError(.sessionExpired, "the guest's session is over") }
+            guard session.isOpen else { throw AviaryError(.sessionExpired, "the ACL-checked session has ended") }
             return session.store
         }
     }
 
-    /// The data and the Stat of a znode.
+    /// Returns the data and Stat of a znode.
     public func get(_ path: String) throws(AviaryError) -> AviaryCommon.Znode { try store.get(path, as: identities) }
 
-    /// The Stat of a znode; nil if there is none.
+    /// Returns the Stat of a znode, or nil if the znode does not exist.
     public func exists(_ path: String) throws(AviaryError) -> NodeStat? { try store.exists(path, as: identities) }
 
-    /// The names of the first children of a znode, sorted.
+    /// Returns the first `limit` child names of a znode, in sorted order.
     public func childNames(of path: String, limit: Int) throws(AviaryError) -> [String] {
         try store.children(of: path, after: nil, limit, false, as: identities).names
     }
 
-    /// The access rules of a znode; their digests only for who may change them.
+    /// Returns the ACL of a znode. Password digests are hidden unless the session may change the ACL.
     public func access(of path: String) throws(AviaryError) -> [AccessRule] {
         try store.access(of: path, as: identities)
     }
 
-    /// Lets the reads behind it see everything that was acknowledged anywhere before.
+    /// Waits until subsequent reads see every write that any replica acknowledged before this call.
     public func sync() async throws(AviaryError) { try await store.sync() }
 
-    /// Whether others write through other replicas.
+    /// Whether reads can be stale, because other replicas also accept writes.
     public var readsMayBeOld: Bool { session.store.readsMayBeOld }
 
-    /// Watches a znode. Changes of what the guest may not read are left out; a watch that fires once ends with `notAuthorized` then.
+    /// Watches a znode. Changes to znodes that the session may not read are not reported. In that case, a one-time
+    /// watch ends with `notAuthorized`.
     public func watch(_ path: String, _ scope: WatchScope) async throws(AviaryError) -> ZnodeEvents {
         try await store.watch(path, scope, for: session.local)
     }
 
-    /// Creates a znode; an ephemeral one is this session's.
+    /// Creates a znode. An ephemeral znode belongs to this session.
     @discardableResult
     public func create(
         _ path: String, _ data: [UInt8]?, mode: NodeMode, access: [AccessRule]
@@ -78,52 +80,52 @@ public final class GuestSession: CoordinationStore {
         try await session.create(path, data, mode: mode, access: access)
     }
 
-    /// Sets the data of a znode, if it has the given version; nil for any.
+    /// Sets the data of a znode if its version matches. A nil `version` matches any version.
     @discardableResult
     public func set(_ path: String, _ data: [UInt8]?, version: Int32?) async throws(AviaryError) -> NodeStat {
         try await store.set(path, data, version: version, in: session.local)
     }
 
-    /// Deletes a znode that has no children, if it has the given version; nil for any.
+    /// Deletes a childless znode if its version matches. A nil `version` matches any version.
     public func delete(_ path: String, version: Int32?) async throws(AviaryError) {
         try await store.delete(path, version: version, in: session.local)
     }
 
-    /// Sets the access rules of a znode, if it has the given access version; nil for any.
+    /// Sets the ACL of a znode if its ACL version matches. A nil `version` matches any version.
     @discardableResult
     public func setAccess(_ path: String, _ access: [AccessRule], version: Int32?) async throws(AviaryError) -> NodeStat
     {
         try await store.setAccess(path, access, version: version, in: session.local)
     }
 
-    /// Commits what was put together: all of it takes effect, or nothing.
+    /// Commits a transaction atomically.
     @discardableResult
     public func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome] {
         try await session.commit(transaction)
     }
 
-    /// Opens a further session of the same guest, which the same rules bind.
+    /// Opens another session with the same identities and ACL checks.
     public func openSession(timeoutMilliseconds: Int) async throws(AviaryError) -> Session {
         try await store.openSession(timeoutMilliseconds: timeoutMilliseconds, as: identities)
     }
 
-    /// Ends the session, not the store.
+    /// Closes the session. The store stays open.
     public func close() async throws(AviaryError) { try await session.close() }
 }
 
 extension MetadataStore {
-    /// Opens a session for somebody whom access rules bind.
+    /// Opens a session whose operations are checked against ACLs.
     ///
     /// - Parameters:
-    ///   - identities: who that is; none for anybody.
-    ///   - timeoutMilliseconds: how long its ephemerals outlive this process if it is killed.
-    /// - Throws: `AviaryError`: `badArguments` for what is no identity; as `openSession`.
+    ///   - identities: the identities to act as. Pass none for an anonymous session.
+    ///   - timeoutMilliseconds: how long the session's ephemeral znodes remain if this process is killed.
+    /// - Throws: `AviaryError`: `badArguments` for an invalid identity, and the errors of `openSession`.
     public func openSession(
         for identities: [GuestSession.Identity], timeoutMilliseconds: Int = 10_000
     ) async throws(AviaryError) -> GuestSession {
         let addresses = identities.filter { $0.scheme == "ip" }.map { HostAddress($0.name)?.bytes }
         guard addresses.count <= 1, let address = addresses.isEmpty ? [] : addresses[0] else {
-            throw AviaryError(.badArguments, "a guest comes from one address at most, such as 10.0.0.7")
+            throw AviaryError(.badArguments, "invalid ip identity: specify at most one IP address, such as 10.0.0.7")
         }
         let bytes = ByteBuilder()
         Identities.begin(address: address, into: bytes)
@@ -135,7 +137,10 @@ extension MetadataStore {
             else {
                 throw AviaryError(
                     .badArguments,
-                    "a guest has up to \(Identities.countMax) names, of the schemes user, x509, sasl and digest")
+                    """
+                    invalid identities: specify at most \(Identities.countMax) non-empty names with scheme \
+                    user, x509, sasl or digest
+                    """)
             }
         }
         let encoded = [UInt8](copying: bytes.bytes)

@@ -4,11 +4,12 @@ internal import Synchronization
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// Reads: synchronous, from any thread, of this replica, without a hop; O(depth) look-ups at most, one for a directory read before.
+/// Reads are synchronous and run on the caller's thread against the local replica. A read needs at most O(depth)
+/// lookups, and only one if the parent path was read before.
 extension MetadataStore {
-    /// The data and the Stat of a znode.
+    /// Returns the data and Stat of a znode.
     ///
-    /// - Throws: `AviaryError`: `noNode`; `damaged` if the store's row is.
+    /// - Throws: `AviaryError`: `noNode`, or `damaged` if the stored znode is corrupt.
     public func get(_ path: String) throws(AviaryError) -> AviaryCommon.Znode { try get(path, as: Identities.owner) }
 
     func get(_ path: String, as identities: [UInt8]) throws(AviaryError) -> AviaryCommon.Znode {
@@ -18,9 +19,9 @@ extension MetadataStore {
         return Znode(data: data, stat: NodeStat(stat))
     }
 
-    /// The Stat of a znode; nil if there is none.
+    /// Returns the Stat of a znode, or nil if the znode does not exist.
     ///
-    /// - Throws: `AviaryError`: `damaged` if the store's row is.
+    /// - Throws: `AviaryError`: `damaged` if the stored znode is corrupt.
     public func exists(_ path: String) throws(AviaryError) -> NodeStat? { try exists(path, as: Identities.owner) }
 
     func exists(_ path: String, as identities: [UInt8]) throws(AviaryError) -> NodeStat? {
@@ -35,46 +36,47 @@ extension MetadataStore {
         }
     }
 
-    /// A page of the children of a znode, in the order of their names.
+    /// Returns one page of a znode's children, sorted by name.
     ///
-    /// The page is of one moment. If it has more than 4 096 children, that is true of which they are and of the parent's
-    /// Stat; the Stat and data of each are as some moment of the call had them, so that nobody else has to wait for all.
+    /// A page of up to 4096 children is a consistent view. A larger page is read in parts, so that it does not block
+    /// other callers. Its list of names and its parent Stat are still consistent, but each child's Stat and data may
+    /// come from a different instant during the call.
     ///
     /// - Parameters:
-    ///   - path: of the znode.
-    ///   - after: the last name of the page before; nil for the first page.
-    ///   - limit: children of the page, at least 1.
-    ///   - includingData: reads the data of each along.
+    ///   - path: the path of the parent.
+    ///   - after: the last name of the previous page, or nil for the first page.
+    ///   - limit: the maximum number of children to return, at least 1.
+    ///   - includingData: whether to read each child's data too.
     /// - Throws: `AviaryError`: `noNode`, `badArguments`, `damaged`.
-    /// - Complexity: O(page), but for the first call after many children changed, which sorts them.
+    /// - Complexity: O(page size). The first call after many children changed also sorts the children.
     public func children(
         of path: String, after: String? = nil, limit: Int = 1_000, includingData: Bool = false
     ) throws(AviaryError) -> ChildrenPage {
         try children(of: path, after: after, limit, includingData, as: Identities.owner)
     }
 
-    /// Only the rules of the parent are asked: of the page a guest may have the names alone.
+    /// Checks only the parent's ACL, so an ACL-checked session must be given only the names from the page.
     func children(of path: String, after: String?, _ limit: Int, _ includingData: Bool, as identities: [UInt8])
         throws(AviaryError) -> ChildrenPage
     {
-        guard limit > 0 else { throw AviaryError(.badArguments, "a page of \(limit) children; ask for at least 1") }
+        guard limit > 0 else { throw AviaryError(.badArguments, "invalid page limit \(limit): it must be at least 1") }
         for _ in 0..<Self.tryCountMax {
             let page = try page(
                 of: path, after: after, limit, includingData, identities, partCountMax: Self.partCountMax)
             if let page { return page }
         }
-        // Others create and delete children without a pause: they wait this once.
+        // Concurrent creates and deletes keep invalidating the page. Read it in one part, which blocks them.
         let page = try page(of: path, after: after, limit, includingData, identities, partCountMax: .max)
         return page ?? ChildrenPage(children: [], isLast: true, parentStat: NodeStat(Stat()))
     }
 
-    /// Children that are read at once; it takes about two milliseconds.
+    /// The number of children read per acquisition of the tree lock, which takes about two milliseconds.
     private static let partCountMax = 4_096
     private static let tryCountMax = 3
 
     /// Reads a page in parts.
     ///
-    /// - Returns: nil if children were created or deleted between two of them.
+    /// - Returns: nil if children were created or deleted between two parts.
     private func page(
         of path: String, after: String?, _ limit: Int, _ includesData: Bool, _ identities: [UInt8], partCountMax: Int
     ) throws(AviaryError) -> ChildrenPage? {
@@ -105,7 +107,7 @@ extension MetadataStore {
         }
     }
 
-    /// The access rules of a znode.
+    /// Returns the ACL of a znode.
     ///
     /// - Throws: `AviaryError`: `noNode`, `damaged`.
     public func access(of path: String) throws(AviaryError) -> [AccessRule] {
@@ -122,8 +124,9 @@ extension MetadataStore {
         return list.map { AccessRule($0) }
     }
 
-    /// Returns when everything submitted before it is applied: a read that follows sees it. In a cluster it also sees
-    /// everything that was acknowledged anywhere before; more than half of the voters are needed for that, and waited for.
+    /// Waits until all previously submitted writes are applied, so that subsequent reads see them. In a cluster,
+    /// subsequent reads also see every write that any replica acknowledged before this call. That requires a quorum,
+    /// and the call waits for one.
     ///
     /// - Throws: `AviaryError`: `timedOut`, `cancelled`, `stopped`, `closed`.
     public func sync() async throws(AviaryError) { try await sync(mayUseLease: false) }
@@ -155,12 +158,13 @@ extension MetadataStore {
     }
 }
 
-/// Children as the tree has them. What a program is given is made of it behind the tree's lock, so that nobody waits for that.
+/// The raw bytes of children, copied under the tree lock. The public values are built after the lock is released, to
+/// keep the critical section short.
 private struct FoundChildren {
     private struct Entry {
         var stat: Stat
         var name: Range<Int>
-        /// Nil if it is null, or was not asked for.
+        /// Nil if the data is null or was not requested.
         var data: Range<Int>?
     }
 
@@ -176,7 +180,7 @@ private struct FoundChildren {
         self.includesData = includesData
     }
 
-    /// - Returns: false if the page has as many as it may.
+    /// - Returns: false if the page is full.
     mutating func add(_ child: borrowing ChildView) -> Bool {
         guard entries.count < limit else {
             isLast = false

@@ -4,21 +4,24 @@ internal import ReplicaEngine
 internal import Synchronization
 
 extension MetadataStore {
-    /// Makes a directory of one snapshot file, for `open` to open: alone, or as a replica of a new cluster.
+    /// Restores a snapshot file into a new data directory, which `open` can use as a standalone store or as a replica
+    /// of a new cluster.
     ///
-    /// The snapshot is read to its last byte first. The directory must be empty, or not be there; if the call is cut short,
-    /// nobody can open the directory, and the same call makes it good.
+    /// The whole snapshot is verified first. The directory must be empty or absent. If the call is interrupted, the
+    /// directory cannot be opened until the same call is repeated.
     ///
-    /// What comes of it is a cluster of its own: sessions are over and their ephemerals gone, and zxids begin above those of
-    /// the old one. If a cluster lost everything, restore the same file for every member, and open them all.
+    /// The result is a new cluster: sessions and their ephemeral znodes are removed, and zxids start above those of the
+    /// old cluster. To recover a cluster that lost all its data, restore the same file for every member and then open
+    /// them all.
     ///
-    /// - Throws: `AviaryError`: `badArguments`; `damaged` and `newerVersion`, for the snapshot; `directoryNotUsable` if it cannot be read, or
-    ///   if anything lies in the directory; `directoryInUse`, `diskFull`.
+    /// - Throws: `AviaryError`: `badArguments`; `damaged` or `newerVersion` for an unusable snapshot;
+    ///   `directoryNotUsable` if the snapshot cannot be read or the directory is not empty; `directoryInUse`;
+    ///   `diskFull`.
     public static func restore(
         _ snapshot: String, to directory: String, options: StoreOptions = StoreOptions()
     ) async throws(AviaryError) {
         for name in [snapshot, directory, options.logDirectory] where name?.isEmpty == true {
-            throw AviaryError(.badArguments, "the name of the snapshot or of a directory is empty")
+            throw AviaryError(.badArguments, "the snapshot path and the directory paths must not be empty")
         }
         try await onThread { () throws(EngineError) in
             let restore = DirectoryRestore(
@@ -27,24 +30,25 @@ extension MetadataStore {
         }
     }
 
-    /// Makes a directory of the files of Apache ZooKeeper, 3.4 to 3.9, for `open` or a server to open. Stop it first.
+    /// Imports the files of Apache ZooKeeper 3.4 to 3.9 into a new data directory, which `open` or a server can use.
+    /// Stop ZooKeeper first.
     ///
-    /// Data, access rules, Stats, zxids and sessions are kept. The directory must be empty, or not be there.
+    /// Data, ACLs, Stats, zxids and sessions are preserved. The directory must be empty or absent.
     ///
     /// - Parameters:
     ///   - dataDirectory: ZooKeeper's `dataDir`.
-    ///   - transactionLogDirectory: its `dataLogDir`, if it has one.
-    ///   - directory: the one to be made.
-    ///   - options: where its log is to lie; the rest does not matter here.
-    ///   - scratchDirectory: where a packed snapshot is unpacked for a while.
-    /// - Throws: `AviaryError`: `damaged`, also if what was read has another digest than ZooKeeper wrote down;
-    ///   `directoryNotUsable`, `directoryInUse`, `diskFull`.
+    ///   - transactionLogDirectory: ZooKeeper's `dataLogDir`, if it is set.
+    ///   - directory: the data directory to create.
+    ///   - options: supplies `logDirectory`. The other options are ignored.
+    ///   - scratchDirectory: temporary space for decompressing a compressed snapshot.
+    /// - Throws: `AviaryError`: `damaged` if the files are corrupt or the imported tree does not match ZooKeeper's
+    ///   digest; `directoryNotUsable`; `directoryInUse`; `diskFull`.
     public static func importZooKeeper(
         _ dataDirectory: String, transactionLogDirectory: String? = nil, to directory: String,
         options: StoreOptions = StoreOptions(), scratchDirectory: String = "/tmp"
     ) async throws(AviaryError) {
         for name in [dataDirectory, directory] where name.isEmpty {
-            throw AviaryError(.badArguments, "the name of a directory is empty")
+            throw AviaryError(.badArguments, "the directory paths must not be empty")
         }
         try await onThread { () throws(EngineError) in
             let source = ZooKeeperImport(
@@ -52,12 +56,12 @@ extension MetadataStore {
             let report = try source.run(into: NewDirectory(directory, logDirectory: options.logDirectory)) { _ in }
             guard report.digest != .differs else {
                 throw EngineError(
-                    .damaged, "\(dataDirectory): the znodes have another digest than ZooKeeper wrote down")
+                    .damaged, "\(dataDirectory): the imported znodes do not match the digest that ZooKeeper recorded")
             }
         }
     }
 
-    /// Does what blocks on the disk on a thread of its own, for as long as it takes.
+    /// Runs blocking disk work on a dedicated thread, with no timeout.
     private static func onThread(
         _ body: @escaping @Sendable () throws(EngineError) -> Void
     ) async throws(AviaryError) {

@@ -2,12 +2,12 @@ internal import ZnodeTree
 internal import ZooKeeperWire
 
 extension MetadataStore {
-    /// Watches a znode, which need not exist.
+    /// Watches a znode, which does not have to exist.
     ///
-    /// The watch is set when this returns: a change that a later read does not show will be told. The events of a
-    /// change are there before the write that caused it returns.
+    /// The watch is active when this call returns, so every change is either visible to a subsequent read or reported
+    /// as an event. A write's events are queued before that write returns.
     ///
-    /// - Throws: `AviaryError`: `badArguments` for what can be no path, `closed`.
+    /// - Throws: `AviaryError`: `badArguments` for an invalid path, `closed`.
     public func watch(_ path: String, _ scope: WatchScope) async throws(AviaryError) -> ZnodeEvents {
         try await watch(path, scope, for: nil)
     }

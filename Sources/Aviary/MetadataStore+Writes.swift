@@ -1,17 +1,19 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Writes: each returns when it is on stable storage and applied here. Those submitted together share a disk write.
+/// A write returns after it is synced to disk and applied locally. Concurrent writes share one sync.
 ///
-/// One that throws was not done, but for two codes: `stopped`, and `outcomeUnknown`, which any write in a cluster may throw,
-/// and any that is given a time (`withTimeout`).
+/// A write that throws was not applied, unless the code is `stopped` or `outcomeUnknown`. Any write in a cluster or
+/// inside `withTimeout` can throw `outcomeUnknown`.
 extension MetadataStore {
-    /// Creates a znode. An ephemeral one goes when this store is closed; see `openSession` for others. In a cluster it also
-    /// goes when the process was killed, or cut off from the others, for longer than
-    /// `ClusterConfiguration.sessionTimeoutMilliseconds`. Writes that waited in a store that was cut off so long throw
-    /// `sessionExpired` and were not done; later ones are taken as ever.
+    /// Creates a znode.
     ///
-    /// - Returns: its path, which for a sequential mode ends in a number, and its Stat.
+    /// An ephemeral znode is deleted when this store is closed. Use `openSession` for a different lifetime. In a
+    /// cluster, the znode is also deleted if the process is dead or partitioned for longer than
+    /// `ClusterConfiguration.sessionTimeoutMilliseconds`. Writes that were waiting during such a partition throw
+    /// `sessionExpired` and were not applied. Later writes work normally.
+    ///
+    /// - Returns: the znode's path and Stat. In a sequential mode, the path ends in the sequence number.
     /// - Throws: `AviaryError`: `nodeExists`, `noNode` (no parent), `noChildrenForEphemerals`, `badArguments`,
     ///   `invalidAccess`, `tooLarge`, `diskFull`, `stopped`, `closed`.
     @discardableResult
@@ -21,7 +23,7 @@ extension MetadataStore {
         try await create(path, data, mode: mode, access: access, in: own)
     }
 
-    /// Sets the data of a znode, if it has the given version; nil for any.
+    /// Sets the data of a znode if its version matches. A nil `version` matches any version.
     ///
     /// - Throws: `AviaryError`: `noNode`, `badVersion`, `badArguments`, `tooLarge`, `diskFull`, `stopped`, `closed`.
     @discardableResult
@@ -40,7 +42,7 @@ extension MetadataStore {
         return try stat(body)
     }
 
-    /// Deletes a znode that has no children, if it has the given version; nil for any.
+    /// Deletes a childless znode if its version matches. A nil `version` matches any version.
     ///
     /// - Throws: `AviaryError`: `noNode`, `notEmpty`, `badVersion`, `badArguments`, `diskFull`, `stopped`, `closed`.
     public func delete(_ path: String, version: Int32? = nil) async throws(AviaryError) {
@@ -51,8 +53,9 @@ extension MetadataStore {
         _ = try await write(.delete, path, in: session) { $0.append(deleteRequest: path, version: version ?? -1) }
     }
 
-    /// Sets the access rules of a znode, if it has the given access version; nil for any. They bind clients of a server and guests, not
-    /// this program.
+    /// Sets the ACL of a znode if its ACL version matches. A nil `version` matches any version.
+    ///
+    /// ACLs restrict a server's clients and ACL-checked sessions. They do not restrict this store's own calls.
     ///
     /// - Throws: `AviaryError`: `noNode`, `badVersion`, `invalidAccess`, `diskFull`, `stopped`, `closed`.
     @discardableResult
@@ -87,13 +90,13 @@ extension MetadataStore {
             let created = String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self)
             return (created, NodeStat(try Stat(from: &reader)))
         } catch {
-            throw AviaryError(.system, "\(path): the result cannot be read: \(error)")
+            throw AviaryError(.system, "\(path): cannot decode the result: \(error)")
         }
     }
 
-    /// Hands a command to the engine and waits for its result: what follows the reply header.
+    /// Submits a command to the engine and waits for its result, which is the reply without its header.
     ///
-    /// Inlined, since a task that wakes up on another processor fetches each of its frames from afar.
+    /// This is inlined because a task that resumes on another core takes a cache miss for each of its async frames.
     @inline(__always)
     func write(
         _ operation: OpCode, _ path: String, mode: NodeMode? = nil, in session: LocalSession,
@@ -111,7 +114,7 @@ extension MetadataStore {
         return try outcome.body(of: path, mode: mode)
     }
 
-    /// The same for one who may stop waiting before there is a result.
+    /// The variant of `write` for callers that can time out or be cancelled before the result arrives.
     @inline(never)
     private func limitedWrite(
         _ operation: OpCode, _ path: String, mode: NodeMode?, in session: LocalSession, _ fill: (ByteBuilder) -> Void
@@ -124,7 +127,7 @@ extension MetadataStore {
                 kind: operation.rawValue, session: session, completion: .limited(call), mayDrive: mayDrive, body: fill)
         }
         if isToYield { await driver.yield() }
-        return try (result ?? .unknown("it has no result yet, and \(CallLimit.reason)")).body(of: path, mode: mode)
+        return try (result ?? .unknown("no result has arrived yet, and \(CallLimit.reason)")).body(of: path, mode: mode)
     }
 
     func checkSize(_ data: [UInt8]?, _ path: String) throws(AviaryError) {
@@ -138,7 +141,7 @@ extension MetadataStore {
             var reader = JuteReader(body.bytes)
             return NodeStat(try Stat(from: &reader))
         } catch {
-            throw AviaryError(.system, "the result cannot be read: \(error)")
+            throw AviaryError(.system, "cannot decode the result: \(error)")
         }
     }
 }
@@ -146,9 +149,9 @@ extension MetadataStore {
 extension MetadataStore {
     /// Builds and commits a transaction: all of its operations take effect, or none.
     ///
-    /// - Returns: what each operation came to, in order.
-    /// - Throws: what `build` throws, and then nothing was done; or `AviaryError` of the operation that failed, with its
-    ///   path: as for the single operations.
+    /// - Returns: the outcome of each operation, in order.
+    /// - Throws: the error that `build` throws, in which case nothing was applied. Otherwise, the `AviaryError` of the
+    ///   operation that failed, with that operation's path.
     @discardableResult
     public nonisolated(nonsending) func transaction(_ build: (inout Transaction) throws -> Void) async throws
         -> [Transaction.Outcome]

@@ -3,7 +3,7 @@ internal import PosixIO
 internal import ReplicaEngine
 internal import Synchronization
 
-/// A durable tree of znodes in a directory: for this process alone, or as a replica of a cluster.
+/// A durable tree of znodes stored in a directory, either standalone or as a replica of a cluster.
 ///
 /// ```swift
 /// let store = try await MetadataStore.open("data")
@@ -13,21 +13,21 @@ internal import Synchronization
 /// try await store.close()
 /// ```
 ///
-/// **Writes** are asynchronous and batch with one another: whatever is submitted while the disk is busy shares the next
-/// write. A write returns when it is on stable storage and applied. **Reads** are synchronous, may be called from any
-/// thread, and never wait for the disk's writes; they see every write that returned before they began.
+/// **Writes** are asynchronous and batched: writes submitted while the disk is busy share the next sync. A write
+/// returns after it is synced to disk and applied. **Reads** are synchronous, can be called from any thread, and never
+/// wait for disk writes. A read sees every write that returned before the read began.
 ///
-/// A process that is killed at any point finds on reopening exactly the writes that returned, plus possibly some that
-/// were under way, each whole.
+/// After a crash, the store holds every write that returned. Each write that was in flight is either complete or
+/// absent.
 ///
-/// The directory is locked: one process has it open. A store that nobody refers to any more is closed in the background, so
-/// hold on to it for as long as it is to serve.
+/// The directory is locked, so only one process can open it. A store closes in the background when its last reference
+/// is released, so keep a reference for as long as the store must run.
 ///
-/// **In a cluster** a write may be made at any replica. It returns when more than half of the voters have it on stable
-/// storage and it was applied here, and it is done exactly once, whoever leads and whatever fails meanwhile; without
-/// more than half of the voters it waits. Reads are of this replica: they see what it wrote itself, and what others wrote
-/// up to a moment ago (`ClusterStatus.unconfirmedMilliseconds`); a read after `sync` sees everything that was
-/// acknowledged anywhere before.
+/// **In a cluster**, any replica accepts writes. A write returns after a majority of the voters has synced it and the
+/// local replica has applied it. It is applied exactly once, even across leader changes and failures. Without a quorum,
+/// a write waits. Reads are local: they see this replica's own writes, but can briefly miss writes made through other
+/// replicas (see `ClusterStatus.unconfirmedMilliseconds`). A read after `sync` sees every write acknowledged before the
+/// `sync`.
 public final class MetadataStore: Sendable {
     private let directory: String
     let driver: EngineDriver
@@ -35,9 +35,9 @@ public final class MetadataStore: Sendable {
     let options: StoreOptions
     /// The hidden session that the store's own writes run in.
     let own: LocalSession
-    /// A write needs others, who may not be there.
+    /// Whether the store is part of a cluster, so that writes depend on peers that may be unavailable.
     let isReplica: Bool
-    /// Set when the end begins: nothing is read from then on.
+    /// Set when closing begins. Reads fail from then on.
     let isClosed = Atomic<Bool>(false)
 
     private static let closedBefore = "closed before"
@@ -56,44 +56,50 @@ public final class MetadataStore: Sendable {
 
     deinit { drop() }
 
-    /// Closes it in the background, if it is not closed. Whoever opens the directory next waits.
+    /// Closes the store in the background unless it is already closed. The next `open` of the directory waits for that.
     private func drop() {
         guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
         let holder = DroppedStores.Holder(directory)
-        // Before the end begins, so that nobody who finds the directory in use looks in vain.
+        // Register before stopping, so that an `open` that finds the directory locked also finds the holder to wait
+        // for.
         DroppedStores.add(holder)
         if !driver.stop({ _ in holder.end() }) { holder.end() }
         holder.setThread(driver.takeThread())
     }
 
-    /// Opens a directory, or makes an empty store in it.
+    /// Opens the store in a directory, creating an empty store if necessary.
     ///
-    /// Replays what the log has beyond the last checkpoint: the time that takes does not depend on the size of the tree.
-    /// Nothing is ever deleted by opening.
+    /// Opening replays the transaction log from the last checkpoint, so its duration does not depend on the size of the
+    /// tree. Opening never deletes anything.
     ///
-    /// As a replica of a cluster, it returns when this replica has caught up with the leader. An empty directory becomes
-    /// that of a new replica at the first start of a cluster, which waits for all of its voters; a directory belongs to
-    /// its cluster and its number from then on.
+    /// In a cluster, the call returns when this replica has caught up with the leader. A cluster's first start waits
+    /// for all voters, and initializes each empty directory as a new replica. From then on, the directory is tied to
+    /// that cluster and replica number.
     ///
     /// - Parameters:
-    ///   - directory: where everything lies; made if it is missing.
-    ///   - cluster: the cluster that the store is a replica of; nil for a store that stands alone.
-    ///   - options: limits, and when checkpoints and snapshots are made.
-    /// - Throws: `AviaryError`: `directoryInUse`, `newerVersion`, `directoryNotUsable` (also: it belongs to another cluster
-    ///   or number, or to none), `damaged`, `diskFull`; `badArguments` if there can be no such cluster; `notReady` if the
-    ///   cluster does not serve in time; `timedOut` and `cancelled` as `withTimeout` says; `system` if the peer port cannot be listened on. Nothing is open then.
+    ///   - directory: the data directory, which is created if it is missing.
+    ///   - cluster: the cluster to run a replica of, or nil for a standalone store.
+    ///   - options: size limits, and checkpoint and snapshot settings.
+    /// - Throws: `AviaryError`, and the store is not open:
+    ///   - `directoryInUse`, `newerVersion`, `damaged` or `diskFull`.
+    ///   - `directoryNotUsable`, including when the directory belongs to another cluster, another replica or no
+    ///     cluster.
+    ///   - `badArguments` if the configuration is invalid.
+    ///   - `notReady` if the cluster does not start serving in time.
+    ///   - `timedOut` or `cancelled`, as described for `withTimeout`.
+    ///   - `system` if the replica cannot listen on its peer port.
     public static func open(
         _ directory: String, cluster: ClusterConfiguration? = nil, options: StoreOptions = StoreOptions()
     ) async throws(AviaryError) -> MetadataStore {
         try cluster?.check()
         try options.check()
-        if directory.isEmpty { throw AviaryError(.badArguments, "the directory's name is empty: name one") }
+        if directory.isEmpty { throw AviaryError(.badArguments, "the directory path must not be empty") }
         let opening = Opening(directory: directory, cluster: cluster, options: options)
         let result = await LimitedCall.run { late in
             if let store = try? late.get() { store.drop() }
             opening.lateEnded()
         } _: { () -> Result<MetadataStore, AviaryError> in
-            // Opening blocks on the disk: it has a thread of its own for as long as it takes.
+            // Opening blocks on disk I/O, so it runs on a dedicated thread.
             let outcome = await withUnsafeContinuation { (done: UnsafeContinuation<Opened, Never>) in
                 opening.run { done.resume(returning: $0) }
             }
@@ -113,13 +119,13 @@ public final class MetadataStore: Sendable {
         return try result.get()
     }
 
-    /// Finishes the writes under way, takes a checkpoint and closes the directory. Later calls throw `closed`.
+    /// Finishes the writes in flight, takes a checkpoint and closes the directory. Later calls throw `closed`.
     ///
-    /// In a cluster the sessions of this store are ended first, so that nobody waits for their timeouts, and a leader hands
-    /// the lead over. Without more than half of the voters neither can be, and nobody is waited for.
+    /// In a cluster, the store first closes its sessions, so that other programs do not wait for them to expire. A
+    /// leader also transfers leadership. Without a quorum, the store skips both steps and does not wait.
     ///
-    /// - Throws: `AviaryError`: `closed` if it was closed before; `stopped` if it could not end in order, which loses
-    ///   nothing that was acknowledged.
+    /// - Throws: `AviaryError`: `closed` if the store is already closed; `stopped` if it could not shut down cleanly.
+    ///   No acknowledged write is lost in that case.
     public func close() async throws(AviaryError) {
         isClosed.store(true, ordering: .releasing)
         let error: EngineError? = await withUnsafeContinuation { done in
@@ -131,7 +137,7 @@ public final class MetadataStore: Sendable {
         if let error { throw AviaryError(.stopped, error.description) }
     }
 
-    /// What the store is doing now.
+    /// Returns the current status of the store.
     ///
     /// - Throws: `AviaryError`: `closed`.
     public func status() async throws(AviaryError) -> StoreStatus {
@@ -142,14 +148,14 @@ public final class MetadataStore: Sendable {
         }
     }
 
-    /// Takes a snapshot of everything acknowledged so far into one file, which can be copied away.
+    /// Writes a snapshot of all acknowledged writes to one file, for use as a backup.
     ///
-    /// Durable on return, and read back once. Writes go on meanwhile. A snapshot that stands at the path is replaced,
-    /// anything else is not. `restore` makes a directory of the file.
+    /// The file is synced and verified before the call returns. Writes continue in the meantime. An existing snapshot
+    /// at the path is replaced, but any other file is not. Use `restore` to create a data directory from the snapshot.
     ///
     /// - Throws: `AviaryError`: `badArguments`, `diskFull`, `system`, `closed`.
     public func snapshot(to path: String) async throws(AviaryError) -> SnapshotInfo {
-        if path.isEmpty { throw AviaryError(.badArguments, "the snapshot's name is empty: name a file") }
+        if path.isEmpty { throw AviaryError(.badArguments, "the snapshot path must not be empty") }
         let result: Result<SnapshotReport, MaintenanceFailure>? = await withUnsafeContinuation { done in
             let isTaken = driver.perform { engine, _ in
                 engine.requestSnapshot(to: path) { done.resume(returning: $0) }
@@ -163,7 +169,7 @@ public final class MetadataStore: Sendable {
         }
     }
 
-    /// Runs something on the engine's thread and returns what it gives.
+    /// Runs `job` on the driver thread and returns its result.
     func onEngine<Value: Sendable>(
         _ job: @escaping @Sendable (ReplicaEngine, EmbeddedGateway) -> Value
     ) async throws(AviaryError) -> Value {
@@ -181,19 +187,19 @@ extension AviaryError {
 }
 
 extension MetadataStore: CoordinationStore, LeaseReading {
-    /// Whether others write through other replicas.
+    /// Whether reads can be stale, because other replicas also accept writes.
     public var readsMayBeOld: Bool { isReplica }
 
-    /// The names of the first children of a znode, sorted.
+    /// Returns the first `limit` child names of a znode, in sorted order.
     ///
-    /// - Throws: as `children`.
+    /// - Throws: the same errors as `children`.
     public func childNames(of path: String, limit: Int) throws(AviaryError) -> [String] {
         try children(of: path, limit: limit).names
     }
 
-    /// Commits a transaction that was put together: all of it takes effect, or nothing.
+    /// Commits a transaction atomically.
     ///
-    /// - Throws: as `transaction`.
+    /// - Throws: the same errors as `transaction`.
     @discardableResult
     public func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome] {
         try await commit(transaction, in: own)
@@ -201,9 +207,8 @@ extension MetadataStore: CoordinationStore, LeaseReading {
 }
 
 extension MetadataStore {
-    /// Limits how long the calls of a closure may wait, all together: of writes, `sync`, `open`, sessions, and whatever is
-    /// made of them. Without it they wait for as long as it takes, which without more than half of a cluster's voters has
-    /// no end.
+    /// Sets one deadline for all calls inside a closure: writes, `sync`, `open`, session calls and everything built on
+    /// them. Without a deadline, these calls wait indefinitely, for example while a cluster has no quorum.
     ///
     /// ```swift
     /// try await MetadataStore.withTimeout(.seconds(2)) {
@@ -211,14 +216,16 @@ extension MetadataStore {
     /// }
     /// ```
     ///
-    /// A call that has no result in time throws `timedOut` if it was not done and never will be, and `outcomeUnknown` if it
-    /// may be done, now or later. The same holds for a task that is cancelled, with `cancelled` in place of `timedOut`; it
-    /// still gets what is there within a tenth of a second, and of writes within a second, so that it can clean up. For
-    /// this program's own disk a cancelled write waits all the same: only a timeout ends that.
+    /// A call that misses the deadline throws `timedOut` if it was not applied and never will be. It throws
+    /// `outcomeUnknown` if it may have been applied or may be applied later.
+    ///
+    /// Cancelling the task has the same effect, with `cancelled` in place of `timedOut`. So that it can clean up, a
+    /// cancelled task still receives results that arrive within 100 ms, or within one second for writes. A cancelled
+    /// write still waits for the local disk. Only a timeout ends that wait.
     ///
     /// - Parameters:
-    ///   - timeout: from now; a shorter one around it stays in force.
-    ///   - body: may run on an actor.
+    ///   - timeout: the time from now until the deadline. An earlier enclosing deadline still applies.
+    ///   - body: the closure to run, which may be isolated to an actor.
     public nonisolated(nonsending) static func withTimeout<Value>(
         _ timeout: Duration, _ body: () async throws -> Value
     ) async rethrows -> Value {

@@ -2,9 +2,11 @@ internal import CoreTypes
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// A session with ephemerals of its own, which go when it is closed, or when its process has been dead for as long as
-/// the session's timeout says. In a cluster also when its store is closed, or was cut off from the others for as long:
-/// the session is over then.
+/// A session that owns ephemeral znodes.
+///
+/// The session ends and its ephemeral znodes are deleted when it is closed, or when its process has been dead for the
+/// session timeout. In a cluster, the session also ends when its store is closed or has been partitioned for the
+/// session timeout.
 public final class Session: CoordinationSession {
     let store: MetadataStore
     let local: LocalSession
@@ -14,19 +16,21 @@ public final class Session: CoordinationSession {
         self.local = local
     }
 
-    /// Its number, which is the owner of its ephemerals.
+    /// The session ID, which appears as the owner in the Stat of its ephemeral znodes.
     public var id: Int64 { local.id.wireValue }
 
-    /// Whether its ephemerals are there for all to see, as far as this program can know: false when it is over, and also
-    /// when this store was cut off from the others for two thirds of its timeout, since they may end it soon.
+    /// Whether the session and its ephemeral znodes are known to exist.
+    ///
+    /// This is false after the session ends. It also becomes false when the store has been partitioned for two thirds
+    /// of the session timeout, because the cluster may expire the session soon.
     public var isOpen: Bool { !local.ending.isOver }
 
-    /// Returns when `isOpen` is false, or when the task is cancelled.
+    /// Waits until `isOpen` is false or the task is cancelled.
     public func waitForEnd() async { await local.ending.wait() }
 
-    /// Creates a znode; an ephemeral one is this session's.
+    /// Creates a znode. An ephemeral znode belongs to this session.
     ///
-    /// - Throws: as `MetadataStore.create`, and `sessionExpired`.
+    /// - Throws: the errors of `MetadataStore.create`, and `sessionExpired`.
     @discardableResult
     public func create(
         _ path: String, _ data: [UInt8]? = [], mode: NodeMode = .ephemeral, access: [AccessRule] = [.open]
@@ -34,9 +38,9 @@ public final class Session: CoordinationSession {
         try await store.create(path, data, mode: mode, access: access, in: local)
     }
 
-    /// Builds and commits a transaction, in which ephemerals are this session's.
+    /// Builds and commits a transaction. Ephemeral znodes that it creates belong to this session.
     ///
-    /// - Throws: as `MetadataStore.transaction`, and `sessionExpired`.
+    /// - Throws: the errors of `MetadataStore.transaction`, and `sessionExpired`.
     @discardableResult
     public nonisolated(nonsending) func transaction(_ build: (inout Transaction) throws -> Void) async throws
         -> [Transaction.Outcome]
@@ -46,22 +50,22 @@ public final class Session: CoordinationSession {
         return try await store.commit(transaction, in: local)
     }
 
-    /// Commits a transaction that was put together; ephemerals are this session's.
+    /// Commits a transaction atomically. Ephemeral znodes that it creates belong to this session.
     ///
-    /// - Throws: as `transaction`.
+    /// - Throws: the same errors as `transaction`.
     @discardableResult
     public func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome] {
         try await store.commit(transaction, in: local)
     }
 
-    /// Ends it: its ephemerals are deleted, in one step. Durable on return.
+    /// Closes the session and deletes its ephemeral znodes atomically. The change is durable when the call returns.
     ///
-    /// - Throws: `AviaryError`: `sessionExpired` if it was over, `diskFull`, `stopped`, `closed`.
+    /// - Throws: `AviaryError`: `sessionExpired` if the session has already ended, `diskFull`, `stopped`, `closed`.
     public func close() async throws(AviaryError) {
         _ = try await store.write(.closeSession, "session", in: local) { _ in }
     }
 
-    /// Ends it without waiting for that, whatever becomes of the task.
+    /// Closes the session in the background. This works even if the calling task is cancelled.
     public func closeSoon() {
         _ = store.driver.perform { [local] engine, gateway in gateway.close(local, on: engine) }
     }
@@ -70,7 +74,7 @@ public final class Session: CoordinationSession {
 extension MetadataStore {
     /// Opens a session.
     ///
-    /// - Parameter timeoutMilliseconds: how long its ephemerals outlive this process if it is killed.
+    /// - Parameter timeoutMilliseconds: how long the session's ephemeral znodes remain if this process is killed.
     /// - Throws: `AviaryError`: `timedOut`, `cancelled`, `diskFull`, `stopped`, `closed`.
     public func openSession(timeoutMilliseconds: Int = 10_000) async throws(AviaryError) -> Session {
         try await openSession(timeoutMilliseconds: timeoutMilliseconds, as: Identities.owner)
@@ -79,7 +83,7 @@ extension MetadataStore {
     func openSession(timeoutMilliseconds: Int, as identities: [UInt8]) async throws(AviaryError) -> Session {
         let milliseconds = UInt32(clamping: max(timeoutMilliseconds, 1))
         let result = await LimitedCall.run { [driver] late in
-            // Nobody will close it.
+            // The caller has stopped waiting, so it will never close this session.
             guard let session = try? late.get() else { return }
             _ = driver.perform { engine, gateway in gateway.close(session, on: engine) }
         } _: { [driver] () -> Result<LocalSession, AviaryError> in
@@ -93,7 +97,7 @@ extension MetadataStore {
                 if !isTaken { done.resume(returning: .failure(.closed)) }
             }
         }
-        guard let result else { throw CallLimit.error("a new session") }
+        guard let result else { throw CallLimit.error("opening a session") }
         return Session(self, try result.get())
     }
 

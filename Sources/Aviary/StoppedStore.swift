@@ -5,22 +5,25 @@ internal import Synchronization
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// The znodes of a data directory that no process has open, to look at: nothing is changed.
+/// Read-only access to the znodes of a data directory that no process has open.
 ///
 /// ```swift
 /// let stopped = try StoppedStore("/var/lib/aviary")
 /// print(try stopped.get("/config").text ?? "")
 /// ```
 ///
-/// The directory stays locked for as long as this lives. What the log says after the last checkpoint is applied in memory first:
-/// that may take a second.
+/// The directory stays locked for the lifetime of this object. The initializer replays the transaction log from the
+/// last checkpoint in memory, which can take about a second.
 public final class StoppedStore: Sendable {
     private let tree: Mutex<StoppedTree>
 
+    /// Opens a data directory read-only.
+    ///
     /// - Parameters:
     ///   - directory: the data directory.
-    ///   - logDirectory: nil if the log lies in the data directory.
-    /// - Throws: `AviaryError`: `directoryInUse` while a process serves it; `directoryNotUsable` if it is none; `damaged`.
+    ///   - logDirectory: the transaction log directory, or nil if the log is in the data directory.
+    /// - Throws: `AviaryError`: `directoryInUse` if a process has the directory open; `directoryNotUsable` if it is not
+    ///   a data directory; `damaged`.
     public init(_ directory: String, logDirectory: String? = nil) throws(AviaryError) {
         do throws(EngineError) {
             let tree = try StoppedDirectory(directory, logDirectory: logDirectory).openTree()
@@ -31,10 +34,10 @@ public final class StoppedStore: Sendable {
         }
     }
 
-    /// The highest zxid that was given out.
+    /// The highest zxid assigned so far.
     public var lastZxid: Int64 { tree.withLock { Int64(bitPattern: $0.tree.lastZxid.rawValue) } }
 
-    /// The data and the Stat of a znode.
+    /// Returns the data and Stat of a znode.
     ///
     /// - Throws: `AviaryError`: `noNode`, `damaged`.
     public func get(_ path: String) throws(AviaryError) -> AviaryCommon.Znode {
@@ -44,7 +47,7 @@ public final class StoppedStore: Sendable {
         }
     }
 
-    /// Whether there is such a znode.
+    /// Returns whether a znode exists.
     ///
     /// - Throws: `AviaryError`: `damaged`.
     public func exists(_ path: String) throws(AviaryError) -> Bool {
@@ -57,16 +60,16 @@ public final class StoppedStore: Sendable {
         }
     }
 
-    /// The access rules of a znode.
+    /// Returns the ACL of a znode.
     ///
-    /// - Throws: as `get`.
+    /// - Throws: the same errors as `get`.
     public func access(of path: String) throws(AviaryError) -> [AccessRule] {
         try reading(path) { tree, bytes throws(EngineError) in try tree.accessList(of: bytes).map { AccessRule($0) } }
     }
 
-    /// Goes through the znodes at and below a path, parents first, until `body` returns false.
+    /// Visits the subtree at `path`, parents before children, until `body` returns false.
     ///
-    /// - Throws: as `get`.
+    /// - Throws: the same errors as `get`.
     public func forEach(from path: String = "/", _ body: (String, NodeStat) -> Bool) throws(AviaryError) {
         var waiting = [path]
         while let next = waiting.popLast() {

@@ -5,70 +5,74 @@ public import Logging
 internal import ReplicaEngine
 internal import SystemPackage
 
-/// How a store is opened. The defaults are safe.
+/// The options for opening a store. The defaults are safe.
 public struct StoreOptions: Sendable {
-    /// The directory of the log, if it is to lie on another disk than the rest.
+    /// The transaction log directory, for keeping the log on a separate disk. Nil keeps the log in the data directory.
     public var logDirectory: String?
-    /// The most that one value may hold, in bytes; more is refused. At most 16 MiB less 4 KiB.
+    /// The maximum size of a znode's data, in bytes. Larger writes are rejected. The upper limit is 16 MiB minus 4 KiB.
     public var dataByteCountMax = 1_048_576
-    /// Address space that is reserved for the tree's file: the size that it can grow to. It costs no memory, and is halved
-    /// until it fits.
+    /// The maximum size of the store file, in bytes. This reserves address space but uses no memory. The value is
+    /// halved until the reservation succeeds.
     public var storeByteCountMax = 1 << 40
-    /// Bytes of change in memory at which a checkpoint is taken in the background.
+    /// The size of the in-memory changes, in bytes, that triggers a background checkpoint.
     public var checkpointByteCount = 24 * 1_048_576
-    /// The longest time that a change waits for a checkpoint. What is not in a checkpoint is in the log: this bounds the
-    /// time that a start takes, not what is lost, which is nothing.
+    /// The maximum time before a change is checkpointed. This limits start-up time. It does not affect durability,
+    /// because the transaction log holds every change since the last checkpoint.
     public var checkpointIntervalSeconds = 60
-    /// The longest time between two snapshots.
+    /// The maximum time between two snapshots.
     public var snapshotIntervalSeconds = 24 * 3_600
-    /// Verified snapshots that are kept.
+    /// The number of verified snapshots to retain.
     public var snapshotCountKept = 3
-    /// Where the log is kept for ever, so that `aviaryctl snapshot --archive` can go back to any moment; nil for nowhere.
+    /// A directory in which to archive transaction log segments, for point-in-time recovery with `aviaryctl snapshot
+    /// --archive`. Nil disables archiving.
     public var archiveDirectory: String?
-    /// Refuses what goes beyond the hard limit of a quota; in a cluster the leader's setting counts. Quotas are kept below
-    /// `/zookeeper/quota`, as ZooKeeper keeps them.
+    /// Whether to reject writes that exceed a hard quota. In a cluster, the leader's setting applies. Quotas are stored
+    /// under `/zookeeper/quota`, as in ZooKeeper.
     public var enforcesQuotas = false
-    /// For comparison only: a write is acknowledged before it is on disk, and a crash of the machine loses it, and may
-    /// damage the store. Every status says that it is on.
+    /// Whether to acknowledge writes before syncing them. Use this only for benchmarks: a machine crash loses
+    /// acknowledged writes and can corrupt the store. Every status reports that this option is on.
     public var unsafeNoSync = false
 
-    /// Is told what opening found, and of whatever goes wrong later; nil for nobody.
+    /// The logger for recovery notices and later errors, or nil for no logging.
     public var logger: Logger?
-    /// Gets the figures of the article *Metrics*, as gauges named `aviary_` and their key; nil for nobody.
+    /// The factory that receives the store's metrics, or nil for none. Each metric is a gauge named `aviary_` followed
+    /// by its key in `docs/reference/metrics.md`.
     public var metrics: (any MetricsFactory)?
 
-    /// The defaults.
+    /// Creates the default options.
     public init() {}
 }
 
 extension StoreOptions {
-    /// A command must fit into one group of the log, with its path and access rules.
+    /// A command, including its path and ACL, must fit into one group of the transaction log.
     private static let dataByteCountCeiling = Limits.embeddedWriteByteCountMax - 4_096
     private static let storeByteCountLeast = 1_048_576
-    /// Beyond this an interval never ends, and a checkpoint is made by time alone.
+    /// Larger values are clamped to these, which are effectively infinite.
     private static let secondsMax = 100 * 365 * 86_400
     private static let checkpointByteCountMax = 1 << 40
 
-    /// Says what cannot be, before anything is touched.
+    /// Validates the options before any file is touched.
     ///
     /// - Throws: `badArguments`.
     func check() throws(AviaryError) {
         if !(0...Self.dataByteCountCeiling).contains(dataByteCountMax) {
             throw AviaryError(
                 .badArguments,
-                "dataByteCountMax is \(dataByteCountMax), and may be from 0 to \(Self.dataByteCountCeiling)")
+                "dataByteCountMax is \(dataByteCountMax), but must be from 0 to \(Self.dataByteCountCeiling)")
         }
         if storeByteCountMax < Self.storeByteCountLeast {
             throw AviaryError(
-                .badArguments, "storeByteCountMax is \(storeByteCountMax), and is at least \(Self.storeByteCountLeast)")
+                .badArguments,
+                "storeByteCountMax is \(storeByteCountMax), but must be at least \(Self.storeByteCountLeast)")
         }
         if logDirectory?.isEmpty == true {
             throw AviaryError(
-                .badArguments, "logDirectory is empty: name a directory, or leave it out for one beside the rest")
+                .badArguments,
+                "logDirectory is empty; specify a directory, or use nil to keep the log in the data directory")
         }
     }
 
-    /// The same, for the engine.
+    /// The equivalent engine options.
     var engineOptions: EngineOptions {
         func milliseconds(_ seconds: Int) -> UInt64 { UInt64(min(max(seconds, 1), Self.secondsMax)) * 1_000 }
         var made = EngineOptions()

@@ -2,41 +2,44 @@ internal import CoreTypes
 internal import DurableLog
 internal import ReplicaEngine
 
-/// What a store is and does, at one moment.
+/// The state of a store at one point in time.
 public struct StoreStatus: Sendable {
-    /// Its directory.
+    /// The data directory.
     public var directory: String
-    /// How the log is made durable: `O_DIRECT|O_DSYNC`, `O_DSYNC` or `fdatasync`, or that it is not.
+    /// The sync method of the transaction log: `O_DIRECT|O_DSYNC`, `O_DSYNC` or `fdatasync`, or a note that syncing is
+    /// disabled.
     public var logMode: String
-    /// Acknowledged writes are lost with the machine: the store was opened with `unsafeNoSync`.
+    /// Whether the store was opened with `unsafeNoSync`, so that a machine crash loses acknowledged writes.
     public var isUnsafe: Bool
-    /// The median time of a durable write of the log, in nanoseconds, since the store was opened.
+    /// The median latency of a transaction log sync since the store was opened, in nanoseconds.
     public var syncNanosecondsP50: UInt64
-    /// Durable writes of the log so far.
+    /// The number of transaction log syncs so far.
     public var syncCount: UInt64
-    /// The zxid that was given out last.
+    /// The most recently assigned zxid.
     public var lastZxid: Int64
-    /// Znodes, the root included.
+    /// The number of znodes, including the root.
     public var znodeCount: Int
-    /// Watches that are set.
+    /// The number of active watches.
     public var watchCount: Int
-    /// Bytes of changes that no checkpoint has yet.
+    /// The size of the changes since the last checkpoint, in bytes.
     public var deltaByteCount: Int
-    /// Checkpoints since the store was opened.
+    /// The number of checkpoints since the store was opened.
     public var checkpointCount: UInt64
-    /// Bytes of the store's file.
+    /// The size of the store file, in bytes.
     public var storeByteCount: Int
-    /// Slots that were replayed when the store was opened, and how long that took, in nanoseconds.
+    /// The number of slots replayed when the store was opened.
     public var replayedSlotCount: Int
     /// How long opening took, in nanoseconds.
     public var openNanoseconds: UInt64
-    /// What opening found that its owner should know: a store that was made anew, writes that cannot be proven.
+    /// Notices from recovery at start-up, for example that the store file was rebuilt or that recent writes could not
+    /// be verified.
     public var notices: [String]
-    /// Damage that was found on disk, or why the last checkpoint or snapshot failed; empty if all is well.
+    /// A description of corruption found on disk, or of the last checkpoint or snapshot failure. Empty if the store is
+    /// healthy.
     public var trouble: String
-    /// Why the store stopped by itself; nil if it did not.
+    /// The reason why the store stopped itself, or nil if it has not.
     public var stopReason: String?
-    /// What it is in its cluster; nil for a store that stands alone.
+    /// The replica's view of its cluster, or nil for a standalone store.
     public var cluster: ClusterStatus?
 }
 
@@ -54,13 +57,13 @@ extension StoreStatus {
     }
 }
 
-/// A snapshot that was taken.
+/// A description of a completed snapshot.
 public struct SnapshotInfo: Hashable, Sendable {
-    /// The file.
+    /// The path of the snapshot file.
     public var path: String
-    /// The last zxid in it.
+    /// The last zxid that the snapshot includes.
     public var zxid: Int64
-    /// Its size.
+    /// The size of the file, in bytes.
     public var byteCount: UInt64
 }
 

@@ -1,46 +1,47 @@
-/// Some of the children of a znode, in the order of their names.
+/// One page of a znode's children, sorted by name.
 public struct ChildrenPage: Hashable, Sendable {
-    /// One child.
+    /// One child znode.
     public struct Child: Hashable, Sendable {
-        /// Its name, without the path of the parent.
+        /// The child's name, without the parent's path.
         public var name: String
-        /// Its Stat.
+        /// The child's Stat.
         public var stat: NodeStat
-        /// Its data, if that was asked for; nil also where null was set.
+        /// The child's data, or nil if the data is null or was not requested.
         public var data: [UInt8]?
     }
 
-    /// The children of this page.
+    /// The children in this page.
     public var children: [Child]
-    /// No child follows those of this page. If false, the last name is where the next page begins.
+    /// Whether this is the last page. If not, pass the last name as `after` to read the next page.
     public var isLast: Bool
-    /// The Stat of the parent, from the same view.
+    /// The parent's Stat, consistent with the list of children.
     public var parentStat: NodeStat
 
-    /// The names alone.
+    /// The names of the children in this page.
     public var names: [String] { children.map(\.name) }
 }
 
 extension MetadataStore {
-    /// All children of a znode, in the order of their names, read in pages as they are taken.
+    /// Returns all children of a znode, sorted by name, as a sequence that reads one page at a time.
     ///
     /// ```swift
     /// for try await child in store.allChildren(of: "/jobs") { print(child.name) }
     /// ```
     ///
-    /// Those that are created or deleted meanwhile may be there or not; all others are, once.
+    /// A child that is created or deleted during the iteration may or may not appear. Every other child appears exactly
+    /// once.
     public func allChildren(of path: String, includingData: Bool = false) -> ZnodeChildren {
         ZnodeChildren(store: self, path: path, includesData: includingData)
     }
 }
 
-/// All children of a znode, one after the other: see `MetadataStore.allChildren`.
+/// An asynchronous sequence of a znode's children. See `MetadataStore.allChildren`.
 public struct ZnodeChildren: AsyncSequence, Sendable {
     let store: MetadataStore
     let path: String
     let includesData: Bool
 
-    /// Reads a page when the one before is used up.
+    /// An iterator that reads the next page when the current one is exhausted.
     public struct Iterator: AsyncIteratorProtocol {
         let children: ZnodeChildren
         private var page: ArraySlice<ChildrenPage.Child> = []
@@ -49,9 +50,9 @@ public struct ZnodeChildren: AsyncSequence, Sendable {
 
         init(_ children: ZnodeChildren) { self.children = children }
 
-        /// The next child; nil at the end.
+        /// Returns the next child, or nil at the end.
         ///
-        /// - Throws: as `MetadataStore.children`.
+        /// - Throws: the same errors as `MetadataStore.children`.
         public mutating func next(
             isolation actor: isolated (any Actor)? = #isolation
         ) async throws(AviaryError) -> ChildrenPage.Child? {
@@ -66,6 +67,6 @@ public struct ZnodeChildren: AsyncSequence, Sendable {
         }
     }
 
-    /// Begins with the first child.
+    /// Creates an iterator that starts at the first child.
     public func makeAsyncIterator() -> Iterator { Iterator(self) }
 }

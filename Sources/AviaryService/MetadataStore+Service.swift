@@ -1,16 +1,16 @@
 public import Aviary
 public import ServiceLifecycle
 
-/// A store as a part of a program that swift-service-lifecycle runs: put it before whatever uses it, and it is closed last.
+/// Runs a store as a swift-service-lifecycle service. List it before the services that use it, so that it closes last.
 ///
 /// ```swift
 /// let group = ServiceGroup(services: [store, worker], gracefulShutdownSignals: [.sigterm], logger: logger)
 /// try await group.run()
 /// ```
 extension MetadataStore: Service {
-    /// Returns when the program shuts down, and has closed the store then.
+    /// Runs until the program shuts down, then closes the store.
     ///
-    /// - Throws: `AviaryError`: `stopped` as soon as the store has stopped by itself.
+    /// - Throws: `AviaryError`: `stopped` if the store stops itself.
     public func run() async throws {
         do {
             try await cancelWhenGracefulShutdown {

@@ -7,7 +7,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-/// Keeps what a program's logger and metrics are given.
+/// Records the log lines and metrics that a store emits.
 final class Records: MetricsFactory, Sendable {
     let lines = Mutex<[String]>([])
     let values = Mutex<[String: Double]>([:])
@@ -68,7 +68,7 @@ struct ServiceTests {
         }
     }
 
-    @Test("a service group closes its store last; logger and metrics are told")
+    @Test("a service group closes its store last, and the store reports to the logger and metrics")
     func service() async throws {
         try await withScratchDirectory { directory in
             let records = Records()
@@ -89,8 +89,8 @@ struct ServiceTests {
             try await run.value
             await #expect(throws: AviaryError.self) { try await store.sync() }
             let lines = records.lines.withLock { $0 }
-            #expect(lines.count == 2 && lines[0].hasPrefix("info \(directory) is open: 4 znodes"))
-            #expect(lines.last == "info \(directory) is closed")
+            #expect(lines.count == 2 && lines[0].hasPrefix("info store opened directory=\(directory) znodes=4 "))
+            #expect(lines.last == "info store closed directory=\(directory)")
             let again = try await MetadataStore.open(directory)
             #expect(try again.get("/worker").text == "ended")
             try await again.close()

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Backup and restore")
 struct BackupTests {
-    @Test("a store is made again of its snapshot, without the sessions of its former life")
+    @Test("a store restored from a snapshot has its data but not its old sessions")
     func restored() async throws {
         try await withScratchDirectory { scratch in
             let (old, new, backup) = (scratch + "/old", scratch + "/new", scratch + "/backup")
@@ -27,7 +27,7 @@ struct BackupTests {
         }
     }
 
-    @Test("a snapshot may stand beside the program, replaces an older one, and nothing else")
+    @Test("a snapshot can use a relative path, and replaces an older snapshot but no other file")
     func target() async throws {
         try await withScratchDirectory { scratch in
             let store = try await MetadataStore.open(scratch + "/data")

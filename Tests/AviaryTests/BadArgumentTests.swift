@@ -5,7 +5,7 @@ import SystemPackage
 import TestSupport
 import Testing
 
-/// What cannot be is refused before anything is touched, by an error that names it.
+/// Invalid arguments are rejected before anything changes, with an error that names them.
 @Suite("Bad arguments")
 struct BadArgumentTests {
     private func code(_ body: () async throws -> Void) async -> AviaryError? {
@@ -17,7 +17,7 @@ struct BadArgumentTests {
         }
     }
 
-    @Test("an option is refused, or works, however far out it is")
+    @Test("every extreme option value either works or is rejected")
     func options() async throws {
         try await withScratchDirectory { scratch in
             let numbers = [Int.min, -1, 0, 1, 1 << 62, .max]
@@ -50,7 +50,7 @@ struct BadArgumentTests {
         }
     }
 
-    @Test("the largest value that the options allow can be written, alone and in a transaction")
+    @Test("the largest allowed value can be written, both directly and in a transaction")
     func largest() async throws {
         try await withScratchDirectory { directory in
             var options = StoreOptions()
@@ -83,7 +83,7 @@ struct BadArgumentTests {
         }
     }
 
-    @Test("an error is matched by its code where its type is lost, and shows its text in other libraries")
+    @Test("an untyped error can be matched by its code, and has a localized description")
     func matched() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)
@@ -99,7 +99,7 @@ struct BadArgumentTests {
         }
     }
 
-    @Test("an empty name leaves nothing behind")
+    @Test("an empty path is rejected without creating files")
     func emptyNames() async throws {
         let files = RealFileSystem()
         let before = try files.list(".").sorted()
@@ -116,7 +116,7 @@ struct BadArgumentTests {
         #expect(try files.list(".").sorted() == before)
     }
 
-    @Test("a path, mode or time to live that cannot be is named")
+    @Test("the error names an invalid path, mode or TTL")
     func named() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)
@@ -146,7 +146,7 @@ struct BadArgumentTests {
                     error?.code == expected && error?.message.contains(text) == true,
                     "\(text): \(String(describing: error))")
             }
-            // The number that is to come makes a name of it.
+            // The sequence number completes the name.
             #expect(try await store.create("/", mode: .persistentSequential).path == "/0000000000")
             try await store.transaction { for _ in 0..<65_536 { $0.check("/") } }
             try await store.close()

@@ -3,13 +3,13 @@ import CoreTypes
 import TestSupport
 import Testing
 
-@Suite("Children in their order")
+@Suite("Sorted children")
 struct ChildrenTests {
     @Test("pages of children match a sorted list, with more seeds", arguments: 2...4 as ClosedRange<UInt64>)
     func pagesCampaign(seed: UInt64) async throws { try await pages(seed: seed) }
 
-    /// Also beside deleted ones, checkpoints under way, and transactions that failed.
-    @Test("pages of very many children are what a sorted list has", arguments: [UInt64(1)])
+    /// Also covers deleted children, checkpoints in progress and failed transactions.
+    @Test("pages of a large set of children match a sorted list", arguments: [UInt64(1)])
     func pages(seed: UInt64) async throws {
         try await withScratchDirectory { directory in
             var random = SplitMix64(seed: seed)
@@ -26,7 +26,7 @@ struct ChildrenTests {
                 #expect(page.children.allSatisfy { $0.data == Array($0.name.utf8) })
             }
             for round in 0..<60 {
-                // Waves: a queue that fills, and is emptied from its head.
+                // Alternate between filling a queue and draining it from its head.
                 let isFilling = round % 20 < 8
                 for _ in 0..<10 {
                     var added: [String] = []

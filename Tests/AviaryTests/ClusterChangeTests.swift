@@ -2,9 +2,9 @@ import Aviary
 import TestSupport
 import Testing
 
-@Suite("Embedded cluster whose members change", .serialized, .timeLimit(.minutes(10)))
+@Suite("Reconfiguring an embedded cluster", .serialized, .timeLimit(.minutes(10)))
 struct ClusterChangeTests {
-    /// On a busy machine a replica may be behind for longer than a change waits.
+    /// Retries, because on a busy machine a replica can lag for longer than a change waits.
     private func apply(_ change: Cluster.Change, at store: MetadataStore) async throws {
         for _ in 0..<20 {
             guard let code = await code({ try await store.cluster.apply(change) }) else { return }
@@ -46,7 +46,7 @@ struct ClusterChangeTests {
         }
     }
 
-    @Test("a store that stood alone becomes three with its watches and ephemerals, and then another one alone")
+    @Test("a standalone store grows to three replicas with its watches and ephemerals, then shrinks to a different one")
     func thereAndBack() async throws {
         try await withScratchDirectory { scratch in
             try await FreePorts.run(3) { ports in
@@ -86,7 +86,7 @@ struct ClusterChangeTests {
         }
     }
 
-    @Test("a change without a healthy quorum is refused; one that waits for a new voter can be taken back")
+    @Test("a change without a healthy quorum is rejected; a change that waits for a new voter can be reverted")
     func refusals() async throws {
         try await StoreCluster.run { _, stores in
             let cluster = stores[0].cluster
@@ -106,7 +106,7 @@ struct ClusterChangeTests {
         }
     }
 
-    @Test("with leases a linearizable read sees what another replica has just written; the preferred one comes to lead")
+    @Test("with leases, a linearizable read sees another replica's latest write; the preferred replica becomes leader")
     func policy() async throws {
         try await StoreCluster.run { _, stores in
             let other = try await StoreCluster.leader(asked: stores[0]) % 3 + 1

@@ -2,7 +2,7 @@ import Aviary
 import TestSupport
 import Testing
 
-/// The same over sockets.
+/// Tests an embedded cluster over TCP.
 @Suite("Embedded cluster over the network", .serialized, .timeLimit(.minutes(5)))
 struct ClusterNetworkTests {
     private func configurations(_ ports: [Int], _ secret: ClusterConfiguration.Secret?) -> [ClusterConfiguration] {
@@ -12,7 +12,7 @@ struct ClusterNetworkTests {
         return members.map { ClusterConfiguration(replica: $0.number, members: members, secret: secret) }
     }
 
-    @Test("stores that share a secret form a cluster, survive their leader, and take it back")
+    @Test("stores that share a secret form a cluster, survive the loss of the leader, and let it rejoin")
     func overSockets() async throws {
         let secret = ClusterConfiguration.Secret([UInt8](repeating: 7, count: 16))
         try await withScratchDirectory { directory in
@@ -41,7 +41,7 @@ struct ClusterNetworkTests {
         }
     }
 
-    @Test("stores with certificates need no secret, and one that cannot be read is named")
+    @Test("stores with certificates need no secret, and the error names an unreadable key store")
     func overTLS() async throws {
         let file =
             "/" + #filePath.split(separator: "/").dropLast(2).joined(separator: "/") + "/TLSTests/Golden/keys.p12"
@@ -57,7 +57,7 @@ struct ClusterNetworkTests {
                 for index in cluster.indices {
                     cluster[index].tls = TLSFiles(keyStore: file, trustStore: file, password: "changeit")
                 }
-                // Without TLS the two would refuse each other for this.
+                // Without TLS, the differing secrets would make the two reject each other.
                 cluster[0].secret = .init([UInt8](repeating: 1, count: 16))
                 return try await StoreCluster.openAll(cluster.map { ("\(directory)/\($0.replica)-\(ports[0])", $0) })
             }
@@ -67,7 +67,7 @@ struct ClusterNetworkTests {
         }
     }
 
-    @Test("a replica with another secret does not get in, and a port that is taken is named")
+    @Test("a replica with a different secret cannot join, and the error names a port that is in use")
     func refused() async throws {
         try await withScratchDirectory { directory in
             try await FreePorts.run(2) { ports in
@@ -83,7 +83,7 @@ struct ClusterNetworkTests {
                     #expect(error.code == .notReady, "\(error)")
                 }
             }
-            // Whoever opens last finds the place taken, with the other one waiting for it.
+            // Open a second store on a peer port that a running replica already uses.
             let (network, opened) = try await FreePorts.run(2) { ports in
                 let cluster = configurations(ports, nil)
                 let places = [("\(directory)/3", cluster[0]), ("\(directory)/4", cluster[1])]

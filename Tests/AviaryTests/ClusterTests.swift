@@ -2,10 +2,10 @@ import Aviary
 import TestSupport
 import Testing
 
-/// Stores that are the replicas of one cluster.
+/// Tests embedded stores as replicas of one cluster.
 @Suite("Embedded cluster", .serialized, .timeLimit(.minutes(5)))
 struct ClusterTests {
-    @Test("a write at any replica is read at all after a sync")
+    @Test("a write at any replica is visible on all replicas after a sync")
     func writesEverywhere() async throws {
         try await StoreCluster.run { _, stores in
             try await stores[0].create("/all")
@@ -15,7 +15,7 @@ struct ClusterTests {
                         try await store.sync()
                         for number in 0..<40 {
                             let made = try await store.create("/all/\(index)-\(number)", [UInt8(number)])
-                            // One's own writes are seen without a sync.
+                            // A replica reads its own writes without a sync.
                             #expect(try store.get(made.path).data == [UInt8(number)])
                         }
                     }
@@ -40,7 +40,7 @@ struct ClusterTests {
         return statuses
     }
 
-    @Test("when the leader is closed the writes of the others go on, each done exactly once")
+    @Test("when the leader closes, the other replicas' writes continue and are applied exactly once")
     func leaderCloses() async throws {
         try await StoreCluster.run { cluster, stores in
             let leader = try await StoreCluster.leader(asked: stores[0])
@@ -71,7 +71,7 @@ struct ClusterTests {
         }
     }
 
-    @Test("a replica that is opened again has caught up when it is open")
+    @Test("a reopened replica has caught up when open returns")
     func catchesUp() async throws {
         try await StoreCluster.run { cluster, stores in
             try await stores[2].create("/before", [1])
@@ -88,8 +88,8 @@ struct ClusterTests {
         }
     }
 
-    /// Nobody waits for a timeout, which would be longer than this test may take.
-    @Test("ephemerals go for all when their session or their store is closed")
+    /// The session timeout exceeds the test's time limit, so the test cannot pass through expiry.
+    @Test("ephemerals are deleted on every replica when their session or store closes")
     func ephemerals() async throws {
         try await StoreCluster.run(sessionTimeoutMilliseconds: 600_000) { _, stores in
             let session = try await stores[0].openSession(timeoutMilliseconds: 600_000)
@@ -115,7 +115,7 @@ struct ClusterTests {
         }
     }
 
-    @Test("a watch tells of what other replicas do, in order")
+    @Test("a watch reports other replicas' writes in order")
     func watches() async throws {
         try await StoreCluster.run { _, stores in
             let changes = try await stores[2].watch("/w", .subtree)
@@ -133,7 +133,7 @@ struct ClusterTests {
         }
     }
 
-    @Test("a store that was cut off loses its ephemerals, as a killed one does, and goes on when it is back")
+    @Test("a partitioned store loses its ephemerals, and resumes when it reconnects")
     func cutOff() async throws {
         try await StoreCluster.run(sessionTimeoutMilliseconds: 1_000) { cluster, stores in
             let session = try await stores[0].openSession(timeoutMilliseconds: 1_000)
@@ -166,17 +166,17 @@ struct ClusterTests {
         }
     }
 
-    @Test("a write that waits in a store that is cut off is done once when it is back, or not at all and says so")
+    @Test("a write pending during a partition is applied once afterwards, or fails without being applied")
     func waitingWrite() async throws {
         try await StoreCluster.run(sessionTimeoutMilliseconds: 1_000) { cluster, stores in
             try await stores[0].create("/short")
             try await stores[1].sync()
-            // For less than the timeout: it waits, and is done.
+            // A partition shorter than the session timeout: the write waits and is applied.
             cluster.network.isolate(1)
             async let short = stores[0].set("/short", [1])
             cluster.network.rejoin(1)
             #expect(try await short.version == 1)
-            // For more: it was not done.
+            // A longer partition: the write is not applied.
             try await stores[0].create("/mark", mode: .ephemeral)
             try await stores[1].sync()
             let end = try await stores[1].watch("/mark", .nextChange)
@@ -185,7 +185,7 @@ struct ClusterTests {
             for try await event in end { #expect(event.kind == .deleted) }
             cluster.network.rejoin(1)
             do {
-                // It may have come after the store knew of its session's end, and then it was done in the next one.
+                // If the write arrived after the store saw its session end, it was applied in the next session.
                 #expect(try await long.version == 2)
             } catch let error as AviaryError {
                 #expect(error.code == .sessionExpired)
@@ -198,7 +198,7 @@ struct ClusterTests {
         }
     }
 
-    @Test("whoever writes while all stores are closed one after the other gets an answer")
+    @Test("every writer gets a result while the stores close one after another")
     func closedUnderLoad() async throws {
         try await StoreCluster.run { cluster, stores in
             try await stores[0].create("/w")
@@ -212,7 +212,7 @@ struct ClusterTests {
                                 do {
                                     made.append(try await store.create("/w/\(index)-\(writer)-\(made.count)").path)
                                 } catch let error as AviaryError {
-                                    // The last one has nobody left who could help with what waits.
+                                    // The last store to close has no quorum for its pending writes.
                                     #expect([.closed, .outcomeUnknown].contains(error.code), "\(error)")
                                     return made
                                 }

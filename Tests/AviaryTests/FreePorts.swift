@@ -1,9 +1,9 @@
 import Aviary
 import Glibc
 
-/// Ports of 127.0.0.1 for a cluster over the network.
+/// Finds free loopback ports for a test cluster.
 enum FreePorts {
-    /// Runs `body` with ports that were free a moment ago, and again with others if somebody took one meanwhile.
+    /// Runs `body` with ports that were just free. Retries with other ports if one was taken in the meantime.
     static func run<Result>(_ count: Int, _ body: ([Int]) async throws -> Result) async throws -> Result {
         for _ in 0..<10 {
             do {

@@ -2,11 +2,11 @@ import Aviary
 import TestSupport
 import Testing
 
-@Suite("Sessions for somebody else", .timeLimit(.minutes(5)))
+@Suite("ACL-checked sessions", .timeLimit(.minutes(5)))
 struct GuestSessionTests {
     private static let own = [AccessRule(.all, scheme: "user", identity: "billing")]
 
-    @Test("every call is refused to who is not named, and done for who is")
+    @Test("every call is denied to an identity that the ACL omits, and allowed for one that it lists")
     func calls() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)
@@ -32,7 +32,7 @@ struct GuestSessionTests {
         }
     }
 
-    @Test("a guest is told of what it may read, until its session ends")
+    @Test("a session receives events only for znodes that it may read, until it ends")
     func events() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)

@@ -4,7 +4,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-@Suite("A writer that is alone", .serialized)
+@Suite("A single writer", .serialized)
 struct LonelyWriterTests {
     /// Runs one task at a time.
     private final class OneThread: TaskExecutor {
@@ -20,7 +20,7 @@ struct LonelyWriterTests {
         let isSet = Atomic(false)
     }
 
-    /// A store that has found out how fast its disk is: the first writes are slow.
+    /// Opens a store and warms it up, so that it has measured its disk's sync latency. The first writes are slow.
     private func open(_ directory: String) async throws -> MetadataStore {
         let store = try await MetadataStore.open(directory)
         try await store.create("/a")
@@ -28,7 +28,7 @@ struct LonelyWriterTests {
         return store
     }
 
-    @Test("lets other tasks have its thread, although it may write the log itself and never wait")
+    @Test("yields its thread to other tasks, although it may write the log itself and never suspend")
     func yields() async throws {
         try await withScratchDirectory { directory in
             let store = try await open(directory)
@@ -52,7 +52,7 @@ struct LonelyWriterTests {
         }
     }
 
-    @Test("is not what each of many on one thread is: they share durable writes")
+    @Test("many writers on one thread share syncs instead of each acting as a single writer")
     func manyOnOneThread() async throws {
         try await withScratchDirectory { directory in
             let store = try await open(directory)

@@ -4,13 +4,13 @@ import ZooKeeperWire
 
 @testable import Aviary
 
-@Suite("What is handed over to the driver")
+@Suite("The driver's mailbox")
 struct MailboxTests {
     private let mailbox = Mailbox()
     private let session = LocalSession(
         id: SessionID(rawValue: 1), attachment: AttachmentID(rawValue: 4), renewalMilliseconds: nil)
 
-    /// Hands over a write of some bytes and ends whoever waits for it.
+    /// Appends a write with the given body, and resumes its waiter.
     private func append(_ bytes: [UInt8]) async -> Mailbox.Outcome {
         var outcome = Mailbox.Outcome.refused
         let _: WriteOutcome = await withUnsafeContinuation { completion in
@@ -22,7 +22,7 @@ struct MailboxTests {
         return outcome
     }
 
-    @Test("a write needs waking unless the driver polls; everything is taken once and whole")
+    @Test("a write needs a wakeup unless the driver is polling; each write is drained once and intact")
     func polling() async {
         var taken = Inbox()
         let before = await append([1, 2])
@@ -49,7 +49,7 @@ struct MailboxTests {
         #expect(!isLeftAtEnd)
     }
 
-    @Test("the write that completes the awaited group is told apart, counted with what was there before")
+    @Test("the write that completes the awaited group is identified, counting writes already drained")
     func awaited() async {
         var taken = Inbox()
         _ = await append([1])
@@ -62,7 +62,7 @@ struct MailboxTests {
         #expect(later == .willBeSeen)
     }
 
-    @Test("once closed nothing is taken, and it is closed once")
+    @Test("a closed mailbox accepts nothing, and closes only once")
     func closed() async {
         let isFirst = mailbox.close { _ in }
         let isFirstAgain = mailbox.close { _ in }

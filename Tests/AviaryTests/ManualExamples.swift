@@ -2,10 +2,10 @@ import Aviary
 import TestSupport
 import Testing
 
-/// The examples of the library's first page, word for word: the house lint compares the two.
+/// The examples of the API reference's landing page. The lint checks that the two are identical.
 @Suite("manual")
 struct ManualExamples {
-    @Test("the manual's examples do what they say")
+    @Test("the API reference examples work as described")
     func run() async throws {
         try await withScratchDirectory { scratch in
             let directory = "\(scratch)/data"
@@ -89,15 +89,15 @@ struct ManualExamples {
                 try await store.put("/late", "or never")
             }
         } catch AviaryError.Code.timedOut {
-            print("it was not done")
+            print("the write was not applied")
         } catch AviaryError.Code.outcomeUnknown {
-            print("it may be done or not: look before you do it again")
+            print("the write may or may not be applied; check before you retry")
         }
         // time: end
 
         // recipes: begin
         let lock = ZnodeLock(store, "/locks/report")
-        let number = try await lock.withLock { holding in holding.fencingNumber }
+        let number = try await lock.withLock { holding in holding.fencingToken }
 
         let election = LeaderElection(store, "/leader", name: "host-7")
         try await election.run { term in print("\(term) is a later term than \(number)") }

@@ -6,7 +6,7 @@ import Testing
 struct MetadataStoreTests {
     private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 
-    @Test("what is written is read, and is there after a reopening")
+    @Test("written data can be read, and survives reopening")
     func reopening() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)
@@ -26,7 +26,7 @@ struct MetadataStoreTests {
         }
     }
 
-    @Test("errors have a code to decide by and a text that names the path")
+    @Test("errors have the expected code and a message")
     func errors() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)
@@ -61,7 +61,7 @@ struct MetadataStoreTests {
         }
     }
 
-    @Test("a transaction takes effect wholly or not at all, and says which operation failed")
+    @Test("a transaction is atomic, and its error names the failed operation")
     func transactions() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)
@@ -108,7 +108,7 @@ struct MetadataStoreTests {
         }
     }
 
-    @Test("the ephemerals of a session go when it is closed, those of the store when the store is")
+    @Test("ephemerals are deleted when their session or store closes")
     func ephemerals() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)
@@ -132,7 +132,7 @@ struct MetadataStoreTests {
         }
     }
 
-    @Test("a watch tells of changes in order, and one that fires once ends")
+    @Test("a watch reports changes in order, and a one-time watch ends")
     func watches() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)
@@ -158,7 +158,7 @@ struct MetadataStoreTests {
         }
     }
 
-    @Test("a directory that is open is refused to others, and says who has it")
+    @Test("opening a directory that is in use fails, and the error names it")
     func inUse() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)

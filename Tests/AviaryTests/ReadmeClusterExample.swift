@@ -23,7 +23,7 @@ struct ReadmeClusterExample {
         return store
     }
 
-    /// Each waits for the others to be done, as their programs go on.
+    /// Keeps every store open until all examples have finished, as running programs would.
     private func runAll(_ members: [ClusterConfiguration.Member], _ directory: String) async throws -> [String] {
         try await withThrowingTaskGroup(of: (MetadataStore, [String]).self) { group in
             for member in members {

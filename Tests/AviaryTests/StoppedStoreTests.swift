@@ -2,9 +2,9 @@ import Aviary
 import TestSupport
 import Testing
 
-@Suite("A directory that no process has open")
+@Suite("StoppedStore")
 struct StoppedStoreTests {
-    @Test("it can be looked at, and is as it was afterwards")
+    @Test("a stopped store can be read, and still opens afterwards")
     func look() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)

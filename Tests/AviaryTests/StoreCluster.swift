@@ -2,7 +2,7 @@ import Aviary
 import TestSupport
 import Testing
 
-/// The stores of one cluster in this process, by number from 1.
+/// An in-process test cluster, with replicas numbered from 1.
 final class StoreCluster: Sendable {
     let network = InProcessNetwork()
     let directory: String
@@ -50,7 +50,7 @@ final class StoreCluster: Sendable {
             })
     }
 
-    /// Opens all at once; if one cannot be, the others are closed.
+    /// Opens all stores concurrently. If one fails, closes the others.
     static func openAll(_ places: [(String, ClusterConfiguration)]) async throws -> [MetadataStore] {
         typealias Opened = (Int, Result<MetadataStore, AviaryError>)
         let results: [Opened] = await withTaskGroup(of: Opened.self) { group in
@@ -75,12 +75,12 @@ final class StoreCluster: Sendable {
         return stores
     }
 
-    /// Some may be closed already.
+    /// Closes all stores, ignoring those that are already closed.
     static func closeAll(_ stores: [MetadataStore]) async {
         for store in stores { try? await store.close() }
     }
 
-    /// The number of the replica that leads, and not that of a former one, asked of one that is connected.
+    /// Waits until a connected store knows a leader, and returns the leader's number.
     static func leader(asked store: MetadataStore) async throws -> Int {
         while true {
             if let leader = try await store.status().cluster?.leader { return leader }

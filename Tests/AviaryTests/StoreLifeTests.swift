@@ -4,10 +4,10 @@ import SystemPackage
 import TestSupport
 import Testing
 
-/// Long lives and ends of an embedded store.
-@Suite("Life of an embedded store")
+/// Tests long-running stores and the ways in which they close.
+@Suite("Embedded store life cycle")
 struct StoreLifeTests {
-    /// It expired: under load the driver never came to its timer.
+    /// Regression test: under load, the driver never ran its timer and the session expired.
     @Test("a session outlives its timeout while its process lives, however busy the store is")
     func busySession() async throws {
         try await withScratchDirectory { directory in
@@ -23,7 +23,7 @@ struct StoreLifeTests {
                 try await group.waitForAll()
             }
             #expect(try store.exists("/mine") != nil)
-            // A lonely writer drives the engine itself; the timer goes on.
+            // The timer must also run while a single writer drives the engine.
             let lonelyEnd = ContinuousClock.now + .milliseconds(1_000)
             while ContinuousClock.now < lonelyEnd { try await store.set("/busy", [3]) }
             #expect(try store.exists("/mine") != nil)
@@ -33,7 +33,7 @@ struct StoreLifeTests {
         }
     }
 
-    @Test("whoever writes, waits or watches when the store is closed gets an answer, and what was answered is there")
+    @Test("closing completes every pending write, sync and watch, and acknowledged writes survive")
     func closedUnderLoad() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)
@@ -69,7 +69,7 @@ struct StoreLifeTests {
         }
     }
 
-    @Test("a store that was dropped is closed: its directory can be opened again at once, and its writes are there")
+    @Test("a released store closes, keeps its writes, and can be reopened immediately")
     func dropped() async throws {
         try await withScratchDirectory { directory in
             for life in 0..<5 {
@@ -89,7 +89,7 @@ struct StoreLifeTests {
         }
     }
 
-    @Test("a watch keeps its store, counts, and ends by cancel, with its task, or when nobody refers to it")
+    @Test("a watch retains its store, is counted, and ends when it or its task is cancelled or it is released")
     func watchEnds() async throws {
         try await withScratchDirectory { directory in
             let events = try await MetadataStore.open(directory).watch("/", .subtree)
@@ -121,7 +121,7 @@ struct StoreLifeTests {
         }
     }
 
-    @Test("a store whose file was taken away is made anew, and says so")
+    @Test("a missing store file is rebuilt, with a notice")
     func missingFile() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open(directory)

@@ -5,10 +5,10 @@ import ZooKeeperWire
 
 @testable import Aviary
 
-/// What those are told who wait while their replica loses sight of what it asked for.
+/// The outcomes of pending calls when their replica loses track of its requests.
 @Suite("Writes without a result", .serialized, .timeLimit(.minutes(5)))
 struct TakeoverTests {
-    /// Submits a write in the store's own session, and in the same turn of the driver does something else.
+    /// Submits a write in the store's built-in session, then runs `next` in the same iteration of the driver.
     private func write(
         _ path: String, in store: MetadataStore, then next: @escaping @Sendable (ReplicaEngine) -> Void = { _ in }
     ) async -> WriteOutcome {
@@ -41,8 +41,9 @@ struct TakeoverTests {
         return try store.get(path).stat.version
     }
 
-    /// A replica that begins to take over another state has often sent on what it was given, and the others do it.
-    @Test("a write that waits when its replica takes over another state is done, and nobody says that it was not")
+    /// A replica that starts to install a snapshot has often forwarded its pending writes already, so the cluster
+    /// applies them.
+    @Test("a write pending at a snapshot install is applied, and is reported as outcomeUnknown")
     func takeover() async throws {
         try await StoreCluster.run { _, stores in
             let leader = try await StoreCluster.leader(asked: stores[0])
@@ -51,12 +52,12 @@ struct TakeoverTests {
             let outcome = await write("/n", in: store) { $0.storeFailed("a test takes it to be damaged") }
             #expect(code(of: outcome) == .outcomeUnknown)
             while try await version(of: "/n", in: other) == 0 { await Task.yield() }
-            // It goes on when it has the state, and what was done is done once.
+            // The replica resumes after the install, and the earlier write was applied exactly once.
             #expect(try await store.set("/n", [8]).version == 2)
         }
     }
 
-    @Test("writes, sessions and syncs that come while a replica takes over another state wait for that, and are done")
+    @Test("writes, sessions and syncs that arrive during a snapshot install wait and then succeed")
     func meanwhile() async throws {
         try await StoreCluster.run { _, stores in
             let leader = try await StoreCluster.leader(asked: stores[0])
@@ -73,13 +74,13 @@ struct TakeoverTests {
         }
     }
 
-    @Test("a write that waits for the others when its store is closed without them may still be done, which is said")
+    @Test("a write pending when its store closes without a quorum is reported as outcomeUnknown")
     func closedAlone() async throws {
         try await StoreCluster.run { cluster, stores in
             try await stores[0].create("/n")
             cluster.network.isolate(1)
             async let outcome = write("/n", in: stores[0])
-            // Behind the write: jobs of the driver are done in their order.
+            // This runs after the write, because the driver runs jobs in order.
             while try await !stores[0].onEngine({ _, gateway in gateway.isAwaited }) { await Task.yield() }
             try await stores[0].close()
             #expect(code(of: await outcome) == .outcomeUnknown)

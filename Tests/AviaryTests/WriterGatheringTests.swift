@@ -2,27 +2,27 @@ import Testing
 
 @testable import Aviary
 
-@Suite("Waiting for writers that come back")
+@Suite("Waiting for resumed writers")
 struct WriterGatheringTests {
     private func note(_ count: Int, of releasedCount: Int, in gathering: inout WriterGathering) {
         gathering.noteGathered(count, of: releasedCount, missing: releasedCount, nanoseconds: 1_000)
     }
 
-    /// Turns that release two writers until one of them is waited for.
+    /// Counts the iterations, each resuming two writers, that pass before the driver waits again.
     private func pause(_ gathering: inout WriterGathering) -> Int {
         var count = 0
         while !gathering.waits(afterReleasing: 2) { count += 1 }
         return count
     }
 
-    @Test("one writer is never waited for, several are from the start")
+    @Test("the driver never waits for a single writer, and waits for several from the start")
     func lonely() {
         var gathering = WriterGathering()
         let waits = [0, 1, 2, 64].map { gathering.waits(afterReleasing: $0) }
         #expect(waits == [false, false, true, true])
     }
 
-    @Test("a wait in vain is followed by a pause that doubles, up to a bound; one that pays ends that")
+    @Test("each wasted wait doubles the back-off up to a limit; a useful wait resets it")
     func pauses() {
         var gathering = WriterGathering()
         var pauses: [Int] = []
@@ -38,7 +38,7 @@ struct WriterGatheringTests {
         #expect(pauses == [0, 16])
     }
 
-    @Test("turns without writers to wait for do not use up a pause")
+    @Test("iterations with no writers to wait for do not count towards the back-off")
     func idleTurns() {
         var gathering = WriterGathering()
         note(0, of: 2, in: &gathering)
@@ -47,7 +47,7 @@ struct WriterGatheringTests {
         #expect(left == 16)
     }
 
-    @Test("the next look comes after half of the time that missing writers took before")
+    @Test("the next poll comes after half of the missing writers' expected time")
     func looks() {
         var gathering = WriterGathering()
         let first = [64, 2, 1, 0].map { gathering.nanosecondsToNextLook(missing: $0) }
@@ -57,7 +57,7 @@ struct WriterGatheringTests {
         #expect(9_900...10_000 ~= learned)
     }
 
-    @Test("a wait that some writers did not come back in says nothing of how long they take, nor does one for nobody")
+    @Test("an incomplete or empty wait does not change the estimate, and the estimate is bounded")
     func looksAfterVainWaits() {
         var gathering = WriterGathering()
         gathering.noteGathered(63, of: 64, missing: 32, nanoseconds: 900_000)

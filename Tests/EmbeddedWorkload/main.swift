@@ -2,9 +2,10 @@
 //
 //   embedded-workload DIRECTORY ZNODES ACKNOWLEDGED
 //
-// ZNODES has a line for each znode, its path and its data in hexadecimal, parents first. ACKNOWLEDGED gets the path and
-// the zxid of each create that returned, and is not synced: it survives the process, as the store must. A start first
-// checks that everything in it is there, as it was made; then it makes the rest. The last line of output is "done".
+// ZNODES has one line per znode, parents first, with its path and its data in hexadecimal. The program appends the path
+// and zxid of each acknowledged create to ACKNOWLEDGED. That file is not synced, because it only has to survive the
+// process. On each start, the program verifies every znode listed there, then creates the rest. The last line of output
+// is "done".
 
 import Aviary
 import Glibc
@@ -43,11 +44,11 @@ func say(_ text: String, to descriptor: Int32 = STDOUT_FILENO) {
     line.withCString { _ = write(descriptor, $0, strlen($0)) }
 }
 
-/// Everything acknowledged is there, with its data and the Stat of a znode that was made once and never changed.
+/// Verifies that every acknowledged znode exists, with its data and the Stat of an unmodified znode.
 func verify(_ store: MetadataStore, _ wanted: [String: [UInt8]], _ acknowledged: [Substring]) throws {
     for line in acknowledged {
         let parts = line.split(separator: " ")
-        // The last line may be cut.
+        // The last line may be truncated.
         guard parts.count == 2, let zxid = Int64(parts[1]) else { continue }
         let path = String(parts[0])
         let node = try store.get(path)
@@ -60,7 +61,7 @@ func verify(_ store: MetadataStore, _ wanted: [String: [UInt8]], _ acknowledged:
     say("verified \(acknowledged.count)")
 }
 
-/// Makes one znode, unless an earlier life did and was killed before it heard of it.
+/// Creates one znode. An earlier run may have created it and been killed before recording that.
 func make(_ entry: Entry, in store: MetadataStore, log: Int32) async throws {
     do throws(AviaryError) {
         let made = try await store.create(entry.path, entry.data)
@@ -83,7 +84,7 @@ try verify(store, Dictionary(entries.map { ($0.path, $0.data) }) { $1 }, before)
 let known = Set(before.map { $0.prefix { $0 != " " } })
 let log = open(arguments[3], O_WRONLY | O_CREAT | O_APPEND, 0o600)
 say("loading")
-// Level by level, so that every parent is there; within a level many tasks at once.
+// Create one level at a time, so that parents exist, with many concurrent tasks per level.
 for depth in 1...3 {
     let level = entries.filter { $0.path.count { $0 == "/" } == depth && !known.contains($0.path[...]) }
     try await withThrowingTaskGroup { group in

@@ -2,10 +2,10 @@ import Aviary
 import TestSupport
 import Testing
 
-/// The whole library from wherever a program's code runs. That it compiles is most of the test.
+/// Uses the whole API from various isolation contexts. Most of the test is that it compiles.
 @Suite("From actors and tasks")
 struct IsolationTests {
-    /// As an app's model would be.
+    /// A typical app model.
     @MainActor
     final class Model {
         var titles: [String] = ["a", "b"]
@@ -48,7 +48,7 @@ struct IsolationTests {
         }
     }
 
-    /// Recipes, copies and a cluster, by an app's main actor.
+    /// Uses recipes and backups from the main actor.
     @MainActor
     final class Office {
         struct Plan: Codable, Sendable { var name: String }
@@ -121,7 +121,7 @@ struct IsolationTests {
         func close() async throws { for store in stores { try await store.close() } }
     }
 
-    @Test("recipes, copies and clusters belong to the main actor or to an actor")
+    @Test("recipes, backups and clusters work from the main actor and from other actors")
     func recipes() async throws {
         try await withScratchDirectory { directory in
             let store = try await MetadataStore.open("\(directory)/store")
@@ -144,7 +144,7 @@ struct IsolationTests {
         }
     }
 
-    /// Written for any store, in one line each.
+    /// Uses the convenience overloads through the protocol.
     private func shortCalls(_ store: some CoordinationStore) async throws {
         try await store.create("/short")
         try await store.set("/short", [1])

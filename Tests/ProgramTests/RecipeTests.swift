@@ -2,7 +2,7 @@ import Aviary
 import TestSupport
 import Testing
 
-/// Something that only one task may use at a time, and that notices two.
+/// A critical section that records how many tasks were inside it at once.
 actor Workshop {
     private(set) var workerCount = 0
     private(set) var mostWorkers = 0
@@ -20,16 +20,16 @@ actor Workshop {
     func leave() { workerCount -= 1 }
 }
 
-/// Lets time pass, which is what these tests are about.
+/// Waits for real time to pass, without reacting to cancellation.
 func pass(_ time: Duration) async {
     let end = ContinuousClock.now + time
     while ContinuousClock.now < end { await Task.yield() }
 }
 
-/// What nearly every program makes of znodes, alone and with several replicas.
+/// Tests the recipes on a standalone store and on a cluster.
 @Suite("Recipes")
 struct RecipeTests {
-    /// One store, or three that are replicas.
+    /// Runs `body` with a standalone store, or with a cluster if `count` is more than 1.
     static func run(count: Int, _ body: (InProcessNetwork, [MetadataStore]) async throws -> Void) async throws {
         try await withScratchDirectory { scratch in
             let network = InProcessNetwork()
@@ -49,7 +49,7 @@ struct RecipeTests {
         }
     }
 
-    @Test("one task at a time has a lock, in the order of coming, with rising numbers", arguments: [1, 3])
+    @Test("a lock is exclusive, and its fencing tokens increase", arguments: [1, 3])
     func lock(count: Int) async throws {
         try await Self.run(count: count) { _, stores in
             let workshop = Workshop()
@@ -74,7 +74,7 @@ struct RecipeTests {
         }
     }
 
-    @Test("readers share a lock, and a writer has it alone")
+    @Test("readers share a lock, and a writer holds it exclusively")
     func readers() async throws {
         try await Self.run(count: 1) { _, stores in
             let lock = ZnodeLock(stores[0], "/lock")
@@ -85,7 +85,7 @@ struct RecipeTests {
             while try await lock.holders().count > 2 { await Task.yield() }
             let writer = Task { try await lock.withLock { _ in try await lock.holders() } }
             while try await lock.holders().count < 3 { await Task.yield() }
-            // A reader that comes behind a writer waits for it.
+            // A reader that arrives after a writer waits for it.
             let late = Task { try await lock.withSharedLock { _ in true } }
             while try await lock.holders().count < 4 { await Task.yield() }
             try await first.release()
@@ -96,7 +96,7 @@ struct RecipeTests {
         }
     }
 
-    @Test("who is cut off loses the lock, and knows it before another one has it")
+    @Test("a partitioned holder sees that it lost the lock before another acquires it")
     func cutOff() async throws {
         try await Self.run(count: 3) { network, stores in
             let workshop = Workshop()
@@ -111,7 +111,7 @@ struct RecipeTests {
             while await workshop.shown == nil { await Task.yield() }
             let lost = try #require(await workshop.shown)
             network.isolate(follower + 1)
-            // When its task runs again is up to the machine; what it is told then is not.
+            // The old holder's task may run late, but `isHeld` must already be false.
             try await ZnodeLock(stores[(follower + 1) % 3], "/lock").withLock { holding in
                 #expect(!lost.isHeld && holding.fencingNumber > lost.fencingNumber)
             }
@@ -130,7 +130,7 @@ struct RecipeTests {
         return nil
     }
 
-    @Test("one leads at a time, the next one follows, and all know who it is", arguments: [1, 3])
+    @Test("an election has one leader at a time, with increasing terms", arguments: [1, 3])
     func election(count: Int) async throws {
         try await Self.run(count: count) { _, stores in
             let workshop = Workshop()
@@ -153,7 +153,7 @@ struct RecipeTests {
         }
     }
 
-    @Test("contended changes are made once each, without trying much more often", arguments: [1, 3])
+    @Test("each contended update is applied once, with few retries", arguments: [1, 3])
     func counter(count: Int) async throws {
         try await Self.run(count: count) { _, stores in
             let calls = Workshop()
@@ -186,7 +186,7 @@ struct RecipeTests {
 
     struct Oops: Error {}
 
-    @Test("each job of a queue is finished once, whoever fails, by priority and age", arguments: [1, 3])
+    @Test("each job is completed once despite failures, in order of priority and age", arguments: [1, 3])
     func queue(count: Int) async throws {
         try await Self.run(count: count) { _, stores in
             let queue = ZnodeQueue(stores[0], "/jobs")
@@ -224,7 +224,7 @@ struct RecipeTests {
     }
 
     @Test(
-        "a job whose time was over before it was done is there for others at once, and so is one that was thrown back")
+        "a job that outlasts its deadline is still released if it throws, and completed if it returns")
     func lateJob() async throws {
         try await Self.run(count: 1) { _, stores in
             let queue = ZnodeQueue(stores[0], "/jobs")
@@ -242,7 +242,7 @@ struct RecipeTests {
         }
     }
 
-    /// Gives a second, and another one if a busy machine took all of it to begin.
+    /// Runs `body` with a one-second deadline, and retries if a busy machine uses it all up before the job starts.
     private static func onceThereIsTime(_ body: @Sendable () async throws -> Void) async throws {
         while true {
             do {
@@ -253,7 +253,11 @@ struct RecipeTests {
         }
     }
 
-    @Test("a lock that is released in its closure is not lost, and what a limited closure leaves behind has no limit")
+    @Test(
+        """
+        releasing a lock inside its closure is not a loss, and a deadline does not limit tasks that outlive its \
+        closure
+        """)
     func ownEnds() async throws {
         try await Self.run(count: 1) { _, stores in
             let left = await MetadataStore.withTimeout(.milliseconds(20)) {
@@ -272,7 +276,7 @@ struct RecipeTests {
         }
     }
 
-    @Test("who waits for a lock while it is cut off begins anew when it is back")
+    @Test("a partitioned waiter queues for the lock again when it reconnects")
     func waitingCutOff() async throws {
         try await Self.run(count: 3) { network, stores in
             let follower = try #require(await Self.follower(of: stores))
@@ -290,7 +294,7 @@ struct RecipeTests {
         }
     }
 
-    @Test("a barrier holds everybody up until it is lifted")
+    @Test("a barrier blocks all waiters until it is lifted")
     func barrier() async throws {
         try await Self.run(count: 1) { _, stores in
             let barrier = ZnodeBarrier(stores[0], "/barriers/start")
@@ -312,7 +316,7 @@ struct RecipeTests {
         var names = ["a"]
     }
 
-    @Test("text, JSON, trees and pages in one line each")
+    @Test("the convenience calls for text, JSON, subtrees and paging work")
     func conveniences() async throws {
         try await Self.run(count: 1) { _, stores in
             let store = stores[0]

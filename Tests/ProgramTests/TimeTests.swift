@@ -2,8 +2,8 @@ import Aviary
 import TestSupport
 import Testing
 
-/// Nobody waits longer than he wants to, and everybody is told what became of his call.
-@Suite("Time")
+/// Calls end at their deadline or on cancellation, and report an accurate outcome.
+@Suite("Timeouts and cancellation")
 struct TimeTests {
     private func code(_ body: () async throws -> Void) async -> AviaryError.Code? {
         do {
@@ -14,7 +14,7 @@ struct TimeTests {
         }
     }
 
-    @Test("without a quorum calls end when their time does, or their task is cancelled")
+    @Test("without a quorum, calls end at their deadline or on cancellation")
     func withoutQuorum() async throws {
         try await RecipeTests.run(count: 3) { network, stores in
             try await stores[0].create("/a")
@@ -36,7 +36,7 @@ struct TimeTests {
                 task.cancel()
                 #expect(await code { try await task.value } == (expected == .timedOut ? .cancelled : expected))
             }
-            // What was begun behind the end of its time is never done.
+            // A call that starts after its deadline is never applied.
             let late = await code {
                 try await MetadataStore.withTimeout(.zero) { _ = try await stores[0].create("/never") }
             }
@@ -56,7 +56,7 @@ struct TimeTests {
                 do throws(any Error) {
                     try await stores[0].delete("/mine")
                 } catch AviaryError.Code.outcomeUnknown {
-                    // On a very slow machine; it is done all the same.
+                    // Possible on a very slow machine. The delete is still applied.
                 }
             }
             task.cancel()
@@ -66,7 +66,7 @@ struct TimeTests {
         }
     }
 
-    @Test("opening ends in time, and leaves the directory free")
+    @Test("open times out and releases the directory")
     func opening() async throws {
         try await withScratchDirectory { directory in
             let cluster = ClusterConfiguration(replica: 1, of: 3, in: InProcessNetwork())
@@ -76,7 +76,7 @@ struct TimeTests {
                 }
             }
             #expect(late == .timedOut)
-            // Its directory is not in use: the next one waits for the end of the first.
+            // The second open waits for the first to finish, instead of reporting that the directory is in use.
             let again = await code {
                 try await MetadataStore.withTimeout(.seconds(1)) {
                     _ = try await MetadataStore.open("\(directory)/1", cluster: cluster)

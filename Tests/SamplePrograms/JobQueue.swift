@@ -1,6 +1,6 @@
 import Aviary
 
-/// Jobs are added and worked on by every program that is there. Promised: each that was added is begun, and finished once.
+/// Every running program adds and processes jobs. The test checks that each added job is started, and is finished once.
 struct JobQueue: Sendable {
     private let store: any CoordinationStore
     private let queue: ZnodeQueue

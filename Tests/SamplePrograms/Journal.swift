@@ -1,6 +1,6 @@
 import Glibc
 
-/// Lines that outlive the process. Each is written whole, in the order of all processes that write here.
+/// An append-only file that survives the process. Each line is written atomically, so several processes can share it.
 struct Journal: Sendable {
     private let descriptor: Int32
 

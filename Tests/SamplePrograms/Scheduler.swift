@@ -1,7 +1,7 @@
 import Aviary
 
-/// One of the programs does what only one may do. Promised: a term ends before the next one begins, and somebody goes on when
-/// a leader is gone.
+/// Runs work on one elected leader. The test checks that terms do not overlap, and that another program takes over when
+/// the leader dies.
 struct Scheduler: Sendable {
     private let store: any CoordinationStore
     private let election: LeaderElection

@@ -1,7 +1,7 @@
 import Aviary
 
-/// Programs that share their settings: each changes them and hears of every change. Promised: no change that returned is lost,
-/// whoever else makes one, and what is heard never goes back.
+/// Programs that share settings, each updating and watching them. The test checks that no acknowledged update is lost,
+/// and that observed versions never go backwards.
 struct SettingsService: Sendable {
     struct Settings: Codable {
         var counts: [String: Int] = [:]

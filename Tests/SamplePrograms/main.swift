@@ -1,10 +1,11 @@
-// Small programs as people write them, which a test kills at random and whose journals it checks:
+// Sample applications. A test kills them at random and checks their journals.
 //
 //   sample-programs jobs|settings|scheduler DIRECTORY JOURNAL NAME [NUMBER PORT...]
 //   sample-programs jobs|settings|scheduler HOST:PORT JOURNAL NAME
 //
-// With a number and ports it is that replica of a cluster on this machine, else the store stands alone; with a host and port it
-// is a client. NAME is its own in the journal. "quit" on standard input ends it in order.
+// With NUMBER and ports, the program runs that replica of a local cluster. Without them, the store is standalone. With
+// HOST:PORT, the program is a client. NAME identifies it in the journal. "quit" on standard input shuts it down
+// cleanly.
 
 import Aviary
 import AviaryClient
@@ -47,7 +48,7 @@ case .failure(let error): if !work.isCancelled { journal.write("failed \(name) \
 do throws(AviaryError) {
     try await store.close()
 } catch {
-    // Its server was away: the session ends by its timeout.
+    // The server was unreachable, so the session expires after its timeout.
     guard error.code == .outcomeUnknown else { fatalError("\(error)") }
 }
 journal.write("closed \(name)")

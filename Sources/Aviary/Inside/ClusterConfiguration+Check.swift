@@ -4,31 +4,31 @@ internal import CoreTypes
 internal import ReplicaEngine
 
 extension ClusterConfiguration {
-    /// Says what cannot be. Looks nothing up.
+    /// Validates the configuration without resolving host names.
     ///
     /// - Throws: `badArguments`.
     func check() throws(AviaryError) {
         if let problem = problemOfMembers ?? problemOfBuild ?? problemOfPlaces ?? problemOfSecret {
-            throw AviaryError(.badArguments, "the cluster's configuration: \(problem)")
+            throw AviaryError(.badArguments, "invalid cluster configuration: \(problem)")
         }
     }
 
     private var problemOfMembers: String? {
         let numbers = members.map(\.number).sorted()
         if members.isEmpty {
-            return "a cluster has members: name them, or leave the cluster out for a store that is alone"
+            return "no members are listed; list them, or omit the cluster to open a standalone store"
         }
         if members.count > Membership.memberCountMax {
-            return "\(members.count) members are named, and a cluster has at most \(Membership.memberCountMax)"
+            return "\(members.count) members are listed, but a cluster has at most \(Membership.memberCountMax)"
         }
         if let number = numbers.first, number < 0 { return "a member's number is 0 or more, not \(number)" }
         if let reason = members.map(\.serverID).collision { return reason }
         if let (number, _) = zip(numbers, numbers.dropFirst()).first(where: { $0 == $1 }) {
-            return "two members have the number \(number): give each its own"
+            return "two members have the number \(number); give each member a unique number"
         }
-        if members.allSatisfy(\.isObserver) { return "every member is an observer, and somebody must vote" }
+        if members.allSatisfy(\.isObserver) { return "every member is an observer; at least one must be a voter" }
         if !numbers.contains(replica) {
-            return "this store is to be replica \(replica), and the members are \(text(numbers)): name it among them"
+            return "replica \(replica) is not among the members (\(text(numbers))); add it to the list"
         }
         return nil
     }
@@ -38,22 +38,22 @@ extension ClusterConfiguration {
         return nil
         #else
         guard case .network = transport else { return nil }
-        return "this program was built without the trait Network, so its replicas cannot reach others: name no traits "
-            + "where its Package.swift names aviary"
+        return "replicas cannot connect, because this program was built without the trait Network; "
+            + "remove the traits argument from the aviary dependency in Package.swift"
         #endif
     }
 
     private var problemOfPlaces: String? {
         guard case .network = transport else { return nil }
         for (index, member) in members.enumerated() {
-            if member.host.isEmpty { return "member \(member.number) has no host: name the one that it is reached by" }
+            if member.host.isEmpty { return "member \(member.number) has no host; specify its address" }
             if !(1...65_535).contains(member.peerPort) {
-                return "member \(member.number) has the peer port \(member.peerPort): it is from 1 to 65535"
+                return "member \(member.number) has the peer port \(member.peerPort); it must be from 1 to 65535"
             }
             let earlier = members[..<index]
             if let other = earlier.first(where: { $0.host == member.host && $0.peerPort == member.peerPort }) {
-                return "members \(other.number) and \(member.number) are both at \(member.host):\(member.peerPort): "
-                    + "give each its own place"
+                return "members \(other.number) and \(member.number) are both at \(member.host):\(member.peerPort); "
+                    + "give each member a unique address"
             }
         }
         return nil
@@ -61,28 +61,29 @@ extension ClusterConfiguration {
 
     private var problemOfSecret: String? {
         guard case .network = transport else { return nil }
-        if tls != nil, tls?.keyStore == nil { return "a replica is known by its certificate: name a keyStore" }
+        if tls != nil, tls?.keyStore == nil { return "TLS between replicas needs a certificate; set keyStore" }
         let bounds = Limits.peerSecretByteCountMin...Limits.peerSecretByteCountMax
         if let secret {
             if bounds.contains(secret.bytes.count) { return nil }
-            return "the secret has \(secret.bytes.count) bytes: give it \(bounds.lowerBound) to \(bounds.upperBound)"
+            return
+                "the secret has \(secret.bytes.count) bytes; it must have \(bounds.lowerBound) to \(bounds.upperBound)"
         }
         guard !dialsWithTLS, let open = members.first(where: { !$0.address.isLoopback }) else { return nil }
-        return "member \(open.number) is reached over a network (\(open.host)), so the replicas must share a secret: "
-            + "give all the same \(bounds.lowerBound) random bytes or more"
+        return "member \(open.number) has a non-loopback address (\(open.host)), so the replicas must share a secret; "
+            + "give every replica the same secret of at least \(bounds.lowerBound) random bytes"
     }
 
     private func text(_ numbers: [Int]) -> String { numbers.map { "\($0)" }.joined(separator: ", ") }
 }
 
 extension ClusterConfiguration {
-    /// The members, for the engine.
+    /// Returns the members in the engine's representation.
     ///
-    /// - Throws: `badArguments`; not after `check`.
+    /// - Throws: `badArguments`, but never after `check` has passed.
     func configuredMembers() throws(AviaryError) -> ConfiguredMembers {
         let made = ConfiguredMembers(
             voters: members.filter { !$0.isObserver }.map(\.id), observers: members.filter(\.isObserver).map(\.id))
-        guard let made else { throw AviaryError(.badArguments, "the members can be no cluster") }
+        guard let made else { throw AviaryError(.badArguments, "the members do not form a valid cluster") }
         return made
     }
 
@@ -95,14 +96,14 @@ extension ClusterConfiguration {
         return terms
     }
 
-    /// The number of this replica, for the engine.
+    /// The ID of this replica.
     var ownID: ReplicaID { ownServerID.replica }
 
     var ownServerID: ServerID { ServerID(checked: replica) }
 
     var serverIDs: ServerIDTable { ServerIDTable(members.map(\.serverID)) }
 
-    /// Members by number and place, for messages.
+    /// Formats replicas with their numbers and addresses, for messages.
     func names(of replicas: [ReplicaID]) -> String {
         replicas.map { replica in
             guard case .network = transport, let member = members.first(where: { $0.id == replica }) else {
@@ -128,7 +129,7 @@ extension ClusterConfiguration.Member {
 
     var address: PeerAddress { PeerAddress(host: host, port: peerPort) }
 
-    /// A list of servers has a place for each, also where none is needed.
+    /// A placeholder host. The server list needs an address for every member, even with the in-process transport.
     static let hostInProcess = "in-process"
 
     func entry(isInProcess: Bool) -> ServerEntry {

@@ -1,16 +1,17 @@
 internal import PosixIO
 internal import Synchronization
 
-/// What still has a directory, or is about to take it, although nobody in this process refers to it any more: stores that were
-/// dropped, and openings that took too long for those who waited.
+/// Tracks stores that still lock a directory, or are about to, although the program no longer refers to them. These are
+/// stores that were released without `close`, and `open` calls whose callers stopped waiting.
 enum DroppedStores {
     final class Holder: Sendable {
         fileprivate let directory: String
-        /// Openings wait for older ones only, so that no two wait for each other. A dropped store waits for nobody.
+        /// The sequence number of the `open` call. An `open` waits only for lower numbers, which prevents deadlock. A
+        /// released store has number 0 and never waits.
         fileprivate let number: UInt64
         private let thread = Mutex<DedicatedThread?>(nil)
         private let isOver = Atomic<Bool>(false)
-        /// It was said which thread it has, if any.
+        /// Whether `setThread` has been called.
         private let isThreadKnown = Atomic<Bool>(false)
 
         init(_ directory: String, number: UInt64 = 0) {
@@ -18,12 +19,12 @@ enum DroppedStores {
             self.number = number
         }
 
-        /// The directory is free.
+        /// Records that the directory has been released.
         func end() { isOver.store(true, ordering: .releasing) }
 
         fileprivate var hasEnded: Bool { isOver.load(ordering: .acquiring) }
 
-        /// - Parameter thread: ends soon after the holder does.
+        /// - Parameter thread: a thread that exits soon after the holder ends.
         func setThread(_ thread: DedicatedThread?) {
             self.thread.withLock { $0 = thread }
             isThreadKnown.store(true, ordering: .releasing)
@@ -39,7 +40,7 @@ enum DroppedStores {
 
     static func add(_ holder: Holder) { holders.withLock { $0.append(holder) } }
 
-    /// Lets go of what has ended.
+    /// Removes the holders that have ended, and joins their threads.
     static func removeEnded() {
         let ended = holders.withLock { holders in
             let ended = holders.filter(\.canBeRemoved)
@@ -49,11 +50,11 @@ enum DroppedStores {
         for holder in ended { holder.join() }
     }
 
-    /// Waits until a directory is free of them.
+    /// Blocks until no earlier holder locks the directory.
     ///
     /// - Parameters:
-    ///   - number: of the opening that waits.
-    ///   - isGivenUp: ends the wait.
+    ///   - number: the sequence number of the waiting `open` call.
+    ///   - isGivenUp: returns true to stop waiting.
     static func wait(for directory: String, before number: UInt64, orUntil isGivenUp: () -> Bool) {
         let pause = WakeSignal()
         while !isGivenUp(),

@@ -1,12 +1,14 @@
 internal import CoreTypes
 internal import ReplicaEngine
 
-/// Those who wait, and get no result. They decide by what they are told whether to try again, so it must be true:
-/// - what the engine was not given was not done, and waits on where that leads to something;
-/// - what it took, and was not seen applied, may be done all the same, now or later. Nobody here will know.
+/// Completes requests that will never get a result. Callers use the outcome to decide whether to retry, so it must be
+/// accurate:
+/// - A request that never reached the engine was not applied. It keeps waiting if it can still succeed.
+/// - A request that the engine accepted but was not seen to apply has an unknown outcome. It may be applied now or
+///   later.
 extension EmbeddedGateway {
-    /// While the replica takes over the state of another one, the engine forgets what it took, and what it is asked for.
-    /// Some of that was sent to the others, who may have done it.
+    /// Called when the replica starts or finishes installing a snapshot from a peer. During the installation, the
+    /// engine drops accepted and new requests. Some of them were already sent to peers and may have been applied.
     func servingChanged(_ isServing: Bool) {
         self.isServing = isServing
         guard !isServing else {
@@ -15,18 +17,20 @@ extension EmbeddedGateway {
         }
         deliver()
         for session in sessions.values {
-            session.end(.unknown("this replica took over the state of another one before it saw the result"))
+            session.end(.unknown("this replica installed a snapshot from a peer before the result arrived"))
         }
         sessions.removeAll()
-        // A session that nobody knows of ends by itself, so one more may be asked for.
+        // Retrying is safe: if the first request did create a session, that session expires unused.
         postponed += openings.values
         openings.removeAll()
-        endStreams(AviaryError(.notReady, "the replica took over the state of another one; read anew, and watch again"))
+        endStreams(
+            AviaryError(
+                .notReady, "the replica installed a snapshot from a peer; read the znodes again and set a new watch"))
     }
 
-    /// Goes on with what had to wait: what the engine forgot, and the writes whose session is renewed.
+    /// Resubmits the requests that the engine dropped, and the writes that were waiting for a new session.
     ///
-    /// - Returns: whether the engine was given anything.
+    /// - Returns: whether anything was submitted to the engine.
     func goOn(with engine: ReplicaEngine) -> Bool {
         guard isToAskAgain, isServing else { return submitHeld(to: engine) }
         isToAskAgain = false
@@ -41,15 +45,17 @@ extension EmbeddedGateway {
 
     func engineStopped(_ reason: String) { stop(reason, .stopped(reason), AviaryError(.stopped, reason)) }
 
-    /// The engine is closed: whoever has no answer by now gets none, and streams end.
-    func close() { stop(Self.closedReason, .unknown("the store was closed before it had the result"), nil) }
+    /// Called when the engine has closed. Fails all pending requests and ends all watch streams.
+    func close() { stop(Self.closedReason, .unknown("the store was closed before the result arrived"), nil) }
 
-    /// What a write is told that comes too late.
+    /// The failure reason for a write submitted after closing.
     static let closedReason = ReplicaEngine.closedReason
 
+    /// Fails all pending requests.
+    ///
     /// - Parameters:
-    ///   - outcome: of writes that the engine took.
-    ///   - error: that streams end with.
+    ///   - outcome: the outcome to report for writes that the engine accepted.
+    ///   - error: the error with which watch streams end.
     private func stop(_ reason: String, _ outcome: WriteOutcome, _ error: AviaryError?) {
         stopReason = stopReason ?? reason
         deliver()

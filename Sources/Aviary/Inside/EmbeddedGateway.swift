@@ -5,44 +5,46 @@ internal import ReplicaEngine
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// The engine's gateway of an embedded store: results go to the continuations that wait for them.
+/// The gateway between the engine and an embedded store. It delivers each result to the continuation that waits for it.
 ///
-/// The commands of one session are applied in the order they were submitted, so each session has a queue of those who
-/// wait, and a result is for the first of its queue.
+/// A session's commands are applied in submission order. Each session therefore has a FIFO queue of waiters, and a
+/// result belongs to the first waiter.
 ///
-/// Thread: the engine's.
+/// Thread: the driver.
 final class EmbeddedGateway: ClientGateway {
     private struct Delivery {
         var completion: WriteCompletion
         var outcome: WriteOutcome
     }
 
-    /// Results are given out so many at a time. Each alone would find the threads that run tasks asleep again, and cost a
-    /// system call; all at once would leave them idle until the last is there.
+    /// The number of results delivered per batch. Delivering them one by one would cost a system call each, to wake the
+    /// task threads. Delivering them all at once would leave those threads idle until the last result.
     private static let deliveryCount = 16
-    /// The first come sooner: the threads must wake up. A single one would find them asleep again at the next ones.
+    /// The size of the first batch. It is smaller, to wake the task threads early. After only one result, they would be
+    /// asleep again before the next batch.
     private static let firstDeliveryCount = 4
 
-    /// The replica's member in its cluster; nil alone.
+    /// The replica's cluster membership, or nil for a standalone store.
     let member: ClusterMember?
     var sessions: [AttachmentID: LocalSession] = [:] {
         didSet { recent = nil }
     }
-    /// The session of the last result: many results follow one another for the same one.
+    /// Caches the session of the last result, because consecutive results usually belong to the same session.
     private var recent: LocalSession?
     var openings: [AttachmentID: SessionOpening] = [:]
-    /// Sessions that the engine is asked for as soon as it serves.
+    /// Session requests to submit once the engine is serving again.
     var postponed: [SessionOpening] = []
-    /// False while the replica takes over the state of another one.
+    /// False while the replica installs a snapshot from a peer.
     var isServing = true
-    /// It serves again, and has forgotten what it was asked for before.
+    /// Set when the engine resumes serving, because it has dropped the earlier requests.
     var isToAskAgain = false
     /// Writes that wait for their session to be renewed.
     private var held: [HeldWrite] = []
     var watches: [AttachmentID: LocalWatch] = [:]
-    /// Results, on their way to those who wait. Of one thread: checking each access at run time for overlaps only costs.
+    /// Results that have not been delivered yet. Only one thread uses this, so run-time exclusivity checks are disabled
+    /// for speed.
     @safe @exclusivity(unchecked) private var deliveries: [Delivery] = []
-    /// How many writers were resumed since the driver last asked.
+    /// The number of writers resumed since the last call to `takeResumedCount`.
     private var resumedCount = 0
     var barriers: [UInt64: @Sendable (Bool) -> Void] = [:]
     private(set) var barrierAttachment: AttachmentID?
@@ -53,7 +55,7 @@ final class EmbeddedGateway: ClientGateway {
 
     // MARK: Writes
 
-    /// Hands a command of a session to the engine.
+    /// Submits a session's command to the engine.
     func submit(_ write: WriteRequest, body: RawSpan, to engine: ReplicaEngine) {
         if let stopReason { return write.completion.resume(returning: .stopped(stopReason)) }
         if member != nil, engine.isLeftOut, write.kind != OpCode.reconfig.rawValue,
@@ -84,7 +86,8 @@ final class EmbeddedGateway: ClientGateway {
         }
     }
 
-    /// Its session is over: the write waits for the one that takes its place, if one does.
+    /// Handles a write whose session has ended. The write waits for a replacement session if the session is renewable,
+    /// and fails otherwise.
     private func hold(_ write: WriteRequest, _ body: RawSpan, _ engine: ReplicaEngine) {
         let session = write.session
         guard let timeout = session.renewalMilliseconds else {
@@ -101,7 +104,7 @@ final class EmbeddedGateway: ClientGateway {
     func failHeld(_ error: AviaryError) {
         for write in held {
             write.session.isRenewing = false
-            // None of them was submitted.
+            // None of these writes was submitted, so none was applied.
             let outcome: WriteOutcome =
                 switch error.code {
                 case .diskFull: .diskFull
@@ -113,9 +116,9 @@ final class EmbeddedGateway: ClientGateway {
         held.removeAll()
     }
 
-    /// Submits the writes that waited for their session, once it is renewed.
+    /// Submits the held writes once their session has been renewed.
     ///
-    /// - Returns: whether there were any.
+    /// - Returns: whether any writes were submitted.
     func submitHeld(to engine: ReplicaEngine) -> Bool {
         guard let first = held.first, !first.session.isOver else { return false }
         let writes = held
@@ -124,19 +127,19 @@ final class EmbeddedGateway: ClientGateway {
         return true
     }
 
-    /// Whether somebody waits for an answer, but for those who wait for a session.
+    /// Whether any write or barrier is waiting for a result. Pending session requests do not count.
     var isAwaited: Bool {
         !held.isEmpty || !barriers.isEmpty || sessions.values.contains { !$0.waiting.isEmpty }
     }
 
-    /// Asks for the end of a session, after everything submitted before.
+    /// Submits a command that closes a session, after all earlier commands.
     func close(_ session: LocalSession, on engine: ReplicaEngine) {
         guard !session.isOver, stopReason == nil else { return }
         session.isAbandoned = true
         submit(OpCode.closeSession.rawValue, session, nil, RawSpan(), engine)
     }
 
-    /// Asks for the end of all sessions, after everything submitted before.
+    /// Submits commands that close all sessions, after all earlier commands.
     func closeSessions(on engine: ReplicaEngine) {
         for session in sessions.values {
             submit(OpCode.closeSession.rawValue, session, nil, RawSpan(), engine)
@@ -145,9 +148,9 @@ final class EmbeddedGateway: ClientGateway {
 
     // MARK: Sessions, barriers, watches
 
-    /// Asks for a new session.
+    /// Requests a new session.
     ///
-    /// - Parameter isRenewable: it is to be renewed if others end it.
+    /// - Parameter isRenewable: whether to replace the session if the cluster expires it.
     func open(
         timeoutMilliseconds: UInt32, isHidden: Bool, isRenewable: Bool = false, on engine: ReplicaEngine,
         _ done: @escaping @Sendable (Result<LocalSession, AviaryError>) -> Void
@@ -177,19 +180,20 @@ final class EmbeddedGateway: ClientGateway {
         opening.done?(.failure(.refusedSession(code)))
     }
 
-    /// Every session of this process is alive as long as the process is, and as the others hear of it.
+    /// Keeps this process's sessions alive. They expire only if the process dies or loses contact with the cluster.
     func touchAll(_ engine: ReplicaEngine, at tick: Tick) {
         let unconfirmed = member == nil ? 0 : UInt64(engine.unconfirmedMilliseconds ?? 0)
         for session in sessions.values where !session.isAbandoned {
             engine.touch(session.id, at: tick)
-            // Before the others end it, and somebody else takes what it stands for. It was opened with their help.
+            // Signal the end before the cluster can expire the session and give its locks to another program. Opening
+            // the session needed a quorum, so its age also bounds the time since the last contact.
             guard let timeout = session.timeoutMilliseconds, timeout > 0 else { continue }
             let age = tick.rawValue - min(tick.rawValue, session.openedTick.rawValue)
             if min(unconfirmed, age) * 3 >= UInt64(timeout) * 2 { session.ending.signal() }
         }
     }
 
-    /// Calls `done` once everything accepted so far is applied, or will not be.
+    /// Calls `done` with true once all commands accepted so far are applied, or with false if they never will be.
     func barrier(on engine: ReplicaEngine, mayUseLease: Bool, _ done: @escaping @Sendable (_ isReached: Bool) -> Void) {
         if stopReason != nil { return done(false) }
         let attachment = barrierAttachment ?? engine.makeAttachment(for: self)
@@ -219,10 +223,11 @@ final class EmbeddedGateway: ClientGateway {
             let outcome = WriteOutcome.applied(error: result.error, body: ResultBody(copying: body))
             deliveries.append(Delivery(completion: completion, outcome: outcome))
             let isEnough = deliveries.count >= (resumedCount == 0 ? Self.firstDeliveryCount : Self.deliveryCount)
-            // Who is resumed may read what has events still to come, so with watches all results wait for these.
+            // A resumed writer could read changes whose events are still pending. So if there are watches, results wait
+            // until the end of the batch.
             if isEnough, watches.isEmpty { deliver() }
         }
-        // Its end was not told of if this replica was so far behind that it took over the state of another.
+        // The session's end event was missed if this replica caught up by installing a snapshot.
         if result.error == .sessionExpired || result.error == .sessionMoved {
             sessions[result.attachment] = nil
             session.end(.sessionOver)
@@ -250,9 +255,10 @@ final class EmbeddedGateway: ClientGateway {
         case .refused:
             fail(openings.removeValue(forKey: event.attachment), .system)
         case .closed, .expired, .moved:
-            // The disk was full when the session was asked for once more.
+            // The disk was full when the session request was retried.
             fail(openings.removeValue(forKey: event.attachment), .diskFull)
-            // Commands are applied in their order: what was not answered before the end comes behind it, and is void.
+            // Commands are applied in order, so any command still unanswered follows the session's end and has no
+            // effect.
             guard let session = sessions.removeValue(forKey: event.attachment) else { return }
             session.end(.sessionOver)
             guard session.identities != Identities.owner else { return }
@@ -266,9 +272,9 @@ final class EmbeddedGateway: ClientGateway {
             guard let watch = watches[watcher] else { continue }
             let stream = watch.stream
             if let identities = watch.guest?.identities, !AccessCheck.allows(.read, accessList, identities.span.bytes) {
-                // It is used up: nobody is to wait for ever.
+                // A one-time watch has now been consumed. End its stream so that the caller does not wait forever.
                 if stream.firesOnce {
-                    stream.end(AviaryError(.notAuthorized, "the access rules do not allow this watch"))
+                    stream.end(AviaryError(.notAuthorized, "the ACL does not allow this watch"))
                 }
                 continue
             }
@@ -288,7 +294,7 @@ final class EmbeddedGateway: ClientGateway {
         deliveries.removeAll(keepingCapacity: true)
     }
 
-    /// How many writers got their results since this was last asked.
+    /// Returns the number of writers resumed since the last call, and resets it.
     func takeResumedCount() -> Int {
         defer { resumedCount = 0 }
         return resumedCount

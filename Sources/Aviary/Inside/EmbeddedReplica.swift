@@ -11,9 +11,9 @@ internal import PeerTransport
 internal import TLS
 #endif
 
-/// A store that is a member of a cluster, with the queues that its peers' messages come through.
+/// The cluster side of an embedded replica: its membership and the queues that carry peer messages.
 ///
-/// Thread: the one that opens the store until the engine is open, then the driver.
+/// Thread: the opening thread until the engine is open, then the driver.
 final class EmbeddedReplica {
     let member: ClusterMember
     private let queues: PeerQueues
@@ -21,11 +21,11 @@ final class EmbeddedReplica {
     private let wake: EngineWake
     private var opened: Result<ReplicaEngine, any Error>?
 
-    /// The longest sleep while the cluster forms; whatever comes wakes it.
+    /// The maximum sleep during bootstrap. Any peer event ends the sleep early.
     private static let sleepMilliseconds: UInt64 = 250
 
-    /// - Parameter configuration: checked.
-    /// - Throws: why the directory cannot be that of a replica.
+    /// - Parameter configuration: a validated configuration.
+    /// - Throws: an error if the directory cannot be used for this replica.
     init(
         _ configuration: ClusterConfiguration, directory: String, options: EngineOptions, wake: EngineWake
     ) throws(AviaryError) {
@@ -35,13 +35,17 @@ final class EmbeddedReplica {
         var options = options
         options.replica = configuration.ownID
         let logger = configuration.logger ?? Logger(label: "aviary", factory: { _ in SwiftLogNoOpLogHandler() })
-        // An empty one may be that of a first replica whose cluster has grown since.
+        // An empty directory could belong to the first replica of a cluster that has since grown. Bootstrapping would
+        // then create a second cluster.
         if configuration.members.count == 1,
             (try? DataDirectory.state(in: FilePath(directory), RealFileSystem())) == nil
         {
             throw AviaryError(
                 .badArguments,
-                "\(directory): an empty directory founds no cluster of one: name the other members, or open it without a cluster first"
+                """
+                \(directory): cannot bootstrap a single-member cluster from an empty directory; list the other \
+                members, or open it without a cluster first
+                """
             )
         }
         do throws(EngineError) {
@@ -60,9 +64,9 @@ final class EmbeddedReplica {
         queues = PeerQueues(try configuration.endpoint(logger)) { wake.raise() }
     }
 
-    /// Finds the others, and forms the cluster with them if it is the first start. Blocks.
+    /// Connects to the peers and, on the first start, bootstraps the cluster. This call blocks.
     ///
-    /// - Throws: why that cannot be, or `notReady` when it is not done by the deadline; nothing is open then.
+    /// - Throws: the reason for a failure, or `notReady` if the deadline passes. Nothing remains open in either case.
     func form(until deadline: Tick, orUntil isGivenUp: () -> Bool) throws(AviaryError) -> ReplicaEngine {
         do throws(AviaryError) {
             try begin()
@@ -91,7 +95,7 @@ final class EmbeddedReplica {
         } catch is InProcessEndpoint.Taken {
             throw AviaryError(
                 .badArguments,
-                "replica \(configuration.replica) is in this network already: give each store a number of its own")
+                "replica \(configuration.replica) is already in this network; give each store a unique number")
         } catch {
             #if Network
             if let error = error as? PeerTransportError { throw AviaryError(.badArguments, "\(error)") }
@@ -114,13 +118,13 @@ final class EmbeddedReplica {
 
     // MARK: The driver
 
-    /// Takes in what peers sent since the last call.
+    /// Processes the peer messages received since the last call.
     func takeMessages() { queues.deliver(to: member) }
 
-    /// Leaves the others. Blocks.
+    /// Disconnects from the peers. This call blocks.
     func stop() { queues.stop() }
 
-    /// What is missing for a replica to serve.
+    /// Builds a `notReady` error that explains why the replica is not serving.
     static func notReady(
         _ configuration: ClusterConfiguration, _ member: ClusterMember, _ engine: ReplicaEngine?
     ) -> AviaryError {
@@ -131,11 +135,11 @@ final class EmbeddedReplica {
                 .filter { !member.connectedReplicas.contains($0) }
             text =
                 ClusterStatus(engine, member).leader.map {
-                    "\(time) replica \($0) leads, and this one has not caught up with it"
-                } ?? "\(time) nobody leads: more than half of the voters are needed"
+                    "\(time), this replica has not caught up with the leader, replica \($0)"
+                } ?? "\(time), there is no leader: an election needs a majority of the voters"
             if !missing.isEmpty { text += "; not connected: \(configuration.names(of: missing))" }
         } else {
-            text = "\(time) the cluster is not formed: its first start needs all voters"
+            text = "\(time), the cluster has not bootstrapped: its first start needs all voters"
             if !member.missingVoters.isEmpty { text += "; missing: \(configuration.names(of: member.missingVoters))" }
         }
         if let trouble = member.trouble { text += "; \(trouble)" }
@@ -169,7 +173,8 @@ extension ClusterConfiguration {
             }
             return NetworkEndpoint(addresses, logger: logger)
             #else
-            invariantBroken("a network that `check` has refused", #fileID, #line)
+            invariantBroken(
+                "`check` rejects the network transport in a build without the Network trait", #fileID, #line)
             #endif
         }
     }

@@ -5,82 +5,83 @@ internal import ReplicaEngine
 internal import Synchronization
 internal import ZnodeTree
 
-/// Drives an embedded engine: takes in what other threads handed over, lets it be made durable, applies it and resumes
-/// the writers that wait.
+/// Drives an embedded engine: submits requests from other threads, syncs and applies them, and resumes the waiting
+/// writers.
 ///
-/// The thread that holds `driverLock` is the driver, for one *turn* at a time. Two threads can be it:
-/// - A writer that is alone, on a fast disk. It writes the log itself and so needs no hop to another thread and back;
-///   each hop costs about a quarter of such a disk's sync (article *0003*).
-/// - Otherwise the store's own thread. On a fast disk it writes the log too, and what arrives meanwhile belongs to the next
-///   turn. On a slow disk the log's thread writes, and waits for more writers where that pays (`GroupCommitController`).
+/// The thread that holds `driverLock` is the driver, for one iteration at a time. The driver is one of two threads:
+/// - A single writer's own thread, if the disk is fast. It writes the WAL itself, which saves a hop to another thread
+///   and back. Each hop costs about a quarter of such a disk's sync (article *0003*).
+/// - Otherwise, the store's thread. On a fast disk it also writes the WAL, and requests that arrive meanwhile go into
+///   the next iteration. On a slow disk the WAL thread writes, and waits for more writers when that pays off
+///   (`GroupCommitController`).
 ///
-/// Invariant: no work is left undone. A thread first announces its work (in the mailbox, or by `EngineWake.raise`) and then
-/// tries to take the lock. If it fails, the holder still had the lock after the announcement; and every holder looks for new
-/// work once more after it has released the lock. While the driver polls the mailbox, writers need not try at all: it stops
-/// polling before it releases the lock, and so before it looks for the last time.
+/// Invariant: no wakeup is lost. A thread first publishes its work, in the mailbox or with `EngineWake.raise`, and then
+/// tries to take the lock. If that fails, the holder still had the lock after the work was published, and every holder
+/// checks for new work after unlocking. While the driver polls the mailbox, writers need not try the lock: the driver
+/// stops polling before it unlocks, and therefore before its final check.
 final class EngineDriver: @unchecked Sendable {
-    // Sendable because `engine`, `gateway`, `replica` and what follows `driverLock` are touched by the driver alone, but for
-    // what `ReplicaEngine` allows any thread; the rest guards itself.
+    // Sendable because only the driver accesses `engine`, `gateway`, `replica` and the properties after `driverLock`,
+    // except for the thread-safe members of `ReplicaEngine`. The other properties synchronize themselves.
     private let engine: ReplicaEngine
     private let gateway: EmbeddedGateway
-    /// The store's part in its cluster; nil alone.
+    /// The cluster side of the store, or nil for a standalone store.
     private let replica: EmbeddedReplica?
     private let reporter: StoreReporter?
     private let mailbox = Mailbox()
     private let wake: EngineWake
     private let thread = Mutex<DedicatedThread?>(nil)
-    /// Whether a writer may be the driver: the last turn had one write at most, and the disk is fast.
+    /// Whether a writer may act as the driver. True if the last iteration had at most one write and the disk is fast.
     private let isForWriters = Atomic<Bool>(false)
-    /// A writer lets other tasks run. Those that write meanwhile must not drive: tasks on one thread would take turns, each with
-    /// a durable write of its own.
+    /// Set while a writer yields to other tasks. Writers must not drive during that time: tasks on one thread would
+    /// alternate, and each write would need its own sync.
     private let isWriterYielding = Atomic<Bool>(false)
 
     private let driverLock = Lock()
     private var taken = Inbox()
-    /// How many writers got their results in the last turn, and are expected to write again in the next.
+    /// The number of writers that were resumed in the last iteration and are expected to write again in the next.
     private var releasedCount = 0
     private var gathering = WriterGathering()
-    /// Something other than writes was taken in.
+    /// Whether the mailbox last contained a job or a stop request.
     private var isInterrupted = false
-    /// No slot of this turn has ended yet; and how many commands are in the slot that is open.
+    /// Whether the open slot is the first of this iteration, and how many commands it holds.
     private var isFirstSlot = true
     private var openCommandCount = 0
-    /// `EngineWake.eventCount` at the beginning of the last turn.
+    /// The value of `EngineWake.eventCount` at the start of the last iteration.
     private let seenEvents = Atomic<UInt64>(0)
     private var tick = Tick(rawValue: 0)
     private var touchTick = Tick(rawValue: 0)
     private var writerTurnCount = 0
-    /// With a single processor a writer that drives would keep all others from adding their writes to the turn.
+    /// On a single core, a driving writer would prevent other writers from joining its batch.
     private let canWritersDrive = DedicatedThread.processorCount > 1
 
-    /// How long the thread sleeps at most: the granularity of timers.
+    /// The maximum sleep of the store's thread, which is also the timer resolution.
     private let tickMilliseconds: UInt64
     private static let tickMillisecondsAlone: UInt64 = 250
-    /// One of several replicas looks for a new leader within this.
+    /// Shorter in a cluster, so that a replica detects a failed leader promptly.
     private static let tickMillisecondsInCluster: UInt64 = 10
-    /// How often it is noted that the sessions of this process are alive.
+    /// The interval at which this process's sessions are kept alive.
     private static let touchMilliseconds: UInt64 = 250
-    /// How long closing waits for the answers that other replicas must help with.
+    /// How long closing waits for results that depend on other replicas.
     private static let drainMilliseconds: UInt64 = 10_000
-    /// How long to wait for another replica to take the lead, a little longer than the engine itself waits; and how often
-    /// one is asked to.
+    /// The timeout of one leadership transfer, slightly longer than the engine's own, and the maximum number of
+    /// attempts.
     private static let handOverMilliseconds: UInt64 = 500
     private static let handOverCountMax = 3
-    /// On a slower disk a writer does not drive: it would block its thread, which may be one of the few that run the
-    /// program's tasks, and beside such a disk the hops cost little.
+    /// The sync latency above which writers do not drive. Driving would block one of the few threads that run the
+    /// program's tasks, and thread hops are cheap compared with such a sync.
     private static let fastSyncNanoseconds: UInt64 = 1_000_000
 
-    /// After so many turns driven by writers one of them lets other tasks run.
+    /// After this many writer-driven iterations, the writer yields to other tasks.
     private static let writerTurnCountMax = 16
-    /// The least commands in a slot, and about the most slots in a turn.
+    /// The minimum number of commands per slot, and the approximate maximum number of slots per iteration.
     private static let slotCommandCountMin = 16
     private static let turnSlotCountMax = 8
-    /// The first slot of a turn is shorter, because its results wake the threads that run tasks.
+    /// The first slot of an iteration is smaller, because its results wake the task threads.
     private static let firstSlotCommandCount = 4
-    /// While no more than this many writers are missing nothing else is begun, which would delay the group.
+    /// When at most this many writers are missing, the driver starts no other work, because that would delay the group.
     private static let nearlyCount = 4
 
-    /// - Parameter wake: what the engine's other threads raise.
+    /// - Parameter wake: the signal that the engine's background threads raise.
     init(
         engine: ReplicaEngine, gateway: EmbeddedGateway, wake: EngineWake, replica: EmbeddedReplica? = nil,
         reporter: StoreReporter? = nil
@@ -98,10 +99,11 @@ final class EngineDriver: @unchecked Sendable {
         thread.withLock { $0 = DedicatedThread(name: "aviary-engine") { [self] in run() } }
     }
 
-    /// Hands a command over. The driver, which may be the calling thread, resumes `completion`.
+    /// Submits a command. The driver, which may be the calling thread, resumes `completion`.
     ///
-    /// - Parameter mayDrive: the calling thread may wait for the disk.
-    /// - Returns: whether the caller must `yield`: a task that drives never suspends, and would keep others from its thread.
+    /// - Parameter mayDrive: whether the calling thread may block on the disk.
+    /// - Returns: whether the caller must call `yield`. A driving task never suspends, so it would starve other tasks
+    ///   on its thread.
     func submit(
         kind: Int32, session: LocalSession, completion: WriteCompletion, mayDrive: Bool = true,
         body: (ByteBuilder) -> Void
@@ -120,7 +122,7 @@ final class EngineDriver: @unchecked Sendable {
         return false
     }
 
-    /// For a writer whom `submit` told to.
+    /// Lets other tasks run. Call this when `submit` returns true.
     func yield() async {
         await Task.yield()
         isWriterYielding.store(false, ordering: .relaxed)
@@ -128,23 +130,23 @@ final class EngineDriver: @unchecked Sendable {
 
     /// Runs `job` on the driver, between two commands.
     ///
-    /// - Returns: false if it takes no more: the store was closed.
+    /// - Returns: false if the store is closed, in which case the job does not run.
     func perform(_ job: @escaping @Sendable (ReplicaEngine, EmbeddedGateway) -> Void) -> Bool {
         let isTaken = mailbox.append(job: job)
         if isTaken { wake.signal() }
         return isTaken
     }
 
-    /// Tells the thread to finish what there is, close the engine and end.
+    /// Asks the store's thread to finish pending work, close the engine and exit.
     ///
-    /// - Returns: false if that was asked for before.
+    /// - Returns: false if a stop was already requested.
     func stop(_ done: @escaping @Sendable (EngineError?) -> Void) -> Bool {
         let isFirst = mailbox.close(done)
         if isFirst { wake.signal() }
         return isFirst
     }
 
-    /// The thread, for somebody else to join.
+    /// Transfers ownership of the store's thread to the caller, which must join it.
     func takeThread() -> DedicatedThread? {
         thread.withLock { thread in
             defer { thread = nil }
@@ -152,7 +154,7 @@ final class EngineDriver: @unchecked Sendable {
         }
     }
 
-    /// Waits for the thread's end, after `stop`.
+    /// Waits for the store's thread to exit. Call `stop` first.
     func join() {
         thread.withLock { thread in
             thread?.join()
@@ -160,9 +162,9 @@ final class EngineDriver: @unchecked Sendable {
         }
     }
 
-    /// Makes the calling thread the driver for one turn, unless another one is.
+    /// Runs one iteration on the calling thread, unless another thread is driving.
     ///
-    /// - Returns: as `submit`.
+    /// - Returns: whether the caller must call `yield`.
     private func drive() -> Bool {
         guard driverLock.tryLock() else { return false }
         turn(writesLog: true)
@@ -187,14 +189,14 @@ final class EngineDriver: @unchecked Sendable {
                 driverLock.unlock()
                 if goesOn || isWorkLeft { continue }
             } else {
-                // A writer drives, and looks for new work itself when it is done.
+                // A writer is driving, and checks for new work when it finishes.
                 mailbox.endPolling()
             }
             _ = wake.wait(nanoseconds: tickMilliseconds * 1_000_000)
         }
     }
 
-    /// Never releases the lock.
+    /// Shuts the engine down. Keeps `driverLock` forever, so that no writer can drive afterwards.
     private func end(_ stop: @Sendable (EngineError?) -> Void) {
         driverLock.lock()
         turn(writesLog: false)
@@ -213,7 +215,8 @@ final class EngineDriver: @unchecked Sendable {
         stop(failure)
     }
 
-    /// Ends the sessions, waits for the answers that are due, and hands the lead over, as long as a quorum is connected.
+    /// Closes the sessions, waits for pending results and transfers leadership. Each wait ends early if the quorum is
+    /// lost.
     private func leaveCluster(_ member: ClusterMember) {
         gateway.closeSessions(on: engine)
         turnUntil(milliseconds: Self.drainMilliseconds, member) {
@@ -239,14 +242,16 @@ final class EngineDriver: @unchecked Sendable {
 
     // MARK: With the lock
 
-    /// Whether anything came after the last turn had begun. Asked after the lock was released.
+    /// Whether work arrived after the last iteration started. Check this after releasing the lock.
     private var isWorkLeft: Bool { !mailbox.isEmpty || isEventNew }
 
     private var isEventNew: Bool { wake.eventCount != seenEvents.load(ordering: .relaxed) }
 
     private var isDiskFast: Bool { engine.syncNanoseconds < Self.fastSyncNanoseconds }
 
-    /// - Parameter gathers: waits for the writers that got their results in the last turn.
+    /// Runs one iteration of the driver.
+    ///
+    /// - Parameter gathers: whether to wait for the writers that were resumed in the last iteration.
     private func turn(writesLog: Bool, gathers: Bool = false) {
         seenEvents.store(wake.eventCount, ordering: .relaxed)
         replica?.takeMessages()
@@ -264,10 +269,10 @@ final class EngineDriver: @unchecked Sendable {
         passTime()
     }
 
-    /// Takes everything out of the mailbox.
+    /// Drains the mailbox.
     ///
-    /// - Parameter count: how many writes the turn waits for, these included.
-    /// - Returns: how many writes there were.
+    /// - Parameter count: the number of writes that the iteration waits for, including those drained now.
+    /// - Returns: the number of writes drained.
     private func takeIn(awaiting count: Int) -> Int {
         mailbox.takeAll(into: &taken, awaiting: count)
         for job in taken.jobs { job(engine, gateway) }
@@ -278,14 +283,14 @@ final class EngineDriver: @unchecked Sendable {
         return count
     }
 
-    /// Waits for the writers that got their results in the last turn, and takes their next writes in as they arrive. It waits
-    /// no longer than a durable write takes, and no longer than half of that without an arrival.
+    /// Waits for the writers that were resumed in the last iteration, and submits their next writes as they arrive. The
+    /// wait lasts at most one sync time, or half a sync time after the last arrival.
     ///
-    /// It polls, because being woken would take ten times as long as a writer needs for its next write. It does not poll
-    /// without a pause, because each look takes the mailbox's memory away from the writers' processors. In the pauses it
-    /// prepares what has arrived.
+    /// The driver polls, because a wakeup takes ten times as long as a writer needs for its next write. It pauses
+    /// between polls, because each poll takes the mailbox's cache lines away from the writers' cores. It uses the
+    /// pauses to prepare the commands that have arrived.
     ///
-    /// - Returns: how many writes arrived.
+    /// - Returns: the number of writes that arrived.
     private func gather(_ missingCount: Int) -> Int {
         let limit = engine.syncNanoseconds
         let start = MonotonicClock.nanoseconds
@@ -315,8 +320,8 @@ final class EngineDriver: @unchecked Sendable {
         return count
     }
 
-    /// Divides a turn into several slots, which share one durable write, so that the writers of the first slots can go on
-    /// while the next ones are applied.
+    /// Submits the drained writes as several slots that share one sync, so that the writers of the first slots can
+    /// continue while later slots are applied.
     private func submitTaken() {
         let bytes = taken.bytes
         let turnCount = max(taken.writes.count, releasedCount)
@@ -345,23 +350,23 @@ final class EngineDriver: @unchecked Sendable {
     }
 }
 
-/// Says that something happened which an engine must be told of, and wakes its driver's thread.
+/// Counts the events that the engine must process, and wakes the store's thread.
 final class EngineWake: Sendable {
     private let sleeper = WakeSignal()
     private let events = Atomic<UInt64>(0)
 
-    /// Something happened; any thread.
+    /// Records an event and wakes the thread. Any thread may call this.
     func raise() {
         events.wrappingAdd(1, ordering: .releasing)
         sleeper.signal()
     }
 
-    /// Wakes the thread.
+    /// Wakes the thread without recording an event.
     func signal() { sleeper.signal() }
 
-    /// How often something happened.
+    /// The number of events so far.
     var eventCount: UInt64 { events.load(ordering: .acquiring) }
 
-    /// Sleeps until it is woken or the time is over; the thread alone.
+    /// Sleeps until a wakeup or the timeout. Only the store's thread may call this.
     func wait(nanoseconds: UInt64) -> Bool { sleeper.wait(nanoseconds: nanoseconds) }
 }

@@ -3,36 +3,36 @@ internal import DequeModule
 internal import PosixIO
 internal import ZnodeTree
 
-/// A session of this process, as the engine's thread knows it.
+/// The driver's state for one session of this process.
 final class LocalSession: @unchecked Sendable {
-    // All of it is touched by the engine's thread alone, but for `id` of sessions that are not renewed, which never
-    // changes.
+    // Only the driver accesses this state. The exception is the `id` of a non-renewable session, which never changes.
     private(set) var id: SessionID
     private(set) var attachment: AttachmentID
 
-    // One thread at a time: checking each access at run time for overlaps only costs.
-    /// The sequence that the next command gets.
+    // Only one thread at a time uses these, so run-time exclusivity checks are disabled for speed.
+    /// The sequence number of the next command.
     @safe @exclusivity(unchecked) var nextSequence: UInt64 = 1
 
-    /// Those who wait, in the order of their commands, which is the order of the results; nil where nobody does.
+    /// The waiters in command order, which is also result order. An entry is nil if its command has no waiter.
     @safe @exclusivity(unchecked) var waiting: Deque<WriteCompletion?> = []
 
-    /// What its writes and events are checked against; set before anybody has the session.
+    /// The identities for ACL checks of writes and events. Set before the session is returned to the caller.
     var identities = Identities.owner
-    /// No more writes are submitted in it.
+    /// Whether the session has ended and accepts no more writes.
     var isOver = false
-    /// The timeout of the session that takes its place after its end; nil if none does. The store's own session in a
-    /// cluster is renewed: the others end it when this replica was cut off from them for longer.
+    /// The timeout of the session that replaces this one when it ends, or nil if it is not renewable. In a cluster, the
+    /// store's built-in session is renewable, because the cluster expires it during a long partition.
     let renewalMilliseconds: UInt32?
-    /// Nil for one that never expires by time.
+    /// The session timeout, or nil if the session never expires.
     let timeoutMilliseconds: UInt32?
-    /// Nobody wants it any more, so it is not kept alive: it ends by its timeout if it cannot be closed.
+    /// Whether the caller has discarded the session. It is then no longer kept alive, so it expires if it cannot be
+    /// closed.
     var isAbandoned = false
-    /// When it was opened, as this process knows.
+    /// The local time at which the session was opened.
     let openedTick = MonotonicClock.tick
-    /// For those who rely on it.
+    /// Notifies waiters when the session ends or may have ended.
     let ending = SessionEnding()
-    /// Another session was asked for to take its place.
+    /// Whether a replacement session has been requested.
     var isRenewing = false
 
     init(id: SessionID, attachment: AttachmentID, timeoutMilliseconds: UInt32? = nil, renewalMilliseconds: UInt32?) {
@@ -42,7 +42,7 @@ final class LocalSession: @unchecked Sendable {
         self.timeoutMilliseconds = timeoutMilliseconds
     }
 
-    /// Another session takes its place.
+    /// Rebinds this object to the replacement session.
     func renew(id: SessionID, attachment: AttachmentID) {
         self.id = id
         self.attachment = attachment
@@ -51,9 +51,9 @@ final class LocalSession: @unchecked Sendable {
         isRenewing = false
     }
 
-    /// It is over, for this process at least.
+    /// Ends the session locally. It may still exist in the cluster.
     ///
-    /// - Parameter outcome: of the writes that wait.
+    /// - Parameter outcome: the outcome to report for the pending writes.
     func end(_ outcome: WriteOutcome) {
         isOver = true
         ending.signal()
@@ -62,14 +62,14 @@ final class LocalSession: @unchecked Sendable {
     }
 }
 
-/// A session that was asked for, or is to be.
+/// A pending or postponed request to open a session.
 struct SessionOpening {
-    /// 0 for one that never expires by time.
+    /// The session timeout, or 0 if the session never expires.
     var timeoutMilliseconds: UInt32
     var isHidden = false
-    /// Whose place it takes; nil for one of its own.
+    /// The session that the new one replaces, or nil.
     var renewed: LocalSession?
-    /// See `LocalSession`.
+    /// See `LocalSession.renewalMilliseconds`.
     var renewalMilliseconds: UInt32?
     var done: (@Sendable (Result<LocalSession, AviaryError>) -> Void)?
 }

@@ -2,7 +2,7 @@ internal import CoreTypes
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// A watch of this process, as the engine's thread knows it.
+/// The driver's state for one watch of this process.
 struct LocalWatch {
     let stream: WatchStream
     /// The session whose ACL identities filter the events; nil for the store's owner, who sees all of them.

@@ -2,25 +2,25 @@ internal import CoreTypes
 internal import PosixIO
 internal import ReplicaEngine
 
-/// What threads hand over to the driver.
+/// The queue through which other threads pass work to the driver.
 ///
-/// An object of its own, so that a processor which needs it does not also fetch memory that only the driver uses.
+/// It is a separate object, so that writers do not share cache lines with the driver's private state.
 final class Mailbox: @unchecked Sendable {
-    // Sendable because `inbox` is touched with `lock` held only.
+    // Sendable because `inbox` is only accessed while `lock` is held.
     private let lock = Lock()
     private var inbox = Inbox()
 
-    /// What became of a write that was handed over.
+    /// The result of appending a write.
     enum Outcome {
-        /// It was not taken: the store is closed.
+        /// Rejected, because the store is closed.
         case refused
-        /// It was not taken: no command may be so large.
+        /// Rejected, because the command exceeds the size limit.
         case tooLarge
-        /// No driver will see it unless its thread is woken.
+        /// Queued. The caller must wake the store's thread or drive.
         case needsWaking
-        /// The driver is polling, and will see it.
+        /// Queued. The driver is polling and will see the write.
         case willBeSeen
-        /// The driver is polling, and this is the last write that it waits for.
+        /// Queued. The driver is polling, and this is the last write that it waits for.
         case completesGroup
     }
 
@@ -49,7 +49,7 @@ final class Mailbox: @unchecked Sendable {
         }
     }
 
-    /// - Returns: false if it was not taken: the store is closed.
+    /// - Returns: false if the store is closed, in which case the job is not queued.
     func append(job: @escaping @Sendable (ReplicaEngine, EmbeddedGateway) -> Void) -> Bool {
         locked { inbox in
             guard inbox.stop == nil else { return false }
@@ -58,9 +58,9 @@ final class Mailbox: @unchecked Sendable {
         }
     }
 
-    /// Refuses everything from now on.
+    /// Rejects all further writes and jobs.
     ///
-    /// - Returns: false if it was closed before.
+    /// - Returns: false if the mailbox was already closed.
     func close(_ done: @escaping @Sendable (EngineError?) -> Void) -> Bool {
         locked { inbox in
             guard inbox.stop == nil else { return false }
@@ -69,14 +69,14 @@ final class Mailbox: @unchecked Sendable {
         }
     }
 
-    /// What to call when the engine is closed; nil as long as nobody asked for that.
+    /// The callback to run after the engine closes, or nil if no stop was requested.
     var stop: (@Sendable (EngineError?) -> Void)? { locked { $0.stop } }
 
-    /// The driver takes everything out, and promises to look again.
+    /// Drains the mailbox and marks it as polled. The driver must then check it again before sleeping.
     ///
     /// - Parameters:
-    ///   - taken: an empty inbox, whose memory is used again.
-    ///   - count: the driver waits until it has this many writes, those taken now included.
+    ///   - taken: an empty inbox, whose buffers are reused.
+    ///   - count: the number of writes that the driver waits for, including those drained now.
     func takeAll(into taken: inout Inbox, awaiting count: Int) {
         lock.lock()
         inbox.isPolled = true
@@ -85,28 +85,28 @@ final class Mailbox: @unchecked Sendable {
         lock.unlock()
     }
 
-    /// The driver stops polling. Whatever is appended from now on must wake its thread.
+    /// Marks the mailbox as no longer polled, so that later appends wake the store's thread.
     func endPolling() { locked { $0.isPolled = false } }
 
     var isEmpty: Bool { locked { $0.isEmpty } }
 }
 
-/// What waits for the driver.
+/// The work that is queued for the driver.
 struct Inbox {
     var writes: [WriteRequest] = []
-    /// The bodies of `writes`, one after the other.
+    /// The concatenated bodies of `writes`.
     var bytes = ByteBuilder(capacity: 64 * 1_024)
     var jobs: [@Sendable (ReplicaEngine, EmbeddedGateway) -> Void] = []
-    /// Set once, when the store is closed; nothing is taken after it.
+    /// Set once, when the store is closed. Nothing is queued afterwards.
     var stop: (@Sendable (EngineError?) -> Void)?
-    /// The driver will look here again before it sleeps, so a new write need not wake its thread.
+    /// Whether the driver will check again before it sleeps, so that a new write need not wake it.
     var isPolled = false
-    /// With this many writes the driver has all that it waits for; 0 if it waits for none.
+    /// The number of writes that completes the driver's group, or 0 if the driver is not waiting.
     var awaitedWriteCount = 0
 
     var isEmpty: Bool { writes.isEmpty && jobs.isEmpty }
 
-    /// Takes what waits in another inbox, which gets the empty memory of this one.
+    /// Moves the contents of another inbox into this empty one, by swapping buffers.
     mutating func takeAll(from other: inout Inbox) {
         swap(&writes, &other.writes)
         swap(&bytes, &other.bytes)
@@ -114,7 +114,7 @@ struct Inbox {
         stop = other.stop
     }
 
-    /// Forgets what was taken and keeps the memory.
+    /// Empties the inbox and keeps its capacity.
     mutating func removeAll() {
         writes.removeAll(keepingCapacity: true)
         if !jobs.isEmpty { jobs.removeAll(keepingCapacity: true) }

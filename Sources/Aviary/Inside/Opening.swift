@@ -4,17 +4,17 @@ internal import PosixIO
 internal import ReplicaEngine
 internal import Synchronization
 
-/// What opening a store comes to.
+/// The result of opening a store.
 enum Opened: Sendable {
     case opened(EngineDriver, SharedTree, LocalSession)
-    /// Not opened; a thread that was started already must be waited for.
+    /// Opening failed. If a driver was already started, the caller must join it.
     case failed(AviaryError, EngineDriver?)
 }
 
-/// Opens an engine on a thread of its own, starts the thread that drives it, and opens the store's hidden session.
+/// Opens an engine on a dedicated thread, starts its driver, and opens the store's built-in session.
 final class Opening: Sendable {
     private let directory: String
-    /// Checked; nil for a store that stands alone.
+    /// The validated configuration, or nil for a standalone store.
     private let cluster: ClusterConfiguration?
     private let options: StoreOptions
     private let thread = Mutex<DedicatedThread?>(nil)
@@ -40,17 +40,18 @@ final class Opening: Sendable {
         }
     }
 
-    /// Nobody waits for it any more: it need not wait for others.
+    /// Records that the caller has stopped waiting, so that opening stops waiting for peers.
     func giveUp() {
         isGivenUp.store(true, ordering: .relaxed)
         holder.setThread(nil)
         DroppedStores.add(holder)
     }
 
-    /// What came of it after `giveUp`, or just before, has let go of the directory, or is listed itself.
+    /// Called after an abandoned opening has finished. By then it has released the directory, or its store is
+    /// registered in `DroppedStores`.
     func lateEnded() { holder.end() }
 
-    /// Waits for the opening thread's end.
+    /// Waits for the opening thread to exit.
     func join() {
         thread.withLock { thread in
             thread?.join()
@@ -69,7 +70,7 @@ final class Opening: Sendable {
         }
     }
 
-    // MARK: Alone
+    // MARK: Standalone
 
     private func openAlone(_ done: @escaping @Sendable (Opened) -> Void) throws(AviaryError) {
         let wake = EngineWake()
@@ -88,7 +89,7 @@ final class Opening: Sendable {
         openOwnSession(driver, tree, done)
     }
 
-    /// The session of the store's own writes. Hidden ones of earlier processes, which were killed, are ended.
+    /// Opens the hidden session for the store's own writes, and ends any hidden sessions left by killed processes.
     private func openOwnSession(
         _ driver: EngineDriver, _ tree: SharedTree, _ done: @escaping @Sendable (Opened) -> Void
     ) {
@@ -127,10 +128,11 @@ final class Opening: Sendable {
         }
     }
 
-    /// An ordinary session, which the others end when this process is gone.
+    /// Opens the built-in session of a replica. It is an ordinary session, which the cluster expires if this process
+    /// dies.
     ///
-    /// It was opened by a command that a leader gave its order and that is applied here: so this replica has caught up
-    /// with everything that was acknowledged before.
+    /// The leader orders the opening command and this replica applies it. Success therefore proves that the replica has
+    /// caught up with every write acknowledged earlier.
     private func openOwnSession(
         _ driver: EngineDriver, _ cluster: ClusterConfiguration, until deadline: Tick
     ) -> Result<LocalSession, AviaryError> {
@@ -151,18 +153,19 @@ final class Opening: Sendable {
             reason.give(EmbeddedReplica.notReady(cluster, member, engine))
         }
         return .failure(
-            reason.wait(milliseconds: Self.reasonMilliseconds) ?? AviaryError(.notReady, "the replica does not serve"))
+            reason.wait(milliseconds: Self.reasonMilliseconds) ?? AviaryError(.notReady, "the replica is not serving"))
     }
 
-    /// How often it is looked whether anybody still waits.
+    /// The interval for checking whether the caller has stopped waiting.
     private static let lookMilliseconds: UInt64 = 100
 
-    /// How long the driver may take to say what is missing: a turn, on a machine that has much else to do.
+    /// How long to wait for the driver to explain why it is not ready. This allows for one iteration on a heavily
+    /// loaded machine.
     private static let reasonMilliseconds: UInt64 = 10_000
 }
 
 extension AviaryError {
-    /// From why an engine could not be opened.
+    /// Converts an error from opening the engine.
     init(_ error: EngineError) {
         let code: Code =
             switch error.kind {
@@ -177,7 +180,7 @@ extension AviaryError {
     }
 }
 
-/// A value that one thread waits for and another gives, once.
+/// A value that one thread sets once and another thread waits for.
 final class Answer<Value: Sendable>: Sendable {
     private let value = Mutex<Value?>(nil)
     private let given = WakeSignal()
@@ -187,7 +190,7 @@ final class Answer<Value: Sendable>: Sendable {
         given.signal()
     }
 
-    /// Blocks until there is a value, or for so long; nil if there is none then. One thread, once.
+    /// Blocks until the value is set, or returns nil after the timeout. Call this from one thread only.
     func wait(milliseconds: UInt64) -> Value? {
         _ = given.wait(nanoseconds: milliseconds * 1_000_000)
         return value.withLock { $0 }

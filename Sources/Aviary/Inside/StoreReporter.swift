@@ -3,7 +3,7 @@ internal import CoreTypes
 internal import Logging
 internal import ReplicaEngine
 
-/// Tells a store's logger and metrics what the store does; about once a second.
+/// Reports a store's status to its logger and metrics, about once per second.
 ///
 /// Thread: the driver.
 final class StoreReporter {
@@ -17,7 +17,7 @@ final class StoreReporter {
 
     private static let periodMilliseconds: UInt64 = 1_000
 
-    /// Nil if the options name neither.
+    /// Returns nil if the options specify neither a logger nor metrics.
     init?(_ options: StoreOptions, directory: String) {
         guard options.logger != nil || options.metrics != nil else { return nil }
         logger = options.logger ?? Logger(label: "aviary", factory: { _ in SwiftLogNoOpLogHandler() })
@@ -29,7 +29,10 @@ final class StoreReporter {
         for notice in status.recoveryNotices { logger.warning("\(directory): \(notice)") }
         let milliseconds = status.replay.openNanoseconds / 1_000_000
         logger.info(
-            "\(directory) is open: \(status.znodeCount) znodes, log mode \(status.logMode), took \(milliseconds) ms")
+            """
+            store opened directory=\(directory) znodes=\(status.znodeCount) log_mode=\(status.logMode) \
+            milliseconds=\(milliseconds)
+            """)
     }
 
     func report(_ engine: ReplicaEngine, watchCount: Int, now: Tick) {
@@ -43,7 +46,7 @@ final class StoreReporter {
         }
         if status.stopReason != stopReason {
             stopReason = status.stopReason
-            if let stopReason { logger.critical("\(directory) has stopped: \(stopReason)") }
+            if let stopReason { logger.critical("store stopped directory=\(directory): \(stopReason)") }
         }
         guard metrics != nil else { return }
         record("znode_count", "\(status.znodeCount)")
@@ -51,7 +54,7 @@ final class StoreReporter {
         for (key, value) in status.figures { record(key, value) }
     }
 
-    /// Figures that are no numbers are for people.
+    /// Records a gauge. Non-numeric values are skipped.
     private func record(_ key: String, _ text: String) {
         guard let metrics, let value = Double(text) else { return }
         let gauge =
@@ -61,5 +64,5 @@ final class StoreReporter {
         gauge.record(value)
     }
 
-    func closed() { logger.info("\(directory) is closed") }
+    func closed() { logger.info("store closed directory=\(directory)") }
 }

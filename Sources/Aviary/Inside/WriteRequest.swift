@@ -1,37 +1,38 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// A command on its way to the driver.
+/// A command that is queued for the driver.
 struct WriteRequest {
     var kind: Int32
-    /// Not retained: both threads would count at one place, for each write. Who waits holds it, or `LimitedCall` does,
-    /// so it is good until `completion` is resumed.
+    /// Unretained, to avoid contention between two threads on the reference count for every write. The waiting task or
+    /// the `LimitedCall` retains the session until `completion` is resumed.
     unowned(unsafe) var session: LocalSession
-    /// Its body, in the inbox's bytes.
+    /// The range of the command's body in the inbox's bytes.
     var bytes: Range<Int>
     var completion: WriteCompletion
 }
 
-/// How a write ended, as the engine's thread tells the one who waits.
+/// The outcome of a write, as the driver reports it to the waiting task.
 enum WriteOutcome: Sendable {
-    /// It was applied, or refused at apply: ZooKeeper's error, and what follows the reply header.
+    /// The write was applied or was rejected at apply time. Carries the ZooKeeper error code and the reply without its
+    /// header.
     case applied(error: ErrorCode, body: ResultBody)
-    /// It was not taken: the disk is full.
+    /// Not submitted, because the disk is full.
     case diskFull
-    /// It was not taken: it has more bytes than a command may.
+    /// Not submitted, because the command exceeds the size limit.
     case tooLarge
-    /// It was not taken: the replica is no member of its cluster.
+    /// Not submitted, because the replica is not a member of its cluster.
     case leftOut
-    /// The session is over, and the write was not done.
+    /// Not applied, because the session has ended.
     case sessionOver
-    /// It was taken, and may be done or not: what became of it is lost, for the reason given.
+    /// The write was submitted, but its result was lost for the given reason. It may or may not be applied.
     case unknown(String)
-    /// The engine stopped; whether the write took effect is not known.
+    /// The engine stopped. The write may or may not have been applied.
     case stopped(String)
 
-    /// What follows the reply header, or what is thrown to the one who waits.
+    /// Returns the reply without its header, or throws the error for the caller.
     ///
-    /// - Parameter mode: of a create.
+    /// - Parameter mode: the mode, if the write is a create.
     func body(of path: String, mode: NodeMode? = nil) throws(AviaryError) -> ResultBody {
         var name: String { path.short }
         switch self {
@@ -40,28 +41,31 @@ enum WriteOutcome: Sendable {
         case .tooLarge:
             throw AviaryError(
                 .tooLarge,
-                "\(name): more than \(Limits.embeddedWriteByteCountMax) bytes with paths, data and access rules")
-        case .diskFull: throw AviaryError(.diskFull, "\(name): the disk of the log is full; free some space")
+                """
+                \(name): the request exceeds \(Limits.embeddedWriteByteCountMax) bytes, including paths, data \
+                and ACLs
+                """)
+        case .diskFull: throw AviaryError(.diskFull, "\(name): the transaction log's disk is full; free some space")
         case .leftOut:
             throw AviaryError(
-                .notReady, "\(name): this replica is no member of the cluster; close it, or add it (cluster.add)")
-        case .sessionOver: throw AviaryError(.sessionExpired, "\(name): not done, since the session is over")
+                .notReady, "\(name): this replica is not a member of the cluster; close it, or add it with cluster.add")
+        case .sessionOver: throw AviaryError(.sessionExpired, "\(name): not applied, because the session has ended")
         case .unknown(let reason):
             throw AviaryError(
-                .outcomeUnknown, "\(name): \(reason); it may be done or not: look before you do it again")
+                .outcomeUnknown, "\(name): \(reason); the write may or may not be applied, so check before you retry")
         case .stopped(let reason):
             throw AviaryError(reason == EmbeddedGateway.closedReason ? .closed : .stopped, reason)
         }
     }
 }
 
-/// Who waits for the result of a write. Told exactly once.
+/// The waiter for a write's result. It is resumed exactly once.
 enum WriteCompletion {
     case writer(UnsafeContinuation<WriteOutcome, Never>)
-    /// Who may stop waiting before; use `limited(_:)`.
+    /// A waiter that can time out or be cancelled. Create it with `limited(_:)`.
     case retained(Unmanaged<LimitedCall<WriteOutcome>>)
 
-    /// Not counted on the way: as plain bytes, requests cost nothing to move.
+    /// Retains the call manually, so that a request is plain bytes and moves without reference counting.
     static func limited(_ call: LimitedCall<WriteOutcome>) -> WriteCompletion { .retained(.passRetained(call)) }
 
     func resume(returning outcome: WriteOutcome) {

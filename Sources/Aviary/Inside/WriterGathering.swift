@@ -1,29 +1,30 @@
-/// Decides whether the driver waits, after a turn, for the writers that have just got their results.
+/// Decides whether the driver waits, after an iteration, for the writers that it has just resumed.
 ///
-/// Such a writer often writes again at once. On a fast disk it would just miss the next write to the log, if the driver began
-/// that with the first few writes, and would have to wait until it is done: the writers would split into small groups that
-/// wait for each other's time at the disk. So the driver waits until all of them have written again, but no longer than about
-/// one write takes. That costs no more than missing the write would have.
+/// A resumed writer often writes again immediately. On a fast disk, if the driver started the next sync with the first
+/// few writes, the other writers would just miss it. The writers would then split into small groups that wait for each
+/// other's syncs. The driver therefore waits until all of them have written again, for at most about one sync time.
+/// That costs no more than missing the sync would.
 ///
-/// When the writers do not write again, the wait is in vain. Then the next turns do without it: 16 of them at first, and twice
-/// as many after each further wait in vain.
+/// If the writers do not write again, the wait is wasted and the driver backs off. It skips the wait for 16 iterations
+/// at first, and for twice as many after each further wasted wait.
 ///
-/// A value that reads no clock. (`GroupCommitController` decides the same for the log's own thread, on slower disks.)
+/// This type does not read the clock. `GroupCommitController` makes the same decision for the WAL thread on slower
+/// disks.
 struct WriterGathering: Equatable {
-    /// How many more turns do without a wait.
+    /// The number of remaining iterations that skip the wait.
     private var pauseCount = 0
-    /// How many turns will, after the next wait in vain.
+    /// The back-off, in iterations, after the next wasted wait.
     private var nextPauseCount = Self.pauseCountMin
-    /// The time between the writes of two writers, averaged over the last waits.
+    /// The moving average of the interval between two writers' arrivals.
     private var nanosecondsPerWriter: UInt64 = 1_000
 
     private static let pauseCountMin = 16
     private static let pauseCountMax = 1_024
     private static let nanosecondsPerWriterMax: UInt64 = 100_000
 
-    /// Whether to wait for the writers that got their results in a turn.
+    /// Returns whether to wait for the writers that an iteration resumed.
     ///
-    /// - Parameter count: how many they are.
+    /// - Parameter count: the number of resumed writers.
     mutating func waits(afterReleasing count: Int) -> Bool {
         guard count > 1 else { return false }
         guard pauseCount > 0 else { return true }
@@ -31,17 +32,17 @@ struct WriterGathering: Equatable {
         return false
     }
 
-    /// How long the driver does something else before it looks again: half of the time that the missing writers will probably
-    /// need. So it looks seldom while many are missing, and sees the last one soon.
+    /// Returns the delay before the next poll: half the time that the missing writers are expected to need. The driver
+    /// thus polls rarely while many writers are missing, and notices the last one quickly.
     func nanosecondsToNextLook(missing count: Int) -> UInt64 { UInt64(max(count, 0)) * nanosecondsPerWriter / 2 }
 
-    /// A wait is over.
+    /// Records the result of a wait.
     ///
     /// - Parameters:
-    ///   - count: how many writers have written again by now.
-    ///   - releasedCount: how many were expected to.
-    ///   - missingCount: how many had not when the wait began.
-    ///   - nanoseconds: how long it was.
+    ///   - count: the number of writers that have written again.
+    ///   - releasedCount: the number of writers that were expected.
+    ///   - missingCount: the number of writers that were missing when the wait began.
+    ///   - nanoseconds: the duration of the wait.
     mutating func noteGathered(_ count: Int, of releasedCount: Int, missing missingCount: Int, nanoseconds: UInt64) {
         if count >= releasedCount, missingCount > 0 {
             let each = min(nanoseconds / UInt64(missingCount), Self.nanosecondsPerWriterMax)
