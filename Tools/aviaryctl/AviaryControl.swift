@@ -1,18 +1,24 @@
 import ArgumentParser
 import CoreTypes
 
-/// Looks after data directories.
+/// The administration tool and command-line client.
 @main
 struct AviaryControl: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "aviaryctl",
         abstract:
-            "Looks into data directories of aviaryd, or of an embedding program; backs up, restores and repairs them.",
+            """
+            Inspect, back up, restore and repair data directories, administer a cluster, and read and write \
+            znodes.
+            """,
         discussion: """
-            A directory is looked at when no process has it open; while one has, nothing here touches it.
+            Commands that read or change a data directory need the server or embedding program stopped. They \
+            refuse a directory that is in use.
 
-            Exit status: 0 all is well; 1 snapshots differ, or a server refuses; 64 wrong command line; 65 something is damaged, and it was said \
-            what; 66 no such znode; 69 no server answers, or not in time; 73 the directory is in use, or cannot be read or written; 74 repair: not without a loss.
+            Exit status: 0 success; 1 the server refused the request, or the snapshots differ; 64 invalid command \
+            line; 65 corrupt or invalid data; 66 the znode does not exist; 69 no server responded in time, or the \
+            cluster is unavailable; 73 the directory is in use, or cannot be read or written; 74 repair would \
+            lose data.
             """,
         version: "aviaryctl \(Release.version)",
         groupedSubcommands: [

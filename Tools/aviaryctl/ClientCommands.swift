@@ -4,22 +4,22 @@ import AviaryClient
 import CoreTypes
 import Glibc
 
-/// Which server a command talks to.
+/// The connection options of the client commands.
 struct ServerOptions: ParsableArguments {
     @Option(
-        name: [.customShort("s"), .customLong("server")], help: "Its address; several, with commas, for a cluster.")
+        name: [.customShort("s"), .customLong("server")], help: "The servers, as a comma-separated list of host:port.")
     var servers = "127.0.0.1:2181"
-    @Option(help: "How many seconds to wait for an answer.")
+    @Option(help: "How long to wait for a response, in seconds.")
     var timeout: Double = 10
 
     @Option(
         help: ArgumentHelp(
-            "Speak TLS, with a client's folder of aviaryctl certificates; or with a file of whom to trust, and no key.",
+            "Use TLS, with a client folder from \"aviaryctl certificates\", or with only a CA file.",
             valueName: "path"))
     var tls: String?
 
     @Option(
-        help: ArgumentHelp("Log in with the user:password that this file holds; may be repeated.", valueName: "file"))
+        help: ArgumentHelp("Authenticate with the user:password in this file. Repeatable.", valueName: "file"))
     var login: [String] = []
 
     private func clientOptions() throws -> ZooKeeperClient.Options {
@@ -27,7 +27,7 @@ struct ServerOptions: ParsableArguments {
         options.tls = tls.map { access($0 + "/.", F_OK) == 0 ? TLSFiles(directory: $0) : TLSFiles(trustStore: $0) }
         for login in login {
             guard let text = try SecretFile(login).read() else {
-                throw ValidationError("--login: there is no file \(login)")
+                throw ValidationError("--login: the file \(login) does not exist")
             }
             options.credentials += [("digest", String(text.prefix { !$0.isNewline }))]
         }
@@ -35,10 +35,12 @@ struct ServerOptions: ParsableArguments {
     }
 
     func validate() throws {
-        guard timeout > 0, timeout < 1_000_000 else { throw ValidationError("--timeout: more than 0") }
+        guard timeout > 0, timeout < 1_000_000 else {
+            throw ValidationError("--timeout must be above 0 and below 1000000")
+        }
     }
 
-    /// Runs something with a session of its own; errors end the tool.
+    /// Runs `body` with a new session. An `AviaryError` is printed and converted to an exit code.
     func run(_ body: (ZooKeeperClient) async throws -> Void) async throws {
         let options = try clientOptions()
         do {
@@ -51,7 +53,7 @@ struct ServerOptions: ParsableArguments {
                 client.closeSoon()
                 throw error
             }
-            // What was asked is done.
+            // The command has succeeded, so an error from closing does not matter.
             try? await client.close()
         } catch let error as AviaryError {
             say("aviaryctl: \(error.message)")
@@ -64,7 +66,7 @@ struct ServerOptions: ParsableArguments {
         }
     }
 
-    /// The same for one answer.
+    /// Like `run`, but applies `--timeout` to `body` too.
     func ask(_ body: (ZooKeeperClient) async throws -> Void) async throws {
         try await run { client in try await MetadataStore.withTimeout(.seconds(timeout)) { try await body(client) } }
     }
@@ -72,10 +74,10 @@ struct ServerOptions: ParsableArguments {
 
 struct GetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "get", abstract: "Prints the data of a znode of a server that runs.")
-    @Argument(help: "Its path.") var path: String
+        commandName: "get", abstract: "Print a znode's data from a running server.")
+    @Argument(help: "The path of the znode.") var path: String
     @OptionGroup var server: ServerOptions
-    @Flag(help: "Print one JSON object, with the Stat.") var json = false
+    @Flag(help: "Print one JSON object, including the Stat.") var json = false
 
     func run() async throws {
         try await server.ask { client in
@@ -101,8 +103,8 @@ struct GetCommand: AsyncParsableCommand {
 
 struct ListCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "ls", abstract: "Lists the children of a znode of a server that runs.")
-    @Argument(help: "Its path.") var path = "/"
+        commandName: "ls", abstract: "List a znode's children on a running server.")
+    @Argument(help: "The path of the znode.") var path = "/"
     @OptionGroup var server: ServerOptions
 
     func run() async throws {
@@ -116,26 +118,28 @@ struct ListCommand: AsyncParsableCommand {
 
 struct CreateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "create", abstract: "Creates a znode at a server that runs, and prints its path.")
-    @Argument(help: "Its path.") var path: String
-    @Argument(help: "Its data.") var data = ""
-    @Flag(name: .shortAndLong, help: "And what is missing above it.") var parents = false
-    @Flag(help: "Let the server number it.") var sequential = false
+        commandName: "create", abstract: "Create a znode on a running server, and print its path.")
+    @Argument(help: "The path of the znode.") var path: String
+    @Argument(help: "The data of the znode.") var data = ""
+    @Flag(name: .shortAndLong, help: "Create missing parents.") var parents = false
+    @Flag(help: "Append a sequence number to the name.") var sequential = false
     @Option(
         help: ArgumentHelp(
-            "Who may do what, such as x509:CN=billing:cdrwa; may be repeated. Without it everybody may do everything.",
+            "An ACL entry, such as x509:CN=billing:cdrwa. Repeatable. (default: world:anyone:cdrwa)",
             valueName: "scheme:name:cdrwa"))
     var acl: [String] = []
     @OptionGroup var server: ServerOptions
 
     private func rules() throws -> [AccessRule] {
-        if parents, !acl.isEmpty { throw ValidationError("--acl does not go with --parents: make each with its own") }
+        if parents, !acl.isEmpty {
+            throw ValidationError("--acl cannot be used with --parents; create each znode separately")
+        }
         return try acl.map { text in
             let parts = text.split(separator: ":", omittingEmptySubsequences: false)
             guard parts.count >= 3, let letters = parts.last, !letters.isEmpty,
                 letters.allSatisfy({ "rwcda".contains($0) })
             else {
-                throw ValidationError("--acl: write scheme:name:letters, the letters out of cdrwa")
+                throw ValidationError("--acl must be scheme:name:permissions, with permissions from the letters cdrwa")
             }
             let bits = "rwcda".enumerated().reduce(Int32(0)) {
                 $0 | (letters.contains($1.element) ? 1 << $1.offset : 0)
@@ -160,10 +164,10 @@ struct CreateCommand: AsyncParsableCommand {
 
 struct SetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "set", abstract: "Sets the data of a znode at a server that runs.")
-    @Argument(help: "Its path.") var path: String
+        commandName: "set", abstract: "Set a znode's data on a running server.")
+    @Argument(help: "The path of the znode.") var path: String
     @Argument(help: "The new data.") var data: String
-    @Option(help: "Only if it has this version.") var version: Int32?
+    @Option(help: "Fail unless the znode has this version.") var version: Int32?
     @OptionGroup var server: ServerOptions
 
     func run() async throws {
@@ -175,14 +179,14 @@ struct SetCommand: AsyncParsableCommand {
 
 struct RemoveCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "rm", abstract: "Deletes a znode at a server that runs.")
-    @Argument(help: "Its path.") var path: String
-    @Flag(name: .shortAndLong, help: "With everything below it.") var recursive = false
-    @Option(help: "Only if it has this version.") var version: Int32?
+        commandName: "rm", abstract: "Delete a znode on a running server.")
+    @Argument(help: "The path of the znode.") var path: String
+    @Flag(name: .shortAndLong, help: "Delete the whole subtree.") var recursive = false
+    @Option(help: "Fail unless the znode has this version.") var version: Int32?
     @OptionGroup var server: ServerOptions
 
     func validate() throws {
-        if recursive, version != nil { throw ValidationError("--version does not go with --recursive") }
+        if recursive, version != nil { throw ValidationError("--version cannot be used with --recursive") }
     }
 
     func run() async throws {
@@ -196,10 +200,10 @@ struct RemoveCommand: AsyncParsableCommand {
 struct WatchCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "watch",
-        abstract: "Prints what changes at and below a znode of a server that runs, until it is interrupted.")
-    @Argument(help: "Its path.") var path = "/"
+        abstract: "Print changes in a subtree of a running server until interrupted.")
+    @Argument(help: "The root of the subtree.") var path = "/"
     @OptionGroup var server: ServerOptions
-    @Flag(help: "One JSON object a line.") var json = false
+    @Flag(help: "Print one JSON object per line.") var json = false
 
     func run() async throws {
         try await server.run { client in

@@ -4,16 +4,18 @@ import CoreTypes
 import Glibc
 import ReplicaEngine
 
-/// Who the servers of a cluster are, while it serves.
+/// Shows and changes the membership of a running cluster.
 struct ClusterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "Shows and changes the servers of a cluster while it serves.",
+        commandName: "cluster", abstract: "Show and reconfigure the servers of a running cluster.",
         discussion: """
-            It asks any server on this machine, named by its data directory: run it as that server's user, or as root. A change \
-            says what will happen, asks at a terminal, and returns when it is complete.
+            These commands reach a server on this machine through its data directory. Run them as that server's \
+            user or as root. A change prints its plan, asks for confirmation on a terminal, and returns when it \
+            is complete.
 
-            Start a new server first, with an empty directory and a configuration that names the others and itself. It catches up \
-            as a guest, and serves nobody until it is added.
+            Before adding a server, start it with an empty data directory and a configuration that lists the \
+            existing servers and itself. It catches up as a guest (a non-member), and serves no clients until it \
+            is added.
 
             Examples:
               aviaryctl cluster status /var/lib/aviary
@@ -30,14 +32,15 @@ struct ClusterCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Prints each server with its role and health, and what a change waits for.",
+            abstract: "Print each server's role and health, and any pending reconfiguration.",
             discussion: """
-                A learner gets its vote when it has caught up; one that is leaving still has its own; a guest is connected and no \
-                member. Health is current (it keeps up with the leader), behind, or away.
+                Roles: a learner becomes a voter when it has caught up; a leaving server still votes; a guest is \
+                connected but is not a member. Health: current (up to date with the leader), behind, or away \
+                (unreachable).
 
-                Exits with 69 if the cluster cannot take writes, for example without a quorum.
+                Exits with 69 if the cluster cannot accept writes, for example without a quorum.
                 """)
-        @Argument(help: "The data directory of a server that runs.") var directory: String
+        @Argument(help: "The data directory of a running server.") var directory: String
         @Flag(help: "Print one JSON object.") var json = false
 
         func run() async throws {
@@ -49,7 +52,7 @@ struct ClusterCommand: AsyncParsableCommand {
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Adds servers; under a number that is there, it moves that one to another address.")
+            abstract: "Add servers, or change the address of an existing server ID.")
         @OptionGroup var change: ChangeOptions
         @Argument(help: serverHelp) var servers: [String]
 
@@ -58,7 +61,7 @@ struct ClusterCommand: AsyncParsableCommand {
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Removes servers. When it has succeeded, they may be stopped and erased.")
+            abstract: "Remove servers. When the command succeeds, you can stop and erase them.")
         @OptionGroup var change: ChangeOptions
         @Argument(help: "Their numbers.") var numbers: [UInt64]
 
@@ -66,7 +69,7 @@ struct ClusterCommand: AsyncParsableCommand {
     }
 
     struct Replace: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Gives the place of one server to a new one.")
+        static let configuration = CommandConfiguration(abstract: "Replace one server with a new one.")
         @OptionGroup var change: ChangeOptions
         @Argument(help: "The number of the one that leaves.") var number: UInt64
         @Argument(help: serverHelp) var server: String
@@ -74,14 +77,17 @@ struct ClusterCommand: AsyncParsableCommand {
         func validate() throws {
             guard server.hasPrefix("\(number)=") || server.hasPrefix("server.\(number)=") else { return }
             throw ValidationError(
-                "give the new server a number of its own; or stop the old one, and move its number by add")
+                """
+                the new server needs its own ID; to reuse the ID, stop the old server and change its address \
+                with \"cluster add\"
+                """)
         }
 
         func run() async throws { try await change.make(joining: [server], leaving: [number]) }
     }
 
     struct Promote: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Gives observers a vote.")
+        static let configuration = CommandConfiguration(abstract: "Turn observers into voters.")
         @OptionGroup var change: ChangeOptions
         @Argument(help: "Their numbers.") var numbers: [UInt64]
 
@@ -89,7 +95,8 @@ struct ClusterCommand: AsyncParsableCommand {
     }
 
     struct Demote: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Makes observers of voters; their clients stay.")
+        static let configuration = CommandConfiguration(
+            abstract: "Turn voters into observers. Their clients stay connected.")
         @OptionGroup var change: ChangeOptions
         @Argument(help: "Their numbers.") var numbers: [UInt64]
 
@@ -98,14 +105,14 @@ struct ClusterCommand: AsyncParsableCommand {
 
     struct Policy: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Says who leads, and whether there are leases for reads.",
+            commandName: "set", abstract: "Set leader placement and read leases.",
             discussion: """
-                  group.NAME=1:2         names servers
-                  leaders=NAME:3         where the leader is to be, the best place first
-                  neverLead=5            who is not to lead
-                  leaseMilliseconds=250  linearizable reads without asking the leader
+                  group.NAME=1:2         define a group of servers
+                  leaders=NAME:3         the preferred leaders, most preferred first
+                  neverLead=5            the servers that must never be leader
+                  leaseMilliseconds=250  serve linearizable reads without contacting the leader
 
-                Nothing behind the = takes a setting back.
+                An empty value clears a setting.
                 """)
         @OptionGroup var change: ChangeOptions
         @Argument(help: "KEY=VALUE") var settings: [String]
@@ -114,7 +121,10 @@ struct ClusterCommand: AsyncParsableCommand {
             let lines = settings.map { $0.hasPrefix("aviary.") ? $0 : "aviary." + $0 }
             for line in lines where !line.contains("=") || !ClusterPolicy.knows(String(line.prefix { $0 != "=" })) {
                 throw ValidationError(
-                    "\(shown(line.utf8)) is none of group.NAME=, leaders=, neverLead=, leaseMilliseconds=")
+                    """
+                    unknown setting \(shown(line.utf8)); expected group.NAME=, leaders=, neverLead= or \
+                    leaseMilliseconds=
+                    """)
             }
             try await change.make(joining: lines)
         }
@@ -122,8 +132,8 @@ struct ClusterCommand: AsyncParsableCommand {
 
     struct Leader: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Prints the number of the leader; asked of the leader with --to, it hands over.")
-        @Argument(help: "The data directory of a server that runs.") var directory: String
+            abstract: "Print the leader's ID, or transfer leadership with --to.")
+        @Argument(help: "The data directory of a running server.") var directory: String
         @Option(help: "The number of the server that is to lead.") var to: UInt64?
 
         func run() async throws {
@@ -138,18 +148,21 @@ struct ClusterCommand: AsyncParsableCommand {
     }
 }
 
-/// What all changes have in common.
+/// The options and workflow that all reconfiguration commands share.
 struct ChangeOptions: ParsableArguments {
-    @Argument(help: "The data directory of a server that runs.") var directory: String
-    @Flag(help: "Say what would happen, and change nothing.") var dryRun = false
-    @Flag(name: .shortAndLong, help: "Do not ask.") var yes = false
+    @Argument(help: "The data directory of a running server.") var directory: String
+    @Flag(help: "Print the plan and change nothing.") var dryRun = false
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.") var yes = false
     @Flag(
         help:
-            "Change the list though the new voters are no healthy quorum: who leaves serves no clients, and must stay up until they are."
+            """
+            Proceed even if the new voters are not a healthy quorum. Removed servers serve no clients, but must \
+            keep running until the new voters form one.
+            """
     )
     var riskOutage = false
-    @Option(help: "Seconds to wait for the change to be complete; 0 for not at all.") var wait: UInt32 = 600
-    @Flag(help: "Print one JSON object: the steps, and the cluster afterwards.") var json = false
+    @Option(help: "How long to wait for the change to complete, in seconds; 0 returns at once.") var wait: UInt32 = 600
+    @Flag(help: "Print one JSON object with the steps and the resulting cluster.") var json = false
 
     func make(_ numbers: [UInt64], observers: Bool) async throws {
         var entries = try await ClusterView(directory).entries(numbers)
@@ -178,7 +191,7 @@ struct ChangeOptions: ParsableArguments {
 
     private func confirm() throws {
         guard !yes, isatty(STDIN_FILENO) == 1 else { return }
-        say("Go on? [y/N]")
+        say("Continue? [y/N]")
         if ["y", "yes"].contains(readLine()?.lowercased()) { return }
         say("aviaryctl: nothing was changed")
         throw ExitCode(1)
@@ -192,7 +205,10 @@ struct ChangeOptions: ParsableArguments {
             guard let awaited = view.awaited, wait > 0 else { return view }
             guard ContinuousClock.now - begun < .seconds(wait) else {
                 say(
-                    "aviaryctl: the change goes on by itself, and is not complete: \(awaited); stop no server before it is"
+                    """
+                    aviaryctl: the reconfiguration is not complete yet: \(awaited); it continues in the \
+                    background, so do not stop any server until it completes
+                    """
                 )
                 throw ExitCode.unavailable
             }
@@ -205,10 +221,10 @@ struct ChangeOptions: ParsableArguments {
     }
 }
 
-/// A cluster, as one of its servers sees it.
+/// The state of a cluster, as one of its servers reports it.
 private struct ClusterView {
     private let answer: ControlMessage
-    /// Number, role, health and place.
+    /// One row per server: ID, role, health and address.
     private let rows: [[String]]
 
     init(_ directory: String) async throws {
@@ -223,7 +239,7 @@ private struct ClusterView {
     var awaited: String? { answer["waiting"] }
     private var version: UInt64 { answer["version"].flatMap { UInt64($0) } ?? 0 }
 
-    /// A number that is not listed is a slip.
+    /// Returns the entries for the given IDs. An unlisted ID is probably a typo, so it is an error.
     func entries(_ numbers: [UInt64]) throws -> [ServerEntry] {
         let listed = rows.compactMap { try? ServerEntry(number: $0[0], value: $0[3], file: "", line: 1) }
         return try numbers.map { number in
@@ -234,14 +250,14 @@ private struct ClusterView {
     }
 
     var text: String {
-        var lines = ["list of version \(String(version, radix: 16)), as server \(answer["own"] ?? "?") sees it"]
+        var lines = ["server list version \(String(version, radix: 16)), reported by server \(answer["own"] ?? "?")"]
         for var row in [["server", "role", "health", "address"]] + rows {
             if row[0] == answer["leader"], row[1] == "voter" { row[1] = "leader" }
             lines.append(
                 row.dropLast().map { $0 + String(repeating: " ", count: max(10 - $0.count, 1)) }.joined() + row[3])
         }
         lines += answer.values("policy")
-        if leader == nil { lines.append("nobody leads") }
+        if leader == nil { lines.append("no leader") }
         if let outage {
             lines.append("unavailable: \(outage)")
         } else if let awaited {

@@ -4,37 +4,37 @@ import DirectoryTools
 import ReplicaEngine
 import SystemPackage
 
-/// Which directory.
+/// The location of a data directory and its transaction log.
 struct DirectoryOptions: ParsableArguments {
-    @Argument(help: "The data directory: the one with the file \"identity\".")
+    @Argument(help: "The data directory, which contains the file \"identity\".")
     var directory: String
     @Option(
         name: .customLong("log-dir"),
-        help: "The directory of the log, if it does not lie in the data directory.")
+        help: "The transaction log directory (dataLogDir), if it is separate from the data directory.")
     var logDirectory: String?
 }
 
-/// Where the past lies that the directory itself does not have any more.
+/// The location of the archive, which holds older log segments and snapshots.
 struct ArchiveOptions: ParsableArguments {
-    @Option(help: "Where the server archives its log, if it does (aviary.archiveDir).")
+    @Option(help: "The server's log archive (aviary.archiveDir), if it has one.")
     var archive: String?
 }
 
-/// Which moment of the past, and what to go there from.
+/// The options for point-in-time recovery.
 struct PastOptions: ParsableArguments {
-    @Option(name: .customLong("to-zxid"), help: "Up to this zxid: 0x and hexadecimal digits, or a number.")
+    @Option(name: .customLong("to-zxid"), help: "Stop after this zxid, given in decimal or with 0x.")
     var lastZxid: SessionNumber?
-    @Option(name: .customLong("to-time"), help: "Up to this moment, in UTC: 2026-03-01T04:05:06.")
+    @Option(name: .customLong("to-time"), help: "Stop at this UTC time, such as 2026-03-01T04:05:06.")
     var lastTime: TimeText?
     @Option(
-        name: .customLong("from"), help: "A snapshot of this cluster to begin with, in place of what the directory has."
+        name: .customLong("from"), help: "Start from this snapshot of the same cluster."
     )
     var base: String?
     @OptionGroup var archive: ArchiveOptions
-    @Flag(help: "Go on without what is damaged in the log and nobody else has; it is said what that was.")
+    @Flag(help: "Skip corrupt log records that cannot be recovered, and report them.")
     var lossy = false
 
-    /// Whether any of them was given.
+    /// Whether any of these options was given.
     var isGiven: Bool { lastZxid != nil || lastTime != nil || base != nil || lossy || archive.archive != nil }
 
     private var moment: Moment {
@@ -43,21 +43,26 @@ struct PastOptions: ParsableArguments {
     }
 
     func validate() throws {
-        guard lastZxid == nil || lastTime == nil else { throw ValidationError("--to-zxid or --to-time, not both") }
+        guard lastZxid == nil || lastTime == nil else {
+            throw ValidationError("specify --to-zxid or --to-time, not both")
+        }
     }
 
-    /// Writes the state of then, and says what is missing in it.
+    /// Writes a snapshot of the selected point in time, and reports any data that it lacks.
     func write(_ directory: StoppedDirectory, to file: FilePath) throws(EngineError) -> PastSnapshot.Written {
         let past = PastSnapshot(
             of: directory, at: moment, from: base.map { FilePath($0) }, to: file, isLossy: lossy)
         let written = try past.run { say($0) }
         if written.laterSlotCount > 0 {
             say(
-                "\(written.laterSlotCount) slots are left out that this server accepted and does not know to be decided: "
-                    + "aviaryctl recover-quorum takes them")
+                """
+                \(written.laterSlotCount) slots are left out, because this server accepted them but does not \
+                know whether they were committed; 
+                """
+                    + "use aviaryctl recover-quorum to include them")
         }
-        for slot in written.lostSlots { say("LOST: what slot \(slot.rawValue) held") }
-        if let reason = written.lostLog { say("LOST: what came after slot \(written.slot.rawValue): \(reason)") }
+        for slot in written.lostSlots { say("LOST: the writes in slot \(slot.rawValue)") }
+        if let reason = written.lostLog { say("LOST: the writes after slot \(written.slot.rawValue): \(reason)") }
         return written
     }
 }
@@ -65,12 +70,12 @@ struct PastOptions: ParsableArguments {
 extension ExitCode {
     /// EX_DATAERR.
     static let damaged = ExitCode(65)
-    /// EX_IOERR: something is lost, and no repair brings it back.
+    /// EX_IOERR: a repair is impossible without losing data.
     static let lossy = ExitCode(74)
     /// EX_UNAVAILABLE.
     static let unavailable = ExitCode(69)
 
-    /// What an error of the engine ends the tool with.
+    /// The exit code for an engine error.
     init(_ error: EngineError) {
         switch error.kind {
         case .damaged, .damagedStore, .newerVersion: self = .damaged

@@ -5,17 +5,18 @@ import DurableLog
 import Glibc
 import ReplicaEngine
 
-/// Changes single znodes of a directory that no server has open.
+/// Edits individual znodes in the data directory of a stopped server.
 struct EditCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "edit",
-        abstract: "Changes single znodes of a stopped server, whatever their access lists say.",
+        abstract: "Edit individual znodes of a stopped standalone server, ignoring their ACLs.",
         discussion: """
-            For what no client can do, such as a znode that nobody may change any more. The change is a command in the \
-            directory's log like any other: "aviaryctl log tail" shows it, and a snapshot of a moment before it undoes it.
+            Use this for changes that no client can make, such as recovering from an ACL lockout. The change is \
+            an ordinary command in the transaction log: "aviaryctl log tail" shows it, and point-in-time recovery \
+            can undo it.
 
-            Only for a server that stands alone: a replica of a cluster would differ from the others. There a server takes the \
-            superuser of its configuration (DigestAuthenticationProvider.superDigest).
+            This works only on a standalone server, because an edited replica would diverge from its cluster. In \
+            a cluster, configure a superuser instead (DigestAuthenticationProvider.superDigest).
 
             Examples:
               aviaryctl edit access /var/lib/aviary /locked world:anyone:cdrwa
@@ -23,7 +24,8 @@ struct EditCommand: AsyncParsableCommand {
             """,
         subcommands: [SetData.self, Access.self, Delete.self])
 
-    /// Opens the store as an embedding program does; its errors end the tool.
+    /// Opens the directory as an embedded store and runs `body`. An `AviaryError` is printed and converted to an exit
+    /// code.
     fileprivate static func run(
         _ place: DirectoryOptions, _ archive: String?, _ body: (MetadataStore) async throws -> Void
     ) async throws {
@@ -32,7 +34,7 @@ struct EditCommand: AsyncParsableCommand {
             var options = StoreOptions()
             options.logDirectory = place.logDirectory
             options.archiveDirectory = archive
-            // Only the server knows how many it is to keep.
+            // Retain all snapshots, because this tool does not know the server's retention setting.
             options.snapshotCountKept = 1_000
             let store = try await MetadataStore.open(place.directory, options: options)
             do throws(any Error) {
@@ -55,15 +57,19 @@ struct EditCommand: AsyncParsableCommand {
         }
     }
 
-    /// To open any other directory would found a cluster of one, or set one replica apart from the others.
+    /// Accepts only a sole voter's directory. Opening any other would bootstrap a new cluster, or make a replica
+    /// diverge.
     private static func refuseOthers(_ place: DirectoryOptions) throws {
         do throws(EngineError) {
             let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
             if directory.hasLog, directory.state.isSoleVoter { return }
             let reason =
                 directory.hasLog
-                ? "it is a replica of a cluster, and would differ from the others: name a superuser in the configuration"
-                : "it was never started: start the server once"
+                ? """
+                cannot edit a replica of a cluster, because it would diverge from its peers; configure a \
+                superuser instead
+                """
+                : "the directory was never started; start the server once first"
             throw EngineError(.directoryNotUsable, "\(place.directory): \(reason)")
         } catch {
             say("aviaryctl: \(error)")
@@ -72,11 +78,11 @@ struct EditCommand: AsyncParsableCommand {
     }
 
     struct SetData: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(commandName: "set", abstract: "Sets the data of a znode.")
+        static let configuration = CommandConfiguration(commandName: "set", abstract: "Set a znode's data.")
         @OptionGroup var place: DirectoryOptions
         @OptionGroup var past: ArchiveOptions
-        @Argument(help: "The znode.") var path: String
-        @Argument(help: "Its new data.") var data: String
+        @Argument(help: "The path of the znode.") var path: String
+        @Argument(help: "The new data.") var data: String
 
         func run() async throws {
             try await EditCommand.run(place, past.archive) { store in
@@ -89,12 +95,12 @@ struct EditCommand: AsyncParsableCommand {
 
     struct Access: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "access", abstract: "Replaces the access list of a znode.")
+            commandName: "access", abstract: "Replace a znode's ACL.")
         @OptionGroup var place: DirectoryOptions
         @OptionGroup var past: ArchiveOptions
-        @Argument(help: "The znode.") var path: String
+        @Argument(help: "The path of the znode.") var path: String
         @Argument(
-            help: "The new list: scheme:id:permissions, of the letters c, d, r, w and a, such as world:anyone:cdrwa.")
+            help: "The new ACL entries, as scheme:id:permissions, such as world:anyone:cdrwa.")
         var rules: [AccessText]
 
         func run() async throws {
@@ -109,10 +115,10 @@ struct EditCommand: AsyncParsableCommand {
 
     struct Delete: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "rm", abstract: "Deletes a znode without children.")
+            commandName: "rm", abstract: "Delete a znode that has no children.")
         @OptionGroup var place: DirectoryOptions
         @OptionGroup var past: ArchiveOptions
-        @Argument(help: "The znode.") var path: String
+        @Argument(help: "The path of the znode.") var path: String
 
         func run() async throws {
             try await EditCommand.run(place, past.archive) { store in
@@ -123,7 +129,7 @@ struct EditCommand: AsyncParsableCommand {
     }
 }
 
-/// A rule as zkCli writes it. The identity may have colons.
+/// An ACL entry in zkCli's format. The ID may contain colons.
 struct AccessText: ExpressibleByArgument {
     let rule: AccessRule
 

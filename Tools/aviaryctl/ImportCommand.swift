@@ -7,26 +7,27 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// Makes a directory of lines that people and scripts can write.
+/// Creates a data directory from JSON lines.
 struct ImportCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Makes a data directory of lines of JSON, one znode each.",
+        abstract: "Create a data directory from JSON lines, one znode per line.",
         discussion: """
-            The lines are those of "aviaryctl store dump --json". Only the path is needed: a znode without zxids is made now, \
-            and so is what is missing above it. Ephemerals are left out, since their sessions are over.
+            The format is that of "aviaryctl store dump --json". Only the path is required. A znode without zxids \
+            gets a new zxid and the current time, and missing parents are created. Ephemeral znodes are skipped, \
+            because their sessions have ended.
 
             Example:
               aviaryctl store dump /var/lib/aviary --json | grep -v '"/tmp/' | aviaryctl import - /var/lib/new
               echo '{"path": "/config/db", "data": "10.0.0.7"}' | aviaryctl import - /var/lib/new
             """)
 
-    @Argument(help: "The file, or - for standard input.")
+    @Argument(help: "The input file, or - for standard input.")
     var file: String
-    @Argument(help: "The data directory to be made: empty, or not there yet.")
+    @Argument(help: "The data directory to create. It must be empty or absent.")
     var directory: String
     @Option(
-        name: .customLong("log-dir"), help: "The directory of the log, if it is not to lie in the data directory.")
+        name: .customLong("log-dir"), help: "A separate directory for the transaction log (dataLogDir).")
     var logDirectory: String?
 
     func run() throws {
@@ -47,11 +48,11 @@ struct ImportCommand: ParsableCommand {
                     let data = try znode.bytes(at: "\(file), line \(number)")
                     try maker.add(Array(znode.path.utf8), data, znode.accessList, owner: znode.owner, znode.stat)
                     count += 1
-                    progress.note("making the store", UInt64(count), of: nil, "znodes")
+                    progress.note("importing", UInt64(count), of: nil, "znodes")
                 }
             }
-            if ephemeralCount > 0 { print("\(ephemeralCount) ephemerals were left out") }
-            print("\(directory): made of \(count) znodes; start it; base \(base.text)")
+            if ephemeralCount > 0 { print("skipped \(ephemeralCount) ephemeral znodes") }
+            print("\(directory): imported \(count) znodes; ready to start; base \(base.text)")
         } catch {
             say("aviaryctl: \(error)")
             throw ExitCode(error)
@@ -59,7 +60,7 @@ struct ImportCommand: ParsableCommand {
     }
 }
 
-/// What `ZnodeRecord` writes. Only the path must be there.
+/// One line in the format that `ZnodeRecord` writes. Only the path is required.
 private struct ZnodeLine: Decodable {
     struct Access: Decodable {
         var scheme: String
@@ -90,14 +91,26 @@ private struct ZnodeLine: Decodable {
             decoder.keyDecodingStrategy = .convertFromSnakeCase
             return try decoder.decode(ZnodeLine.self, from: Data(line.utf8))
         } catch {
-            throw EngineError(.damaged, "\(place): not a znode as \"aviaryctl store dump --json\" writes it: \(error)")
+            let expected = "expected the format of \"aviaryctl store dump --json\""
+            throw EngineError(.damaged, "\(place): invalid znode: \(reason(for: error)); \(expected)")
+        }
+    }
+
+    /// Describes a decoding error without the names of Swift types.
+    private static func reason(for error: any Error) -> String {
+        switch error as? DecodingError {
+        case .keyNotFound(let key, _)?: return "the field \(key.stringValue) is missing"
+        case .typeMismatch(_, let context)?, .valueNotFound(_, let context)?:
+            guard let key = context.codingPath.last else { return "the line is not a JSON object" }
+            return "the field \(key.stringValue) has the wrong type"
+        default: return "the line is not valid JSON, or a number is out of range"
         }
     }
 
     func bytes(at place: String) throws(EngineError) -> [UInt8]? {
         guard let dataBase64 else { return data.map { Array($0.utf8) } }
         guard let bytes = Data(base64Encoded: dataBase64) else {
-            throw EngineError(.damaged, "\(place): data_base64 is not that")
+            throw EngineError(.damaged, "\(place): data_base64 is not valid Base64")
         }
         return [UInt8](bytes)
     }
@@ -115,10 +128,10 @@ private struct ZnodeLine: Decodable {
         }
     }
 
-    /// Nil for one that is made now.
+    /// The imported Stat, or nil if the line has no zxids and the znode gets a new Stat.
     var stat: ImportedStat? {
         guard let czxid else { return nil }
-        // What is written counts deletions, too.
+        // `cversion` counts both creations and deletions of children.
         let createCount = ((cversion ?? 0) &+ (children ?? 0)) / 2
         return ImportedStat(
             czxid: Zxid(rawValue: czxid), mzxid: Zxid(rawValue: mzxid ?? czxid), pzxid: Zxid(rawValue: pzxid ?? czxid),
@@ -127,7 +140,8 @@ private struct ZnodeLine: Decodable {
     }
 }
 
-/// The lines of a file, of any length, one at a time. What cannot be read is no end.
+/// Reads a file line by line, with no limit on line length. A read error throws, and is never mistaken for the end of
+/// the file.
 struct LineReader {
     private let file: String
     private let descriptor: Int32
@@ -135,7 +149,7 @@ struct LineReader {
     private var position = 0
     private var isAtEnd = false
 
-    /// - Parameter file: - for standard input.
+    /// - Parameter file: a path, or `-` for standard input.
     init(_ file: String) throws(EngineError) {
         self.file = file
         descriptor = file == "-" ? STDIN_FILENO : open(file, O_RDONLY)
@@ -146,7 +160,7 @@ struct LineReader {
         EngineError(.directoryNotUsable, "\(file) cannot be read: \(String(cString: strerror(errno)))")
     }
 
-    /// Nil at the end.
+    /// Returns the next line, or nil at the end of the file.
     mutating func next() throws(EngineError) -> String? {
         var searched = position
         while true {

@@ -6,13 +6,13 @@ import DurableLog
 import ReplicaEngine
 import SystemPackage
 
-/// Says what a directory is.
+/// Summarizes a data directory.
 struct InspectCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "inspect",
-        abstract: "Says at a glance what a data directory is, what it holds and whether it would start.",
+        abstract: "Summarize a data directory, and report whether the server would start.",
         discussion: """
-            Reads what a start would read, and changes nothing. Damage where a start does not look is found by \
+            Reads only what a server reads at startup, and changes nothing. To find corruption elsewhere, use \
             "aviaryctl verify", which reads every byte.
 
             Example:
@@ -36,7 +36,7 @@ struct InspectCommand: ParsableCommand {
         if !summary.problems.isEmpty { throw ExitCode.damaged }
     }
 
-    // MARK: For people
+    // MARK: Text output
 
     private func lines(_ summary: DirectorySummary) -> [String] {
         var rows: [(String, String)] = [("directory", summary.path.string)]
@@ -46,7 +46,7 @@ struct InspectCommand: ParsableCommand {
                 (
                     "znodes",
                     "\(found.znodeCount), \(size(found.approximateByteCount)) of paths and data, "
-                        + "\(found.ephemeralCount) ephemerals of \(found.sessionCount) sessions"
+                        + "\(found.ephemeralCount) ephemerals in \(found.sessionCount) sessions"
                 ))
             let time = found.lastTime == .zero ? "" : ", written \(TimeText.text(found.lastTime))"
             rows.append(("last zxid", "\(hexadecimal(found.lastZxid.rawValue))\(time)"))
@@ -54,7 +54,7 @@ struct InspectCommand: ParsableCommand {
         }
         if let log = summary.log {
             let found = log.recovered
-            let end = found.report.wasCleanStop ? "after a clean stop" : "after an unclean end"
+            let end = found.report.wasCleanStop ? "after a clean stop" : "after an unclean stop"
             let unsafe = found.report.wasUnsafeNoSync ? ", UNSAFE: written without syncs" : ""
             rows.append(("log", "\(log.segmentCount) segments, \(size(log.byteCount)), \(end)\(unsafe)"))
             rows.append(
@@ -75,7 +75,8 @@ struct InspectCommand: ParsableCommand {
         for notice in summary.notices { rows.append(("notice", notice)) }
         for problem in summary.problems { rows.append(("PROBLEM", problem)) }
         if summary.problems.isEmpty {
-            rows.append(("verdict", "it would start with all that it holds; aviaryctl verify reads every byte"))
+            rows.append(
+                ("verdict", "the server would start with all its data; run aviaryctl verify to check every byte"))
         }
         return rows.map { $0.0 + String(repeating: " ", count: max(1, 11 - $0.0.count)) + $0.1 }
     }
@@ -83,13 +84,13 @@ struct InspectCommand: ParsableCommand {
     private func identity(_ summary: DirectorySummary) -> [(String, String)] {
         switch summary.state {
         case .unfounded(let identity):
-            return [("replica", "\(identity.replica.rawValue), of a cluster that is not founded yet")]
-        case .restored(_, nil): return [("state", "a restore was not finished: run aviaryctl restore again")]
-        case .restored(_, let base?): return [("state", "made of a snapshot, not started yet; base \(base.text)")]
+            return [("replica", "\(identity.replica.rawValue), in a cluster that has not bootstrapped yet")]
+        case .restored(_, nil): return [("state", "incomplete restore; run aviaryctl restore again")]
+        case .restored(_, let base?): return [("state", "restored from a snapshot, not started yet; base \(base.text)")]
         case .founded(let identity):
             let isAlone = identity.foundingMembers == nil
             var rows = [
-                ("cluster", "\(identity.cluster.value)\(isAlone ? ", a server that stands alone" : "")"),
+                ("cluster", "\(identity.cluster.value)\(isAlone ? ", standalone" : "")"),
                 ("replica", "\(identity.serverID), incarnation \(identity.incarnation.value)"),
             ]
             if !isAlone, let membership = summary.membership {
@@ -107,7 +108,7 @@ struct InspectCommand: ParsableCommand {
         "round \(ballot.round) of replica \(ids[ballot.replica])"
     }
 
-    // MARK: For scripts
+    // MARK: JSON output
 
     private func members(_ summary: DirectorySummary) -> [(name: String, value: JSONValue)] {
         var members: [(name: String, value: JSONValue)] = [

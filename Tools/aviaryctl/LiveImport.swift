@@ -7,23 +7,24 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// Copies the znodes of an ensemble that runs, and follows its changes until it is told to end.
+/// Copies the znodes of a running ensemble, and follows its changes until the operator requests the cutover.
 ///
-/// It goes through the tree again and again, and fetches what has another Stat than the copy. A pass in which nothing had
-/// changed ends it: each znode was then the same at two looks, one before and one behind the moment in which the pass began, so
-/// the copy is what the ensemble was at that moment (Afek et al., *Atomic Snapshots of Shared Memory*, 1993). That needs
-/// no watch, misses nothing, and works with every version.
+/// The import scans the tree repeatedly, and fetches each znode whose Stat differs from the copy. It ends after a pass
+/// that finds no change. Each znode was then identical in two reads, one before and one after the start of that pass.
+/// The copy therefore equals the ensemble's state at that instant (Afek et al., *Atomic Snapshots of Shared Memory*,
+/// 1993). This method needs no watches, misses no change, and works with every ZooKeeper version.
 struct LiveImport {
     let client: ZooKeeperClient
     let mirror: MirroredTree
 
-    /// What one pass came to.
+    /// The result of one pass.
     struct Pass {
         private(set) var changeCount = 0
-        /// The first of what had changed.
+        /// The first few changed paths.
         private(set) var examples: [String] = []
         var ephemeralCount = 0
-        /// The newest znode, and when it was written. No other time counts: one clock that was wrong would spoil the new one.
+        /// The zxid and time of the most recently modified znode. Other timestamps are ignored, because one from a
+        /// wrong clock would distort the new cluster's time.
         var lastZxid = Zxid.zero
         var lastTime = WallClockTime.zero
 
@@ -34,35 +35,35 @@ struct LiveImport {
     }
 
     private static let requestCountMax = 256
-    /// How long it waits for servers that do not answer.
+    /// How long to wait for unresponsive servers.
     private static let patience = Duration.seconds(60)
-    /// Names its old servers.
+    /// Not copied, because it lists the old ensemble's servers.
     private static let skipped: Set<String> = ["/zookeeper/config"]
-    /// Every tree has them, though another system may not.
+    /// Never deleted from the copy: every Aviary tree has these znodes, even if the source does not.
     private static let kept: Set<String> = ["/zookeeper", "/zookeeper/config", "/zookeeper/quota"]
 
-    /// What the ensemble says of one znode.
+    /// The ensemble's current state of one znode.
     private struct Answer {
         var path: String
-        /// Nil if it is gone.
+        /// Nil if the znode no longer exists.
         var stat: NodeStat?
-        /// Nil where the copy has them as they are.
+        /// Each of these is nil if the copy is already up to date.
         var data: [UInt8]??
         var access: [AccessRule]?
         var children: [String]?
     }
 
-    /// What the copy knows of it; what differs is fetched.
+    /// The copy's state of one znode, which determines what to fetch.
     private struct Known {
         var path: String
         var node: MirroredTree.Node?
         var childCount: Int
     }
 
-    /// Goes through the whole tree once.
+    /// Scans the whole tree once.
     func run(onProgress: (UInt64) -> Void) async throws -> Pass {
         var (pass, waiting, doneCount) = (Pass(), ["/"], UInt64(0))
-        // A follower may be behind what was acknowledged.
+        // A follower can lag behind acknowledged writes.
         try await MetadataStore.withTimeout(Self.patience) { try await client.sync() }
         while !waiting.isEmpty {
             var batch: [Known] = []
@@ -85,7 +86,8 @@ struct LiveImport {
         return pass
     }
 
-    /// The Stat comes first, so that what is newer than it is fetched again in the next pass.
+    /// Fetches the parts of a znode that changed. The Stat is read first, so that the next pass detects any later
+    /// change.
     private static func ask(_ client: ZooKeeperClient, _ known: Known) async throws -> Answer {
         var answer = Answer(path: known.path)
         do throws(any Error) {
@@ -120,20 +122,20 @@ struct LiveImport {
         node.czxid.rawValue == UInt64(bitPattern: stat.createdZxid)
     }
 
-    /// Every child that comes or goes changes both.
+    /// Every creation or deletion of a child changes `pzxid` and `cversion`.
     private static func hasSameChildren(_ node: MirroredTree.Node?, _ stat: NodeStat) -> Bool {
         guard let node else { return false }
         return node.pzxid.rawValue == UInt64(bitPattern: stat.childrenZxid) && node.createCount == createCount(stat)
     }
 
-    /// ZooKeeper counts both kinds of change, and stores how many children were made.
+    /// Converts `cversion`, which counts creations and deletions, to the number of creations that ZooKeeper stores.
     private static func createCount(_ stat: NodeStat) -> Int32 {
         Int32(truncatingIfNeeded: (Int64(stat.childrenVersion) + Int64(stat.childCount)) / 2)
     }
 
-    /// Brings the copy up to date.
+    /// Applies a fetched znode to the copy.
     ///
-    /// - Returns: the paths below it that are to be looked at.
+    /// - Returns: the paths of the children to scan.
     private func take(_ answer: Answer, _ pass: inout Pass) throws -> [String] {
         let path = Array(answer.path.utf8)
         let known = try mirror.znode(at: path)
@@ -146,7 +148,7 @@ struct LiveImport {
         }
         let owner = ZnodeOwner(rawValue: UInt64(bitPattern: stat.ephemeralOwner))
         guard !owner.isEphemeral else {
-            // A znode that stays may have had this name.
+            // Ephemeral znodes are not copied, but this one may have replaced a persistent znode.
             if known != nil {
                 pass.changed(answer.path)
                 try mirror.delete(path)
@@ -168,11 +170,14 @@ struct LiveImport {
             var (data, access) = isThere ? try mirror.contents(of: path) : (nil, [])
             if let new = answer.data { data = new }
             if let new = answer.access {
-                // A hash has 28 characters; who may not administer a znode is shown an x in its place.
+                // ZooKeeper replaces a digest's 28-character hash with "x" for clients that lack the admin permission.
                 guard !new.contains(where: { $0.scheme == "digest" && $0.identity.hasSuffix(":x") }) else {
                     throw AviaryError(
                         .notAuthorized,
-                        "\(answer.path): its access list is shown in part only: name a superuser, --auth-file")
+                        """
+                        \(answer.path): the ACL's password digests are hidden; authenticate as a superuser with \
+                        --auth-file
+                        """)
                 }
                 access = AccessList(new).entries
             }
@@ -199,13 +204,13 @@ struct LiveImport {
 }
 
 extension LiveImport {
-    /// Whether somebody said that it is time: with a line on standard input, or its end.
+    /// Whether the operator has requested the cutover, by entering a line or closing standard input.
     static var isToldToEnd: Bool {
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         return poll(&input, 1, 0) > 0
     }
 
-    /// Follows the ensemble until it is told to end, and then until nothing changes any more.
+    /// Scans until the cutover is requested, and then until a pass finds no change.
     func follow() async throws -> Pass {
         var (isTold, number) = (false, 0)
         while true {
@@ -216,10 +221,11 @@ extension LiveImport {
             if wasTold, pass.changeCount == 0 { return pass }
             isTold = isTold || Self.isToldToEnd
             say(
-                "pass \(number): \(pass.changeCount) znodes had changed, of \(mirror.znodeCount)"
+                "pass \(number): \(pass.changeCount) of \(mirror.znodeCount) znodes changed"
                     + (pass.examples.isEmpty
                         ? "" : ", such as \(pass.examples.map { shown($0.utf8) }.joined(separator: ", "))")
-                    + (isTold ? "; it ends when none has" : "; to cut over stop whoever writes, then press return"))
+                    + (isTold
+                        ? "; waiting for a pass without changes" : "; to cut over, stop all writers and press return"))
             if !isTold { try await Task.sleep(for: .seconds(1)) }
         }
     }

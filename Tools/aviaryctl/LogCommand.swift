@@ -6,48 +6,49 @@ import ReplicaEngine
 import SystemPackage
 import ZooKeeperWire
 
-/// Reads the log: who changed what, and when.
+/// Reads the transaction log.
 struct LogCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "log",
-        abstract: "Shows the commands in a directory's log: who changed what, when, and what came of it.",
+        abstract: "Show the commands in the transaction log, with their sessions, times and results.",
         discussion: """
-            The log holds what was written since the newest snapshot, and some tens of megabytes before that. A result is \
-            shown for commands after the checkpoint, which are executed once more, in memory; before it there is "-".
+            The transaction log holds the writes since the newest snapshot, and some tens of megabytes before it. \
+            Results are shown only for commands after the last checkpoint, which are replayed in memory. Earlier \
+            commands show "-".
 
             Examples:
-              aviaryctl log grep /config /var/lib/aviary          who touched /config, or anything with that in its path
+              aviaryctl log grep /config /var/lib/aviary          the commands with /config in a path
               aviaryctl log tail -n 50 /var/lib/aviary            the last 50 commands
               aviaryctl log dump /var/lib/aviary --operation delete --since 2026-03-01T04:00
               aviaryctl log stats /var/lib/aviary                 rates, sizes, hot paths and sessions
             """,
         subcommands: [Dump.self, Tail.self, Grep.self, Stats.self])
 
-    /// Which commands.
+    /// The options that select commands.
     struct Selection: ParsableArguments {
         @OptionGroup var place: DirectoryOptions
         @OptionGroup var past: ArchiveOptions
-        @Option(help: "Only commands on this znode or below it.")
+        @Option(help: "Only commands in this subtree.")
         var path: String?
-        @Option(help: "Only commands of this session: 0x and hexadecimal digits, or a number.")
+        @Option(help: "Only commands of this session ID, given in decimal or with 0x.")
         var session: SessionNumber?
         @Option(
             name: .customLong("operation"), parsing: .upToNextOption,
-            help: "Only these: \(LoggedCommand.Kind.allCases.map(\.rawValue).joined(separator: ", ")).")
+            help: "Only these operations: \(LoggedCommand.Kind.allCases.map(\.rawValue).joined(separator: ", ")).")
         var operations: [LoggedCommand.Kind] = []
-        @Option(help: "Only from this moment on, in UTC: 2026-03-01, 2026-03-01T04:05:06.")
+        @Option(help: "Only commands at or after this UTC time, such as 2026-03-01 or 2026-03-01T04:05:06.")
         var since: TimeText?
-        @Option(help: "Only up to this moment.")
+        @Option(help: "Only commands at or before this UTC time.")
         var until: TimeText?
-        @Option(name: .customLong("from-slot"), help: "Only from this slot on.")
+        @Option(name: .customLong("from-slot"), help: "Only commands in this slot or later.")
         var firstSlot: UInt64 = 0
-        @Option(name: .customLong("to-slot"), help: "Only up to this slot.")
+        @Option(name: .customLong("to-slot"), help: "Only commands in this slot or earlier.")
         var lastSlot = UInt64.max
 
         func validate() throws {
-            guard firstSlot <= lastSlot else { throw ValidationError("--from-slot lies behind --to-slot") }
+            guard firstSlot <= lastSlot else { throw ValidationError("--from-slot must not be after --to-slot") }
             guard (since?.milliseconds ?? .min) <= (until?.milliseconds ?? .max) else {
-                throw ValidationError("--since lies behind --until")
+                throw ValidationError("--since must not be after --until")
             }
         }
 
@@ -61,7 +62,7 @@ struct LogCommand: ParsableCommand {
             return filter
         }
 
-        /// Opens the log and runs something on it; its errors end the tool.
+        /// Opens the transaction log and runs `body`. An error is printed and converted to an exit code.
         func run(
             _ filter: CommandHistory.Filter, withResults: Bool = true,
             _ body: (CommandHistory) throws(EngineError) -> Void
@@ -78,20 +79,20 @@ struct LogCommand: ParsableCommand {
     }
 
     struct Dump: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Every command, oldest first, one a line.")
+        static let configuration = CommandConfiguration(abstract: "Print every command, oldest first, one per line.")
         @OptionGroup var selection: Selection
-        @Flag(help: "One JSON object a line.")
+        @Flag(help: "Print one JSON object per line.")
         var json = false
 
         func run() throws { try LogCommand.dump(selection, selection.filter, json: json) }
     }
 
     struct Grep: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "The commands with a text in one of their paths.")
-        @Argument(help: "The text.")
+        static let configuration = CommandConfiguration(abstract: "Print the commands with the given text in a path.")
+        @Argument(help: "The text to search for.")
         var text: String
         @OptionGroup var selection: Selection
-        @Flag(help: "One JSON object a line.")
+        @Flag(help: "Print one JSON object per line.")
         var json = false
 
         func run() throws {
@@ -102,15 +103,15 @@ struct LogCommand: ParsableCommand {
     }
 
     struct Tail: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "The last commands.")
-        @Option(name: .customShort("n"), help: "How many.")
+        static let configuration = CommandConfiguration(abstract: "Print the last commands.")
+        @Option(name: .customShort("n"), help: "The number of commands to show.")
         var count = 10
         @OptionGroup var selection: Selection
-        @Flag(help: "One JSON object a line.")
+        @Flag(help: "Print one JSON object per line.")
         var json = false
 
         func validate() throws {
-            guard (1...1_000_000).contains(count) else { throw ValidationError("-n: from 1 to 1000000") }
+            guard (1...1_000_000).contains(count) else { throw ValidationError("-n must be from 1 to 1000000") }
         }
 
         func run() throws {
@@ -122,15 +123,15 @@ struct LogCommand: ParsableCommand {
 
     struct Stats: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "How many commands, how fast, how large, and which znodes and sessions have the most.")
+            abstract: "Print command counts, rates and sizes, and the busiest znodes and sessions.")
         @OptionGroup var selection: Selection
-        @Option(help: "How many znodes and sessions to name.")
+        @Option(help: "The number of znodes and sessions to show.")
         var top = 10
         @Flag(help: "Print one JSON object.")
         var json = false
 
         func validate() throws {
-            guard (0...10_000).contains(top) else { throw ValidationError("--top: from 0 to 10000") }
+            guard (0...10_000).contains(top) else { throw ValidationError("--top must be from 0 to 10000") }
         }
 
         func run() throws {
@@ -152,7 +153,7 @@ struct LogCommand: ParsableCommand {
         var damagedCount = 0
         try selection.run(filter) { history throws(EngineError) in
             var (lines, progress) = (LineBuffer(), ProgressLines())
-            // Also what was found before an error.
+            // Flush even after an error, so that the commands read before it are printed.
             defer { lines.flush() }
             try history.run { entry in
                 progress.note("reading the log", history.readByteCount, of: history.byteCount)
@@ -169,7 +170,7 @@ struct LogCommand: ParsableCommand {
     }
 }
 
-/// A session as tools print it.
+/// A session ID or zxid on the command line, in decimal or with `0x`.
 struct SessionNumber: ExpressibleByArgument {
     let rawValue: UInt64
 
@@ -222,7 +223,7 @@ extension LoggedCommand {
     }
 }
 
-/// How writes shared the disk.
+/// Statistics about groups, which show how many writes shared each sync.
 struct GroupFigures {
     private(set) var count: UInt64 = 0
     private(set) var byteCount: UInt64 = 0
@@ -242,20 +243,22 @@ extension LogStatistics {
     fileprivate func print(_ groups: GroupFigures, _ top: Int) {
         let span = [firstTime, lastTime].compactMap { $0.map { TimeText.text($0) } }.joined(separator: " to ")
         Swift.print("\(commandCount) commands\(span.isEmpty ? "" : ", \(span)")")
-        let rate = meanRate.map { "\(Int($0.rounded())) a second, " } ?? ""
-        Swift.print("\(rate)at most \(peakRate) in one; \(size(dataByteCount)) of data")
+        let rate = meanRate.map { "\(Int($0.rounded())) per second on average, " } ?? ""
+        Swift.print("\(rate)peak \(peakRate) per second; \(size(dataByteCount)) of data")
         Swift.print(
-            "\(groups.count) durable writes of \(size(groups.byteCount / max(groups.count, 1))) and "
-                + "\(commandCount / max(groups.count, 1)) commands on average")
+            "\(groups.count) syncs, with \(size(groups.byteCount / max(groups.count, 1))) and "
+                + "\(commandCount / max(groups.count, 1)) commands each on average")
         for (kind, count) in kinds.sorted(by: { $0.value > $1.value }) { Swift.print("  \(count)  \(kind.rawValue)") }
-        if damagedCount > 0 { Swift.print("\(damagedCount) DAMAGED records: aviaryctl log dump names them") }
+        if damagedCount > 0 { Swift.print("\(damagedCount) DAMAGED records; aviaryctl log dump lists them") }
         let paths = hottestPaths(top)
         if !paths.isEmpty { Swift.print("znodes with the most commands:") }
         for (path, count) in paths { Swift.print("  \(count)  \(shown(path))") }
         let sessions = busiestSessions(top)
         if !sessions.isEmpty { Swift.print("sessions with the most commands:") }
         for (session, count) in sessions { Swift.print("  \(count)  \(hexadecimal(session.rawValue))") }
-        if missedCountMax > 0 { Swift.print("counts of znodes and sessions may be too low by \(missedCountMax)") }
+        if missedCountMax > 0 {
+            Swift.print("the counts for znodes and sessions may be too low by up to \(missedCountMax)")
+        }
     }
 
     fileprivate func members(_ groups: GroupFigures, _ top: Int) -> [(name: String, value: JSONValue)] {
@@ -289,7 +292,7 @@ extension LogStatistics {
 }
 
 extension ErrorCode {
-    /// As `KeeperException.Code` has them, in words.
+    /// A short description of the code. These are also the values of the JSON field `result`, so they must not change.
     var words: String {
         switch self {
         case .ok: "ok"

@@ -1,10 +1,10 @@
 import Glibc
 
-/// Writes a line to standard error: progress, and why something did not work.
+/// Writes a line of progress or an error message to standard error.
 func say(_ text: String) {
     var line = text + "\n"
     line.withUTF8 { bytes in
-        // What cannot be said there cannot be said at all.
+        // A failure is ignored, because there is nowhere else to report it.
         _ = Glibc.write(STDERR_FILENO, bytes.baseAddress, bytes.count)
     }
 }
@@ -33,9 +33,9 @@ struct ProgressLines {
     }
 }
 
-/// Users' text on one line of a terminal: what would move the cursor or end the line is written out.
+/// Escapes control characters in user data, so that it prints safely on one terminal line.
 func shown(_ bytes: some Collection<UInt8>) -> String {
-    // Most of it is plain.
+    // Fast path for printable ASCII.
     if bytes.allSatisfy({ (0x20..<0x7F).contains($0) }) { return String(decoding: bytes, as: UTF8.self) }
     var text = ""
     for scalar in String(decoding: bytes, as: UTF8.self).unicodeScalars {
@@ -47,7 +47,7 @@ func shown(_ bytes: some Collection<UInt8>) -> String {
     return text
 }
 
-/// A number of bytes, as people say it.
+/// Formats a byte count with a binary unit, such as "1.5 MiB".
 func size(_ byteCount: some BinaryInteger) -> String {
     var (value, unit) = (Double(byteCount), 0)
     let units = ["B", "KiB", "MiB", "GiB", "TiB"]
@@ -57,21 +57,21 @@ func size(_ byteCount: some BinaryInteger) -> String {
         ? "\(tenths / 10) \(units[unit])" : "\(tenths / 10).\(tenths % 10) \(units[unit])"
 }
 
-/// A zxid or session as ZooKeeper's tools write it.
+/// Formats a zxid or session ID as ZooKeeper's tools do.
 func hexadecimal(_ number: UInt64) -> String { "0x" + String(number, radix: 16) }
 
-/// Lines for standard output, written in large pieces.
+/// A buffered line writer for standard output.
 struct LineBuffer {
     private var bytes: [UInt8] = []
-    /// Somebody still reads them.
+    /// False once the reader has closed the pipe.
     private(set) var isOpen = true
 
-    /// Who reads no more (`aviaryctl ... | head`) must not end the process before it has cleaned up.
+    /// A closed pipe (`aviaryctl ... | head`) must not kill the process before it has cleaned up.
     private static let ignoresBrokenPipes: Void = { signal(SIGPIPE, SIG_IGN) }()
 
     init() { Self.ignoresBrokenPipes }
 
-    /// - Returns: false once nobody reads them any more (`aviaryctl ... | head`).
+    /// - Returns: false once the reader has closed the pipe.
     mutating func add(_ line: String) -> Bool {
         bytes += line.utf8
         bytes.append(UInt8(ascii: "\n"))
@@ -79,7 +79,7 @@ struct LineBuffer {
         return isOpen
     }
 
-    /// Writes bytes as they are, behind what was added before.
+    /// Writes raw bytes after any buffered lines.
     mutating func write(_ data: [UInt8]) {
         bytes += data
         flush()
@@ -94,7 +94,7 @@ struct LineBuffer {
             } else if errno == EPIPE {
                 isOpen = false
             } else if errno != EINTR {
-                say("aviaryctl: what was found cannot be written: \(String(cString: strerror(errno)))")
+                say("aviaryctl: cannot write to standard output: \(String(cString: strerror(errno)))")
                 exit(73)
             }
         }

@@ -1,18 +1,19 @@
 import ArgumentParser
 import ReplicaEngine
 
-/// Makes the store anew.
+/// Rebuilds the store of a data directory.
 struct RebuildCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rebuild",
-        abstract: "Makes the store of a data directory anew, from the newest whole snapshot and the log after it.",
+        abstract: "Rebuild the store from the newest intact snapshot and the transaction log.",
         discussion: """
-            A start does so by itself when it finds the store damaged. This is for damage that shows only where it is \
-            read: see "aviaryctl verify". Nothing acknowledged is lost: snapshot and log are read to their ends first, \
-            and without a gap they hold all that the store held. The old file is kept beside the new one.
+            A server does this automatically if it finds the store corrupt at startup. Use this command for \
+            corruption that only a full read finds; see "aviaryctl verify". No acknowledged write is lost: the \
+            snapshot and the log are verified first, and without a gap they hold everything that the store held. \
+            The old file is kept next to the new one.
 
-            The store of a replica of a cluster, if snapshot and log do not prove what it held, is left empty: the next \
-            start fills it from the other replicas.
+            In a cluster, if the snapshot and the log are not sufficient, the store is left empty. The next start \
+            fills it from the other replicas.
 
             Example:
               aviaryctl rebuild /var/lib/aviary
@@ -21,7 +22,7 @@ struct RebuildCommand: ParsableCommand {
     @OptionGroup var place: DirectoryOptions
 
     func run() throws {
-        say("reading snapshots and log")
+        say("reading the snapshots and the transaction log")
         do throws(EngineError) {
             print(try StoreRebuild.run(place.directory, logDirectory: place.logDirectory))
         } catch {

@@ -4,32 +4,32 @@ import DirectoryTools
 import ReplicaEngine
 import SystemPackage
 
-/// Begins anew with what is left of a cluster.
+/// Recovers the data of a cluster that has permanently lost its quorum.
 struct RecoverQuorumCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover-quorum",
-        abstract: "Makes one snapshot of what is left of a cluster that lost more than half of its voters.",
+        abstract: "Merge the remaining data directories of a cluster that lost its quorum into one snapshot.",
         discussion: """
-            Name the directories of all servers that are left, stopped; several may be damaged in different places. What any \
-            of them has is put together as a new leader would do it. If they are more than half of the voters, every \
-            acknowledged write is there; if not, it is said that the newest may be missing.
+            Stop all remaining servers and list their data directories. They may be corrupt in different places. \
+            Their logs are merged as a new leader would merge them. With a majority of the voters, every \
+            acknowledged write is recovered. With fewer, the command warns that the newest writes may be missing.
 
-            The directories stay as they are. Restore the file on every server of the new cluster, each with an empty \
-            directory; the old servers can never join it by mistake.
+            The directories are not changed. Restore the snapshot into an empty directory on every server of the \
+            new cluster. The old servers cannot join the new cluster by accident.
 
             Example:
               aviaryctl recover-quorum /srv/one /srv/two --to /backup/left
               aviaryctl restore /backup/left /var/lib/aviary
             """)
 
-    @Argument(help: "The data directories that are left.")
+    @Argument(help: "The remaining data directories.")
     var directories: [String]
     @Option(
         name: .customLong("log-dir"),
         help:
-            "The directory of a log, if it does not lie in the data directory: one for each directory, in their order.")
+            "The transaction log directory (dataLogDir), if it is separate. Give one per data directory, in order.")
     var logDirectories: [String] = []
-    @Option(name: .customLong("to"), help: "Where the snapshot is to be; one that stands there is replaced.")
+    @Option(name: .customLong("to"), help: "Where to write the snapshot. An existing snapshot there is replaced.")
     var target: String
     @Flag(help: "Print one JSON object.")
     var json = false
@@ -57,23 +57,27 @@ struct RecoverQuorumCommand: ParsableCommand {
 
     private func lines(_ report: QuorumRecovery.Report) -> [String] {
         let names = report.replicas.map { "\($0.rawValue)" }.joined(separator: ", ")
-        var lines = ["replicas \(names) are left, of \(report.voterCount) voters"]
+        var lines = ["remaining replicas: \(names), of \(report.voterCount) voters"]
         if !report.isQuorum {
-            lines.append("MAY BE MISSING: the newest writes, if only those had them that are lost")
+            lines.append("MAY BE MISSING: the newest writes, if only the lost servers had them")
         }
         if !report.damagedSlots.isEmpty {
             let slots = report.damagedSlots.prefix(10).map { "\($0.rawValue)" }.joined(separator: ", ")
-            lines.append("MAY BE MISSING: what slots \(slots) held last is damaged wherever it is left")
+            lines.append(
+                "MAY BE MISSING: the newest values of slots \(slots), which are corrupt in every remaining copy")
         }
         if report.isLogIncomplete {
             lines.append("MAY BE MISSING: one of the logs cannot be read to its end, or was written without syncs")
         }
         if report.unconfirmedSlotCount > 0 {
             lines.append(
-                "the last \(report.unconfirmedSlotCount) slots are taken as they are: nobody here knows what was decided"
+                """
+                the last \(report.unconfirmedSlotCount) slots are included, although no remaining server knows \
+                whether they were committed
+                """
             )
         }
-        if report.isComplete { lines.append("every acknowledged write is there") }
+        if report.isComplete { lines.append("every acknowledged write was recovered") }
         let written = report.written
         lines.append(
             "\(target): \(written.znodeCount) znodes up to zxid \(hexadecimal(written.zxid.rawValue)), "

@@ -4,18 +4,20 @@ import DirectoryTools
 import Glibc
 import ReplicaEngine
 
-/// Repairs what can be repaired.
+/// Repairs a corrupt data directory.
 struct RepairCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "repair",
-        abstract: "Repairs a data directory, says first what it will do, and keeps what it replaces.",
+        abstract: "Repair a corrupt data directory, and keep the files that are replaced.",
         discussion: """
-            Reads every byte first. A damaged store is made anew from snapshot and log, damaged snapshots and old segments \
-            are moved away, a torn end of the log is cut as a start would. Nothing acknowledged is lost by that.
+            Verifies every byte first, and on a terminal asks before changing anything. Rebuilds a corrupt store \
+            from the snapshot and the transaction log, moves corrupt snapshots and obsolete segments aside, and \
+            truncates a torn log tail as a start would. These steps lose no acknowledged write.
 
-            Where a server stands alone and its log is damaged, only --lossy goes on, without what is lost: it names that \
-            first, and makes the directory anew, as a restore does. Where it is one of several, the others have what is \
-            missing: the next start fetches it, or --from copies it out of their directories while all are stopped.
+            If a standalone server has lost log records that it needs, only --lossy continues. It lists the lost \
+            records first, and then recreates the directory as a restore does. In a cluster, the peers have the \
+            missing records: the next start fetches them, or --from copies them from the peers' directories while \
+            all servers are stopped.
 
             Examples:
               aviaryctl repair /var/lib/aviary --dry-run
@@ -23,17 +25,17 @@ struct RepairCommand: ParsableCommand {
             """)
 
     @OptionGroup var place: DirectoryOptions
-    @Option(help: "The data directory of another replica of the cluster, stopped; may be given several times.")
+    @Option(help: "Copy missing records from this stopped peer's data directory. Repeatable.")
     var from: [String] = []
     @Option(
         name: .customLong("from-log-dir"),
-        help: "The directory of its log, if it does not lie in there: one for each --from, in their order.")
+        help: "The transaction log directory (dataLogDir) of each --from, in order, if it is separate.")
     var fromLogDirectories: [String] = []
-    @Flag(help: "Go on without what is damaged and nobody has; it is said first what that is.")
+    @Flag(help: "Continue without the records that cannot be recovered, after listing them.")
     var lossy = false
-    @Flag(name: .customLong("dry-run"), help: "Say what would be done, and do nothing.")
+    @Flag(name: .customLong("dry-run"), help: "Print the plan and change nothing.")
     var isDryRun = false
-    @Flag(name: .shortAndLong, help: "Do not ask.")
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
     var yes = false
     @Flag(help: "Print one JSON object.")
     var json = false
@@ -71,12 +73,12 @@ struct RepairCommand: ParsableCommand {
         if !isWhole { throw ExitCode.damaged }
     }
 
-    /// Whether somebody who can be asked says yes.
+    /// Asks for confirmation. Returns true without asking if `--yes` was given or standard input is not a terminal.
     private func agrees(_ plan: DirectoryRepair.Plan) -> Bool {
         guard !yes, isatty(STDIN_FILENO) == 1 else { return true }
         for step in plan.steps { say(text(step)) }
         for line in plan.steps.flatMap({ lost($0) }) { say("LOST: \(line)") }
-        say("go on? [y/N]")
+        say("Continue? [y/N]")
         return readLine()?.lowercased().hasPrefix("y") ?? false
     }
 
@@ -102,26 +104,27 @@ struct RepairCommand: ParsableCommand {
 
     private func text(_ step: DirectoryRepair.Step) -> String {
         switch step {
-        case .restoreIdentity: "write the damaged identity anew from its copy"
-        case .restoreHeaders: "write damaged headers of the log anew from their copies"
-        case .setAsideSnapshot(let file): "move \(file) away"
-        case .setAsideSegments(let files, _): "move \(files.count) segments away that no start needs"
-        case .cutLog(let place): "cut the log at \(place): that may have been acknowledged, and cannot be proven"
-        case .copySlots: "copy what the log lacks from \(from.joined(separator: ", "))"
-        case .rebuildStore: "make the store anew from snapshot and log"
+        case .restoreIdentity: "restore the corrupt identity file from its copy"
+        case .restoreHeaders: "restore the corrupt segment headers from their copies"
+        case .setAsideSnapshot(let file): "move \(file) aside"
+        case .setAsideSegments(let files, _): "move \(files.count) obsolete segments aside"
+        case .cutLog(let place):
+            "truncate the log at \(place): the data there cannot be verified, and may have been acknowledged"
+        case .copySlots: "copy the missing log records from \(from.joined(separator: ", "))"
+        case .rebuildStore: "rebuild the store from the snapshot and the log"
         case .beginAnew(let written):
-            "make the directory anew of the \(written.znodeCount) znodes that are left, and end all sessions"
+            "recreate the directory from the \(written.znodeCount) recoverable znodes, and end all sessions"
                 + (lost(step).isEmpty ? "; no write is lost" : "")
-        case .finish: "finish the repair that was begun"
+        case .finish: "finish the interrupted repair"
         }
     }
 
     private func lost(_ step: DirectoryRepair.Step) -> [String] {
         guard case .beginAnew(let written) = step else { return [] }
-        var lines = written.lostSlots.map { "what slot \($0.rawValue) held" }
+        var lines = written.lostSlots.map { "the writes in slot \($0.rawValue)" }
         if let reason = written.lostLog {
             lines.append(
-                "what may have been written after slot \(written.slot.rawValue): \(reason)")
+                "any writes after slot \(written.slot.rawValue): \(reason)")
         }
         return lines
     }

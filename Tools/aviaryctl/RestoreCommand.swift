@@ -5,23 +5,23 @@ import Glibc
 import ReplicaEngine
 import SystemPackage
 
-/// Makes a data directory of a snapshot, or of what another directory held at some moment.
+/// Creates a data directory from a snapshot, or from another directory or archive at a point in time.
 struct RestoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Makes a data directory of one snapshot file, for a server or for each server of a new cluster.",
+        abstract: "Create a data directory from a snapshot, for a standalone server or each server of a new cluster.",
         discussion: """
-            The snapshot is read to its last byte first. The directory must be empty, or not be there. A run that was \
-            killed is made good by another one.
+            The whole snapshot is verified first. The target directory must be empty or absent. If the command is \
+            interrupted, run it again.
 
-            In place of a snapshot it takes the data directory of a stopped server, or what one archived \
-            (aviary.archiveDir) whose machine is gone. Then it can go back in time, as far as snapshots and log go: everything \
-            up to a zxid or a time, and nothing after it. The old directory stays as it is.
+            The source can also be a stopped server's data directory, or a log archive (aviary.archiveDir). These \
+            allow point-in-time recovery to any zxid or time that their snapshots and logs cover. The source is \
+            not changed.
 
-            What comes of it is a cluster of its own: it gets a new id, all sessions are over and their ephemerals gone, \
-            and its zxids begin above those of the old one. If a cluster lost everything, restore the same file on every \
-            server, and start them all. One server of a cluster that lives needs no snapshot: start it with an empty \
-            directory.
+            The result is a new cluster: it has a new ID, its sessions and ephemeral znodes are removed, and its \
+            zxids start above those of the old cluster. If a cluster lost all its data, restore the same file on \
+            every server and start them all. A single server of a working cluster needs no restore: start it with \
+            an empty directory.
 
             Examples:
               aviaryctl restore /backup/snapshot-00000000000000004711 /var/lib/aviary
@@ -29,44 +29,47 @@ struct RestoreCommand: ParsableCommand {
               aviaryctl restore /mnt/archive /var/lib/aviary
             """)
 
-    @Argument(help: "The snapshot file; or a data directory that no server has open, or an archive.")
+    @Argument(help: "A snapshot file, a stopped server's data directory, or a log archive.")
     var source: String
-    @Argument(help: "The data directory to be made.")
+    @Argument(help: "The data directory to create.")
     var directory: String
     @Option(
         name: .customLong("log-dir"),
-        help: "The directory of the log, if it is not to lie in the data directory; it must be empty, too.")
+        help: "A separate directory for the new transaction log (dataLogDir). It must be empty too.")
     var logDirectory: String?
     @Option(
         name: .customLong("skip-zxids"),
         help: """
-            How many zxids to leave out, so that none is given out twice: more than the old cluster gave out after the \
-            snapshot. The same for every server.
+            How many zxids to skip, so that none is reused. This must exceed the number that the old cluster \
+            assigned after the snapshot. Use the same value on every server.
             """)
     var skippedZxidCount = DirectoryRestore.skippedZxidCountMin
     @OptionGroup var past: PastOptions
     @Option(
         name: .customLong("source-log-dir"),
-        help: "The directory of the old log, if it does not lie in the old data directory.")
+        help: "The transaction log directory (dataLogDir) of the source, if it is separate.")
     var sourceLogDirectory: String?
-    @Flag(name: .customLong("dry-run"), help: "Check snapshot and directory, and change nothing.")
+    @Flag(name: .customLong("dry-run"), help: "Check the source and the target, and change nothing.")
     var isDryRun = false
     @Flag(help: "Print one JSON object.")
     var json = false
 
     func validate() throws {
         guard skippedZxidCount >= DirectoryRestore.skippedZxidCountMin else {
-            throw ValidationError("--skip-zxids: give \(DirectoryRestore.skippedZxidCountMin) or more")
+            throw ValidationError("--skip-zxids must be at least \(DirectoryRestore.skippedZxidCountMin)")
         }
         let isFile = !isSourceDirectory && access(source, F_OK) == 0
         guard !isFile || !past.isGiven && sourceLogDirectory == nil else {
             throw ValidationError(
-                "\(source): a snapshot file is one moment: to choose another, give the data directory, and the snapshot as --from"
+                """
+                \(source): a snapshot file holds a single point in time; to choose another, give the data \
+                directory as the source and the snapshot as --from
+                """
             )
         }
     }
 
-    /// Whether there is a past to choose from.
+    /// Whether the source is a data directory or archive, which allows point-in-time recovery.
     private var isSourceDirectory: Bool {
         var status = stat()
         return stat(source, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
@@ -74,7 +77,7 @@ struct RestoreCommand: ParsableCommand {
 
     func run() throws {
         let isNew = access(directory, F_OK) != 0
-        // What was put together there is gone by then.
+        // The scratch directory inside it has been removed by the time this runs.
         defer { if isDryRun, isNew { rmdir(directory) } }
         do throws(EngineError) {
             guard isSourceDirectory else { return try restore(source) }
@@ -88,7 +91,7 @@ struct RestoreCommand: ParsableCommand {
 
     private func openArchive(in work: ScratchDirectory) throws(EngineError) -> StoppedDirectory {
         guard past.archive.archive == nil else {
-            throw EngineError(.directoryNotUsable, "--archive: \(source) is no data directory, but an archive itself")
+            throw EngineError(.directoryNotUsable, "--archive cannot be used, because \(source) is itself an archive")
         }
         let stopped = try StoppedDirectory(archive: source, logDirectory: sourceLogDirectory, in: work)
         say("reading \(stopped.archive?.string ?? source)")
@@ -110,7 +113,7 @@ struct RestoreCommand: ParsableCommand {
 
     private func snapshotPath(in work: ScratchDirectory) -> FilePath { work.path.appending("snapshot") }
 
-    /// Writes the state that is wanted of a directory or an archive into a place below the new directory.
+    /// Writes the selected state of a directory or archive as a snapshot, in a scratch directory inside the target.
     private func makeSnapshot() throws(EngineError) -> ScratchDirectory {
         let target = NewDirectory(directory, logDirectory: logDirectory)
         try target.refuseContents()
@@ -133,8 +136,9 @@ struct RestoreCommand: ParsableCommand {
             if let base { members += [("first_zxid", .number(base.zxid.rawValue + 1)), ("base", .text(base.text))] }
             return print(jsonObject(members))
         }
-        print("\(source): whole; \(found.znodeCount) znodes up to zxid 0x\(String(found.zxid.rawValue, radix: 16))")
-        guard let base else { return print("\(directory): can be made; nothing was changed") }
-        print("\(directory): restored; start it; base \(base.text), which is the same on every server of a cluster")
+        print("\(source): intact; \(found.znodeCount) znodes up to zxid 0x\(String(found.zxid.rawValue, radix: 16))")
+        guard let base else { return print("\(directory): can be restored; nothing was changed") }
+        print(
+            "\(directory): restored; ready to start; base \(base.text), which must match on every server of a cluster")
     }
 }

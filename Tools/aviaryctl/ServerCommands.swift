@@ -2,13 +2,18 @@ import ArgumentParser
 import ControlSocket
 import CoreTypes
 
-/// Asks the server that runs on a data directory of this machine.
+/// Sends a control request to the local server that runs on a data directory. A failure is printed and converted to an
+/// exit code.
 func ask(_ question: ControlMessage, _ directory: String) async throws -> ControlMessage {
     let answer: ControlMessage
     do throws(ControlClient.NoServer) {
         answer = try await ControlClient.ask(question, in: directory)
     } catch {
-        say("aviaryctl: \(directory): no server answers there: \(error.reason); for a stopped one: aviaryctl inspect")
+        say(
+            """
+            aviaryctl: \(directory): no server is responding: \(error.reason); for a stopped server, use aviaryctl \
+            inspect
+            """)
         throw ExitCode.unavailable
     }
     if let failure = answer["failure"] {
@@ -18,13 +23,13 @@ func ask(_ question: ControlMessage, _ directory: String) async throws -> Contro
     return answer
 }
 
-/// What a server that runs says of itself.
+/// Prints the metrics of a running server.
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Prints the figures of a server that runs on this machine, as the four-letter word mntr does.",
+        abstract: "Print the metrics of a running local server, as the four-letter word mntr does.",
         discussion: """
-            No port is needed: run it as the server's user, or as root.
+            This command needs no port. Run it as the server's user or as root.
 
             Example:
               aviaryctl status /var/lib/aviary | grep -E "server_state|trouble"
@@ -42,22 +47,22 @@ struct StatusCommand: AsyncParsableCommand {
     }
 }
 
-/// About who leads a cluster.
+/// Manages the leadership of a cluster.
 struct LeaderCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "leader", abstract: "Moves the lead of a cluster.", subcommands: [Move.self])
+        commandName: "leader", abstract: "Transfer the leadership of a cluster.", subcommands: [Move.self])
 
     struct Move: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "move",
-            abstract: "Lets the server of this machine hand the lead to another one, before work on it.",
+            abstract: "Transfer leadership from the local server, for example before maintenance.",
             discussion: """
-                Nothing is lost, and clients stay connected. It is asked of the server that leads; another one refuses.
+                No write is lost, and clients stay connected. Run this on the leader; other servers refuse it.
 
                 Example:
                   aviaryctl leader move /var/lib/aviary --to 3
                 """)
-        @Argument(help: "The data directory of the server that leads.") var directory: String
+        @Argument(help: "The data directory of the current leader.") var directory: String
         @Option(help: "The number of the server that is to lead; by default the one that has most.") var to: UInt64?
 
         func run() async throws { try await Self.move(directory, to: to) }
@@ -66,13 +71,17 @@ struct LeaderCommand: AsyncParsableCommand {
             var question = ControlMessage(("command", "move-lead"))
             if let to { question = ControlMessage(("command", "move-lead"), ("to", "\(to)")) }
             guard let leader = try await ask(question, directory)["leader"] else {
-                return print("it leads no more; nobody else does yet")
+                return print("the server has stepped down; no new leader is elected yet")
             }
             guard to == nil || leader == "\(to ?? 0)" else {
-                say("aviaryctl: server \(leader) leads now: \(to ?? 0) was behind; move the lead on from there")
+                say(
+                    """
+                    aviaryctl: server \(leader) is now the leader, because server \(to ?? 0) was behind; repeat the \
+                    command on the new leader
+                    """)
                 throw ExitCode(1)
             }
-            print("server \(leader) leads now")
+            print("server \(leader) is now the leader")
         }
     }
 }

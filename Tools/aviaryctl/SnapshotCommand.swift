@@ -6,30 +6,30 @@ import Glibc
 import ReplicaEngine
 import SystemPackage
 
-/// Everything about snapshot files.
+/// The commands for snapshot files.
 struct SnapshotCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot",
-        abstract: "Takes, checks, shows and compares snapshots; each is one file with everything.",
+        abstract: "Take, verify, print, compare and restore snapshots. A snapshot is one file with the whole tree.",
         subcommands: [
             CreateSnapshot.self, VerifySnapshot.self, DumpSnapshot.self, DiffSnapshots.self, RestoreCommand.self,
         ],
         defaultSubcommand: CreateSnapshot.self)
 }
 
-/// Takes a snapshot: of a running server by asking it, of a stopped one by reading its directory.
+/// Takes a snapshot, by sending a request to a running server or by reading a stopped server's directory.
 struct CreateSnapshot: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "create",
-        abstract: "Takes a snapshot and prints where it is. \"create\" can be left out.",
+        abstract: "Take a snapshot and print its path. You can omit \"create\".",
         discussion: """
-            The snapshot holds everything that a running server had applied when it was asked. The server \
-            serves meanwhile, and writes the file itself: as one of the directory's own snapshots, of which it keeps the \
-            newest, or at the path that is named. Run this as the server's user, or as root.
+            On a running server, the snapshot holds every write applied before the request. The server keeps \
+            serving, and writes the file itself: either to the path given by --to, or among its own snapshots, of \
+            which it retains only the newest. Run this as the server's user or as root.
 
-            Of a directory that no server has open, --to is needed. Then it can also be the state at a moment of the past, \
-            as far back as snapshots and log go: everything up to that zxid or time, and nothing after it. The directory stays \
-            as it is. Beside the new file there must be room for the whole store.
+            A stopped server needs --to. The snapshot can then also be of an earlier zxid or time, as far back as \
+            the directory's snapshots and log reach. The directory is not changed. The target's file system needs \
+            free space for a copy of the whole store.
 
             Examples:
               cp "$(aviaryctl snapshot /var/lib/aviary)" /backup
@@ -38,7 +38,7 @@ struct CreateSnapshot: AsyncParsableCommand {
             """)
 
     @OptionGroup var place: DirectoryOptions
-    @Option(name: .customLong("to"), help: "Where the file is to be; a snapshot that stands there is replaced.")
+    @Option(name: .customLong("to"), help: "Where to write the snapshot. An existing snapshot there is replaced.")
     var path: String?
     @OptionGroup var past: PastOptions
     @Flag(help: "Print one JSON object: file, slot, zxid, bytes.")
@@ -48,7 +48,7 @@ struct CreateSnapshot: AsyncParsableCommand {
 
     func validate() throws {
         guard path != nil || !past.isGiven else {
-            throw ValidationError("--to is missing: where the snapshot is to be")
+            throw ValidationError("--to is required with these options; specify where to write the snapshot")
         }
     }
 
@@ -56,7 +56,7 @@ struct CreateSnapshot: AsyncParsableCommand {
         if past.isGiven { return try readDirectory() }
         var question = ControlMessage(("command", "snapshot"))
         if let path { question = ControlMessage(("command", "snapshot"), ("path", absolute(path))) }
-        guard question.isWritable else { throw ValidationError("--to: a path without line breaks is needed") }
+        guard question.isWritable else { throw ValidationError("--to must not contain line breaks") }
         let waiting = Task { try await sayThatItTakesLong() }
         defer { waiting.cancel() }
         let answer: ControlMessage
@@ -66,12 +66,15 @@ struct CreateSnapshot: AsyncParsableCommand {
             waiting.cancel()
             if path != nil, StoppedDirectory.isThere(directory) { return try readDirectory() }
             say(
-                "aviaryctl: \(directory): no server answers there: \(error.reason); start it, or name its data directory"
+                """
+                aviaryctl: \(directory): no server is responding: \(error.reason); start the server, or check \
+                the path of its data directory
+                """
             )
             throw ExitCode.unavailable
         }
         guard let file = answer["file"] else {
-            say("aviaryctl: no snapshot was taken: \(answer["failure"] ?? "the answer is not understood")")
+            say("aviaryctl: the snapshot failed: \(answer["failure"] ?? "unexpected response from the server")")
             throw ExitCode(73)
         }
         let place = file.hasPrefix("/") ? file : "\(directory)/\(file)"
@@ -105,11 +108,11 @@ struct CreateSnapshot: AsyncParsableCommand {
         let start = ContinuousClock.now
         while true {
             try await Task.sleep(for: .seconds(2))
-            say("the server writes the snapshot: \((ContinuousClock.now - start).components.seconds) s")
+            say("the server is writing the snapshot: \((ContinuousClock.now - start).components.seconds) s")
         }
     }
 
-    /// The server has another working directory.
+    /// Makes a path absolute, because the server has a different working directory.
     private func absolute(_ path: String) -> String {
         guard !path.hasPrefix("/"), let here = getcwd(nil, 0) else { return path }
         defer { free(here) }

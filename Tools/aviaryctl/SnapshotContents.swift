@@ -6,18 +6,21 @@ import ReplicaEngine
 import SystemPackage
 import ZnodeTree
 
-/// A snapshot file, or a data directory that no server has open: what has znodes.
+/// A source of znodes: a snapshot file or a stopped server's data directory.
 struct ZnodeSource {
     let path: String
 
-    /// - Parameter name: of the scratch directory that a snapshot is unpacked in.
+    /// - Parameter name: part of the name of the scratch directory in which a snapshot is unpacked.
     func open(scratch: String, name: String) throws(EngineError) -> StoppedTree {
         if StoppedDirectory.isThere(path) {
             let tree = try StoppedDirectory(path, logDirectory: nil).openTree()
             guard try tree.advance() else {
                 throw EngineError(
                     .damaged,
-                    "\(path): slot \(tree.slotToRead.rawValue) of the log is damaged here; the other servers have it")
+                    """
+                    \(path): slot \(tree.slotToRead.rawValue) of the transaction log is corrupt on this server; \
+                    the other servers have it
+                    """)
             }
             return tree
         }
@@ -30,7 +33,7 @@ struct ZnodeSource {
 }
 
 struct ScratchOptions: ParsableArguments {
-    @Option(help: "Where to unpack snapshots for a while; the default is TMPDIR or /tmp.")
+    @Option(help: "The directory for temporary files. (default: TMPDIR or /tmp)")
     var scratch: String?
 
     var path: String { scratch ?? getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp" }
@@ -38,7 +41,7 @@ struct ScratchOptions: ParsableArguments {
 
 struct VerifySnapshot: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "verify", abstract: "Reads a snapshot to its last byte, and says whether it is whole.")
+        commandName: "verify", abstract: "Read a whole snapshot and verify its checksums.")
 
     @Argument(help: "The snapshot file.")
     var file: String
@@ -61,8 +64,8 @@ struct VerifySnapshot: ParsableCommand {
                     ]))
             }
             print(
-                "\(file): whole; \(found.znodeCount) znodes up to zxid \(hexadecimal(found.zxid.rawValue)), "
-                    + "\(TimeText.text(found.time)), of cluster \(found.cluster.value)")
+                "\(file): intact; \(found.znodeCount) znodes up to zxid \(hexadecimal(found.zxid.rawValue)), "
+                    + "\(TimeText.text(found.time)), cluster \(found.cluster.value)")
         } catch {
             say("aviaryctl: \(error)")
             throw ExitCode(error)
@@ -72,14 +75,14 @@ struct VerifySnapshot: ParsableCommand {
 
 struct DumpSnapshot: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "dump", abstract: "Shows the znodes of a snapshot, parents first, one a line.")
+        commandName: "dump", abstract: "Print the znodes of a snapshot, parents first, one per line.")
 
     @Argument(help: "The snapshot file.")
     var file: String
-    @Argument(help: "Where to begin.")
+    @Argument(help: "The root of the subtree to print.")
     var path = "/"
     @OptionGroup var scratch: ScratchOptions
-    @Flag(help: "One JSON object a line, with data, Stat and access list.")
+    @Flag(help: "Print one JSON object per line, with data, Stat and ACL.")
     var json = false
 
     func run() throws {
@@ -96,25 +99,26 @@ struct DumpSnapshot: ParsableCommand {
 struct DiffSnapshots: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "diff",
-        abstract: "Says how two snapshots differ, or a snapshot and a directory that no server has open.",
+        abstract: "Compare two snapshots or stopped data directories.",
         discussion: """
-            One line for each znode: "+" it is new, "-" it is gone, "~" it changed, and what of it: data, access list, kind (who \
-            owns it), stat (zxids, times and versions). Ends with 1 if there is any difference.
+            Prints one line per differing znode: "+" for added, "-" for removed and "~" for changed. A changed \
+            znode lists what differs: data, access (the ACL), kind (the owner or type) or stat (zxids, times and \
+            versions). Exits with 1 if there is any difference.
 
             Example:
               aviaryctl snapshot diff /backup/yesterday /var/lib/aviary --path /config
             """)
 
-    @Argument(help: "The old one: a snapshot file or a data directory.")
+    @Argument(help: "The old snapshot file or data directory.")
     var old: String
-    @Argument(help: "The new one.")
+    @Argument(help: "The new snapshot file or data directory.")
     var new: String
-    @Option(help: "Only this znode and those below it.")
+    @Option(help: "Compare only this subtree.")
     var path = "/"
-    @Flag(name: .customLong("ignore-stat"), help: "Zxids, times and versions do not matter.")
+    @Flag(name: .customLong("ignore-stat"), help: "Ignore zxids, times and versions.")
     var ignoresStat = false
     @OptionGroup var scratch: ScratchOptions
-    @Flag(help: "One JSON object a line.")
+    @Flag(help: "Print one JSON object per line.")
     var json = false
 
     func run() throws {

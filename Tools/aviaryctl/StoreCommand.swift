@@ -6,25 +6,27 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// Browses the znodes.
+/// Prints the znodes of a stopped server.
 struct StoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "store",
-        abstract: "Shows the znodes of a directory: as a tree, one by one, all of them, or those that stand out.",
+        abstract: "Print the znodes in a stopped server's data directory.",
         discussion: """
-            What is shown is what a start would come to: the last checkpoint, and the log after it.
+            Shows the state that the server would have after a start: the last checkpoint plus the later log.
 
             Examples:
               aviaryctl store tree /var/lib/aviary /services --depth 3
               aviaryctl store get /var/lib/aviary /config/database
               aviaryctl store dump /var/lib/aviary --json > znodes.jsonl
-              aviaryctl store top /var/lib/aviary                 what is large, busy or old
+              aviaryctl store top /var/lib/aviary                 the largest, busiest and oldest znodes
             """,
         subcommands: [Tree.self, Get.self, Dump.self, Top.self])
 
-    /// Opens the state at the end of the log and runs something on it; its errors end the tool.
+    /// Replays the transaction log and runs `body` on the resulting tree. An error is printed and converted to an exit
+    /// code.
     ///
-    /// - Parameter isOldGood: whether a state will do behind which something is damaged here, and others have it.
+    /// - Parameter isOldGood: whether to run `body` on an earlier state if replay stops at a corrupt slot that peers
+    ///   have.
     static func run(
         _ place: DirectoryOptions, isOldGood: Bool = true, _ body: (StoppedTree) throws -> Void
     ) throws {
@@ -33,8 +35,11 @@ struct StoreCommand: ParsableCommand {
             let isWhole = try tree.advance()
             if !isWhole {
                 say(
-                    "aviaryctl: slot \(tree.slotToRead.rawValue) of the log is damaged here: this is the state before it; "
-                        + "the other servers have it, see aviaryctl recover-quorum")
+                    """
+                    aviaryctl: slot \(tree.slotToRead.rawValue) of the transaction log is corrupt on this \
+                    server, so only the state before it is available; 
+                    """
+                        + "the other servers have the slot, see aviaryctl recover-quorum")
                 guard isOldGood else { throw ExitCode.damaged }
             }
             try body(tree)
@@ -45,8 +50,7 @@ struct StoreCommand: ParsableCommand {
         }
     }
 
-    /// Goes through the znodes at and below a path, of which there must be one. `body` may skip some, and returns false to end
-    /// it.
+    /// Visits the subtree at a path, which must exist. `body` can skip znodes, and returns false to stop.
     static func walk(
         _ tree: StoppedTree, from path: String, onLeave: @escaping (ZnodeWalk.Subtree) -> Void = { _ in },
         _ body: (ZnodeWalk.Place, inout ZnodeWalk) throws -> Bool
@@ -60,7 +64,7 @@ struct StoreCommand: ParsableCommand {
         }
     }
 
-    /// Prints all znodes at and below a path.
+    /// Prints the subtree at a path.
     static func dump(_ tree: StoppedTree, from path: String, json: Bool) throws {
         var lines = LineBuffer()
         try walk(tree, from: path) { place, _ in
@@ -73,27 +77,27 @@ struct StoreCommand: ParsableCommand {
     }
 
     static func missing(_ path: String) -> ExitCode {
-        say("aviaryctl: \(shown(path.utf8)): there is no such znode")
+        say("aviaryctl: \(shown(path.utf8)): the znode does not exist")
         return ExitCode(66)
     }
 
     struct Tree: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "The znodes below one another.")
+        static let configuration = CommandConfiguration(abstract: "Print a subtree as an indented tree.")
         @OptionGroup var place: DirectoryOptions
-        @Argument(help: "Where to begin.")
+        @Argument(help: "The root of the subtree.")
         var path = "/"
-        @Option(help: "How many levels to show.")
+        @Option(help: "The number of levels to show.")
         var depth = 3
-        @Option(help: "How many children of one znode to show.")
+        @Option(help: "The number of children to show per znode.")
         var limit = 30
 
         func validate() throws {
-            guard depth >= 0, limit >= 0 else { throw ValidationError("--depth and --limit: 0 or more") }
+            guard depth >= 0, limit >= 0 else { throw ValidationError("--depth and --limit must not be negative") }
         }
 
         func run() throws {
             try StoreCommand.run(place) { tree in
-                // How many siblings were shown at each level.
+                // The number of siblings shown so far at each level.
                 var (lines, counts) = (LineBuffer(), [0])
                 try StoreCommand.walk(tree, from: path) { place, walk in
                     counts.removeSubrange((place.depth + 1)...)
@@ -114,11 +118,11 @@ struct StoreCommand: ParsableCommand {
     }
 
     struct Get: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "One znode: its data, Stat and access list.")
+        static let configuration = CommandConfiguration(abstract: "Print a znode's data, Stat and ACL.")
         @OptionGroup var place: DirectoryOptions
-        @Argument(help: "Its path.")
+        @Argument(help: "The path of the znode.")
         var path: String
-        @Flag(help: "Write the data as it is, and nothing else.")
+        @Flag(help: "Print only the data, unescaped.")
         var raw = false
         @Flag(help: "Print one JSON object.")
         var json = false
@@ -142,18 +146,18 @@ struct StoreCommand: ParsableCommand {
                 print(
                     "children  \(stat.numChildren), changed \(stat.cversion) times, last zxid \(hexadecimal(node.pzxid.rawValue))"
                 )
-                for entry in list { print("access    \(entry.text)") }
+                for entry in list { print("ACL       \(entry.text)") }
                 print("data      \(data.map { "\(size($0.count)): \(shown($0))" } ?? "null")")
             }
         }
     }
 
     struct Dump: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "All znodes, parents first, one a line.")
+        static let configuration = CommandConfiguration(abstract: "Print all znodes, parents first, one per line.")
         @OptionGroup var place: DirectoryOptions
-        @Argument(help: "Where to begin.")
+        @Argument(help: "The root of the subtree.")
         var path = "/"
-        @Flag(help: "One JSON object a line, with data, Stat and access list.")
+        @Flag(help: "Print one JSON object per line, with data, Stat and ACL.")
         var json = false
 
         func run() throws {
@@ -163,17 +167,18 @@ struct StoreCommand: ParsableCommand {
 
     struct Top: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "The largest subtrees, the most children, the most written znodes, the oldest ephemerals.")
+            abstract:
+                "Print the largest subtrees, the znodes with the most children or writes, and the oldest ephemerals.")
         @OptionGroup var place: DirectoryOptions
-        @Argument(help: "Where to begin.")
+        @Argument(help: "The root of the subtree.")
         var path = "/"
-        @Option(name: .customShort("n"), help: "How many of each.")
+        @Option(name: .customShort("n"), help: "The number of entries in each list.")
         var count = 10
         @Flag(help: "Print one JSON object.")
         var json = false
 
         func validate() throws {
-            guard (1...10_000).contains(count) else { throw ValidationError("-n: from 1 to 10000") }
+            guard (1...10_000).contains(count) else { throw ValidationError("-n must be from 1 to 10000") }
         }
 
         func run() throws {
@@ -181,7 +186,7 @@ struct StoreCommand: ParsableCommand {
                 var ranking = ZnodeRanking(count)
                 try StoreCommand.walk(tree, from: path, onLeave: { ranking.add($0) }) { _, _ in true }
                 let lists: [(name: String, key: String, ranking: ZnodeRanking.Ranking)] = [
-                    ("largest, with all below", "largest", ranking.largest),
+                    ("largest subtrees", "largest", ranking.largest),
                     ("most children", "most_children", ranking.mostChildren),
                     ("most often written", "most_written", ranking.mostWritten),
                     ("oldest ephemerals", "oldest_ephemerals", ranking.oldestEphemerals),
@@ -211,7 +216,7 @@ struct StoreCommand: ParsableCommand {
     }
 }
 
-/// A znode as a line of JSON: all that ZooKeeper knows of it.
+/// The JSON representation of a znode: its path, data, type, Stat and ACL.
 enum ZnodeRecord {
     static func members(
         _ path: [UInt8], _ node: Znode, _ data: [UInt8]?, _ stat: Stat, _ list: [AccessEntry]
@@ -257,7 +262,7 @@ extension Permissions {
         ("c", .create), ("d", .delete), ("r", .read), ("w", .write), ("a", .admin),
     ]
 
-    /// As zkCli writes them.
+    /// The permissions in zkCli's format, such as "cdrwa".
     fileprivate var letters: String {
         String(Self.letters.filter { rawValue & $0.permission.rawValue != 0 }.map(\.letter))
     }
@@ -268,14 +273,14 @@ extension Permissions {
 }
 
 extension Znode {
-    /// What is worth a word behind its name.
+    /// The details that are printed after a znode's name.
     fileprivate var summary: String {
         var parts: [String] = []
         if childCount > 0 { parts.append("\(childCount) \(childCount == 1 ? "child" : "children")") }
         if dataByteCount > 0 { parts.append(size(dataByteCount)) }
-        if owner.isEphemeral { parts.append("ephemeral of \(hexadecimal(owner.session.rawValue))") }
+        if owner.isEphemeral { parts.append("ephemeral, session \(hexadecimal(owner.session.rawValue))") }
         if owner.isContainer { parts.append("container") }
-        if let ttl = owner.ttlMilliseconds { parts.append("lives \(ttl) ms") }
+        if let ttl = owner.ttlMilliseconds { parts.append("TTL \(ttl) ms") }
         return parts.isEmpty ? "" : "  (\(parts.joined(separator: ", ")))"
     }
 }

@@ -2,11 +2,11 @@ import ArgumentParser
 import CoreTypes
 import Glibc
 
-/// A moment on the command line and in what is printed: UTC, as in RFC 3339.
+/// Parses and formats times for the command line, in UTC and RFC 3339 format.
 struct TimeText: ExpressibleByArgument {
     let milliseconds: Int64
 
-    /// Reads `2026-03-01`, `2026-03-01T04:05`, `2026-03-01 04:05:06.789Z`, and milliseconds since 1970.
+    /// Parses `2026-03-01`, `2026-03-01T04:05`, `2026-03-01 04:05:06.789Z`, or milliseconds since 1970.
     init?(argument text: String) {
         if let number = Int64(text), text.count > 8 {
             milliseconds = number

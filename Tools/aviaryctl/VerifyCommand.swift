@@ -6,16 +6,16 @@ import ReplicaEngine
 import Synchronization
 import SystemPackage
 
-/// Reads everything and says what is damaged.
+/// Checks a whole data directory for corruption.
 struct VerifyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Reads every byte of a data directory and says what is damaged. Changes nothing.",
+        abstract: "Read every byte of a data directory and report corruption. Changes nothing.",
         discussion: """
-            Checks identity, log, store (its pages, the checksum of every row, what parents say of their children) and \
-            snapshots. A log's torn tail is no damage: it was never acknowledged. What is \
-            damaged in a replica of a cluster, the others have: its next start fetches it from them. A snapshot file may stand \
-            in place of the directory.
+            Checks the identity file, the transaction log, the store (pages, row checksums and parent-child \
+            consistency) and the snapshots. A torn log tail that was never acknowledged is not corruption. In a \
+            cluster, the next start fetches corrupt data from the peers. You can also give a snapshot file \
+            instead of a directory.
 
             Example:
               aviaryctl verify /var/lib/aviary
@@ -25,7 +25,8 @@ struct VerifyCommand: ParsableCommand {
     @OptionGroup var place: DirectoryOptions
     @Flag(
         help: """
-            Also make the store's state once more, beside the directory, from the newest snapshot and the log, and compare.
+            Also rebuild the tree from the newest snapshot and the log, in a temporary directory next to the data \
+            directory, and compare it with the store.
             """)
     var replay = false
     @Flag(help: "Print one JSON array: part, whole, text.")
@@ -58,11 +59,11 @@ struct VerifyCommand: ParsableCommand {
             print("[\(findings.map(object).joined(separator: ", "))]")
         } else {
             for finding in findings {
-                print("\(finding.isWhole ? "whole  " : "DAMAGED") \(finding.part): \(finding.text)")
+                print("\(finding.isWhole ? "intact " : "DAMAGED") \(finding.part): \(finding.text)")
             }
         }
         guard findings.contains(where: { !$0.isWhole }) else { return }
-        say("what can be done about it: aviaryctl repair \(place.directory) --dry-run")
+        say("to see the repair plan, run: aviaryctl repair \(place.directory) --dry-run")
         throw ExitCode.damaged
     }
 

@@ -7,21 +7,21 @@ import ReplicaEngine
 import SystemPackage
 import ZnodeTree
 
-/// Comes from ZooKeeper.
+/// Migrates data from ZooKeeper.
 struct ImportZooKeeperCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import-zookeeper",
-        abstract: "Makes a data directory of the files of Apache ZooKeeper, 3.4 to 3.9.",
+        abstract: "Create a data directory from the files of Apache ZooKeeper 3.4 to 3.9, or from a running ensemble.",
         discussion: """
-            Stop ZooKeeper first. Its newest snapshot that is whole is read, and the log after it; its files stay as they are. \
-            Data, access lists, Stats, zxids and sessions are kept: clients that come back in time go on with their sessions \
-            and ephemerals. Of an ensemble take the directory of the server with the highest zxid, and make the directory of \
-            every server of the new cluster of the same files.
+            Stop ZooKeeper first. The command reads the newest intact snapshot and the later transaction log, and \
+            does not change them. Data, ACLs, Stats, zxids and sessions are preserved, so clients that reconnect \
+            in time keep their sessions and ephemeral znodes. For an ensemble, use the files of the server with \
+            the highest zxid, and import those same files for every server of the new cluster.
 
-            With --live the znodes are copied out of an ensemble that runs, with their Stats, and its changes followed. To cut \
-            over, stop whoever writes, press return, and let the clients go to the new server once this has ended: when it \
-            finds that nothing changes any more. Sessions and ephemerals do not come along. Where standard input is at its \
-            end from the beginning, the first time that nothing changes counts.
+            With --live, the command copies znodes and their Stats from a running ensemble, and follows its \
+            changes. To cut over, stop all writers and press return. The command exits after a pass that finds no \
+            change; then point the clients at the new server. Sessions and ephemeral znodes are not copied. If \
+            standard input is already at end of file, the command does not wait for return.
 
             With --live, container and TTL znodes become permanent unless you add --types-from, because ZooKeeper reports them \
             to clients as ordinary znodes. An import of its files always keeps their types.
@@ -31,14 +31,14 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
               aviaryctl import-zookeeper --live 10.0.0.1:2181,10.0.0.2:2181 /var/lib/aviary
             """)
 
-    @Argument(help: "ZooKeeper's dataDir; with --live its servers, with commas between them.")
+    @Argument(help: "ZooKeeper's dataDir, or with --live a comma-separated list of its servers.")
     var source: String
-    @Flag(help: "Copy from servers that run.")
+    @Flag(help: "Copy from running servers.")
     var live = false
     @Option(
         name: .customLong("auth-file"),
         help:
-            "With --live: a file with a line like digest:user:password for each identity to prove, such as the superuser."
+            "Credentials for --live, such as the superuser's: a file with one digest:user:password per line."
     )
     var authFile: String?
     @Option(
@@ -48,12 +48,12 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             ZooKeeper 3.9 (http://HOST:8080), from ZooKeeper's dataDir, or from a snapshot file.
             """)
     var typeSource: String?
-    @Argument(help: "The data directory to be made: empty, or not there yet.")
+    @Argument(help: "The data directory to create. It must be empty or absent.")
     var directory: String
     @Option(name: .customLong("zookeeper-log-dir"), help: "ZooKeeper's dataLogDir, if it has one.")
     var logSource: String?
     @Option(
-        name: .customLong("log-dir"), help: "The directory of the new log, if it is not to lie in the data directory.")
+        name: .customLong("log-dir"), help: "A separate directory for the new transaction log (dataLogDir).")
     var logDirectory: String?
     @OptionGroup var scratch: ScratchOptions
     @Flag(help: "Print one JSON object.")
@@ -71,7 +71,9 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             let report = try ZooKeeperImport(from: source, logSource: logSource, scratch: scratch.path)
                 .run(into: NewDirectory(directory, logDirectory: logDirectory)) { say($0) }
             if json { print(jsonObject(members(report))) } else { lines(report).forEach { print($0) } }
-            if report.digest == .differs { throw EngineError(.damaged, "the digest is not ZooKeeper's: see above") }
+            if report.digest == .differs {
+                throw EngineError(.damaged, "the imported tree does not match ZooKeeper's digest; do not use it")
+            }
         } catch {
             say("aviaryctl: \(error)")
             throw ExitCode(error)
@@ -114,12 +116,12 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
                         ("warnings", .list(warning.map { [.text($0)] } ?? [])),
                     ]))
             }
-            print("\(mirror.znodeCount) znodes copied; nothing had changed at the end")
+            print("\(mirror.znodeCount) znodes copied; the last pass found no changes")
             if let restored {
                 print("\(restored.containerCount) containers and \(restored.ttlCount) TTL znodes kept their types")
             }
             if let warning { print("warning: \(warning)") }
-            print("\(directory): made; start it, and let the clients go there; base \(base.text)")
+            print("\(directory): imported; start the server and point the clients at it; base \(base.text)")
         } catch let error as EngineError {
             say("aviaryctl: \(error)")
             throw ExitCode(error)
@@ -139,7 +141,7 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
         while let line = try reader.next() {
             let parts = line.split(separator: ":", maxSplits: 1)
             guard parts.count == 2 else {
-                throw ValidationError("--auth-file: \(authFile): write lines like digest:user:password")
+                throw ValidationError("--auth-file: \(authFile): each line must have the form digest:user:password")
             }
             found.append((String(parts[0]), String(parts[1])))
         }
@@ -147,19 +149,22 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
     }
 
     private func lines(_ report: ZooKeeperImport.Report) -> [String] {
-        let source = report.snapshot.map { "\($0) and" } ?? "the log alone,"
+        let source = report.snapshot.map { "\($0) and" } ?? "no snapshot and"
         let digest =
             switch report.digest {
-            case .matches: "the tree has the digest that ZooKeeper wrote down"
-            case .differs: "DAMAGED: the tree has another digest than ZooKeeper wrote down: do not use it"
-            case .none: "the files have no digest of this state to compare with"
+            case .matches: "the tree matches ZooKeeper's digest"
+            case .differs: "DAMAGED: the tree does not match ZooKeeper's digest; do not use it"
+            case .none: "the files contain no digest of this state to compare with"
             }
         return [
             "read \(source) \(report.transactionCount) transactions",
-            "\(report.znodeCount) znodes, \(report.ephemeralCount) ephemerals of \(report.sessionCount) sessions, up to zxid "
+            """
+            \(report.znodeCount) znodes, \(report.ephemeralCount) ephemerals in \(report.sessionCount) \
+            sessions, up to zxid 
+            """
                 + "\(hexadecimal(report.lastZxid.rawValue)), \(TimeText.text(report.lastTime))",
             digest,
-            "\(directory): made; start it; base \(report.base?.text ?? ""), which is the same on every server of a cluster",
+            "\(directory): imported; ready to start; base \(report.base?.text ?? ""), which must match on every server of a cluster",
         ]
     }
 
@@ -175,23 +180,24 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
     }
 }
 
-/// Goes back to it.
+/// Migrates data back to ZooKeeper.
 struct ExportZooKeeperCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "export-zookeeper",
         abstract:
-            "Writes a snapshot that Apache ZooKeeper starts from, with the same znodes, access lists and versions.",
+            "Write a snapshot for Apache ZooKeeper, with the same znodes, ACLs and versions.",
         discussion: """
-            Sessions are kept if they came from ZooKeeper; others end, and their ephemerals with them. Containers need ZooKeeper \
-            3.5 or later, and times to live its setting extendedTypesEnabled.
+            Sessions that were imported from ZooKeeper are preserved. Other sessions end, and their ephemeral \
+            znodes are omitted. Container znodes need ZooKeeper 3.5 or later, and TTL znodes need its \
+            extendedTypesEnabled setting.
 
             Example:
               aviaryctl export-zookeeper /var/lib/aviary /var/lib/zookeeper
-            Then start ZooKeeper with that dataDir, on every server of an ensemble with a copy of it.
+            Then start ZooKeeper with that dataDir. For an ensemble, copy it to every server.
             """)
 
     @OptionGroup var place: DirectoryOptions
-    @Argument(help: "ZooKeeper's dataDir, without data.")
+    @Argument(help: "ZooKeeper's dataDir, which must not contain data.")
     var target: String
     @Flag(help: "Print one JSON object.")
     var json = false
@@ -213,7 +219,10 @@ struct ExportZooKeeperCommand: ParsableCommand {
             }
             if written.expiringCount > 0 {
                 print(
-                    "\(written.expiringCount) znodes have a time to live: set extendedTypesEnabled=true in zoo.cfg before ZooKeeper "
+                    """
+                    \(written.expiringCount) znodes have a TTL: set extendedTypesEnabled=true in zoo.cfg before \
+                    ZooKeeper 
+                    """
                         + "starts, or it deletes them")
             }
             print("\(written.path): \(written.znodeCount) znodes up to zxid \(hexadecimal(written.lastZxid.rawValue))")

@@ -4,13 +4,13 @@ import Login
 import PosixIO
 import TLS
 
-/// A key that signs the certificates of one cluster and its clients.
+/// The CA that signs the certificates of one cluster and its clients.
 struct Authority {
     enum Holder {
         case server(Int, hosts: [String])
         case client(String)
 
-        /// That of a server has a blank, which no client's has.
+        /// The certificate's common name. A server's name contains a space, so it cannot collide with a client's.
         var name: String {
             switch self {
             case .server(let number, _): "server \(number)"
@@ -31,25 +31,28 @@ struct Authority {
     private let signer: CertificateAuthority
     private let now = WallClock.now.rawValue / 1_000
 
-    /// Reads it, or makes and writes it.
+    /// Loads the CA from a file. If the file is missing and `mayBeNew` is true, creates the CA first.
     init(_ file: SecretFile, mayBeNew: Bool) throws {
         if try file.read() == nil {
-            guard mayBeNew else { throw file.failure("it is missing beside ca.pem: put it back, or name a new folder") }
-            // Two authorities are trusted side by side while one takes the place of the other.
+            guard mayBeNew else {
+                throw file.failure("the CA key is missing, although ca.pem exists; restore it, or use a new folder")
+            }
+            // The name is unique, because two CAs are trusted at the same time during a CA rotation.
             let made = try CertificateAuthority.make(
                 commonName: "Aviary authority \(randomSecret().prefix(8))",
                 validity: (now - Self.day)...(now + 20 * 365 * Self.day))
             try file.write(made.key + made.certificate)
         }
         guard let signer = CertificateAuthority(pem: try file.read() ?? ""), signer.expirySeconds > now else {
-            throw file.failure("it must hold a key and then its certificate, which has not expired", status: 65)
+            throw file.failure("the file must contain a key followed by its unexpired certificate", status: 65)
         }
         self.signer = signer
     }
 
     var certificateText: String { signer.certificateText }
 
-    /// A new key and its certificate as PEM, and when that ends. It began yesterday: clocks differ.
+    /// Issues a key and certificate in PEM format, and returns them with the expiry time. Validity starts a day ago, to
+    /// allow for clock skew.
     func issue(to holder: Holder, days: Int) throws -> (key: String, certificate: String, expiry: String) {
         var names: [CertificateAuthority.Name] = []
         if case .server(let number, let hosts) = holder {

@@ -6,39 +6,41 @@ import SystemPackage
 struct CertificatesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "certificates",
-        abstract: "Makes, renews and revokes the keys with which servers and clients speak TLS.",
+        abstract: "Issue, renew and revoke TLS certificates for servers and clients.",
         discussion: """
               aviaryctl certificates tls --server 1=zk1,10.0.0.1 --server 2=zk2 --server 3=zk3 --client billing
 
-            makes an authority in tls, unless there is one, and a folder for each that is named, with key.pem (key and \
-            certificate), ca.pem (whom it trusts) and revoked.pem. Copy tls/server-N to server N, and write into its zoo.cfg:
+            This creates a CA in the folder tls, unless it has one, and a subfolder for each server and client. A \
+            subfolder contains key.pem (the key and certificate), ca.pem (the trusted CA) and revoked.pem. Copy \
+            tls/server-N to server N, and add to its zoo.cfg:
 
               aviary.tlsDirectory=/etc/aviary/tls
               secureClientPort=2281
               sslQuorum=true
 
-            A client is x509:CN=billing in access lists: aviaryctl ls --server zk1:2281 --tls tls/client-billing
+            In ACLs, the client is x509:CN=billing. To connect: aviaryctl ls --server zk1:2281 --tls tls/client-billing
 
-            To renew, run it again and copy again; servers take new files as they run. Keep tls/authority.pem away from the \
-            servers: who has it can be anybody.
+            To renew, run the command again and copy the files again. Running servers reload them. Do not copy \
+            tls/authority.pem to the servers: it is the CA key, and can issue a certificate for any identity.
             """)
 
-    @Argument(help: "The folder of the authority; made if it is missing.") var directory: String
+    @Argument(help: "The CA's folder, which is created if it is missing.") var directory: String
     @Option(
         name: .customLong("server"),
-        help: ArgumentHelp("A server, and all names and addresses that clients reach it by.", valueName: "N=host,..."))
+        help: ArgumentHelp("A server, with every name and address that clients use for it.", valueName: "N=host,..."))
     var servers: [String] = []
-    @Option(name: .customLong("client"), help: ArgumentHelp("A client.", valueName: "name"))
+    @Option(name: .customLong("client"), help: ArgumentHelp("A client. Repeatable.", valueName: "name"))
     var clients: [String] = []
-    @Option(help: ArgumentHelp("Revoke all that was made so far for server-N or client-NAME.", valueName: "folder"))
+    @Option(
+        help: ArgumentHelp("Revoke all certificates issued so far to server-N or client-NAME.", valueName: "folder"))
     var revoke: [String] = []
-    @Option(help: "How long the certificates hold.") var days = 825
-    @Flag(help: "One JSON object for each certificate.") var json = false
+    @Option(help: "The validity of the certificates, in days.") var days = 825
+    @Flag(help: "Print one JSON object per certificate.") var json = false
 
     func validate() throws {
-        guard (1...3_650).contains(days) else { throw ValidationError("--days: from 1 to 3650") }
+        guard (1...3_650).contains(days) else { throw ValidationError("--days must be from 1 to 3650") }
         guard !directory.isEmpty, try holders().count + revoke.count > 0 else {
-            throw ValidationError("name a folder, and a --server, a --client, or whom to --revoke")
+            throw ValidationError("specify a folder and at least one --server, --client or --revoke")
         }
     }
 
@@ -53,12 +55,14 @@ struct CertificatesCommand: ParsableCommand {
                 !hosts.isEmpty,
                 hosts.allSatisfy({ HostAddress($0) != nil || $0.count <= 253 && isName($0, signs: ".-_*") })
             else {
-                throw ValidationError("--server \(text): write its number and its hosts, without ports: 1=zk1,10.0.0.1")
+                throw ValidationError(
+                    "--server \(text): expected a server ID and hosts without ports, such as 1=zk1,10.0.0.1")
             }
             return Authority.Holder.server(number, hosts: hosts)
         }
         if let name = clients.first(where: { $0.count > 64 || !isName($0, signs: "._-@") }) {
-            throw ValidationError("--client \(name): a name has 1 to 64 of a-z, A-Z, 0-9 and . _ - @")
+            throw ValidationError(
+                "--client \(name): a name must have 1 to 64 characters from a-z, A-Z, 0-9 and . _ - @")
         }
         return servers + clients.map { .client($0) }
     }
@@ -70,17 +74,20 @@ struct CertificatesCommand: ParsableCommand {
         for name in revoke {
             guard !name.contains("/"), let issued = try file("issued/\(name).pem").read() else {
                 throw ValidationError(
-                    "--revoke \(name): \(directory) has made nothing of that name; write server-N or client-NAME")
+                    """
+                    --revoke \(name): \(directory) has issued no certificate with that name; expected server-N \
+                    or client-NAME
+                    """)
             }
             if !revoked.contains(issued) { revoked += issued }
         }
         let authority = try Authority(file("authority.pem"), mayBeNew: try file("ca.pem").read() == nil)
-        // It may name a second authority, while one takes the place of the other.
+        // During a CA rotation, ca.pem may contain a second CA.
         let trusted = try file("ca.pem").read() ?? authority.certificateText
         try file("ca.pem").write(trusted)
         for holder in try holders() {
             let made = try authority.issue(to: holder, days: days)
-            // First, so that nothing exists that could not be revoked.
+            // Record the certificate first, so that every certificate handed out can be revoked.
             let issued = file("issued/\(holder.folder).pem")
             try issued.write((try issued.read() ?? "") + made.certificate)
             try file("\(holder.folder)/key.pem").write(made.key + made.certificate)
@@ -97,7 +104,7 @@ struct CertificatesCommand: ParsableCommand {
             try file("\(folder)/revoked.pem").write(revoked)
         }
         if !revoke.isEmpty {
-            say("revoked; it counts where \(directory)/revoked.pem is copied to: do that for every server")
+            say("revoked; copy \(directory)/revoked.pem to every server for the revocation to take effect")
         }
     }
 }

@@ -4,22 +4,22 @@ import Glibc
 import PosixIO
 import SystemPackage
 
-/// A small text that only its owner may read. Errors end the tool.
+/// A small text file that only its owner may read. An error is printed and converted to an exit code.
 struct SecretFile {
     let path: String
 
     init(_ path: String) { self.path = path }
 
-    /// Nil if there is no such file.
+    /// Returns the contents, or nil if the file does not exist.
     func read() throws -> String? {
         if access(path, F_OK) != 0, errno == ENOENT { return nil }
         guard let text = try? String(contentsOfFile: path, encoding: .utf8) else {
-            throw failure("it cannot be read as UTF-8")
+            throw failure("the file cannot be read as UTF-8")
         }
         return text
     }
 
-    /// In one step, so that a server never reads half of it; with the owner and the mode that it had.
+    /// Replaces the file atomically, so that a server never reads a partial file. Preserves its owner and mode.
     func write(_ text: String) throws {
         let (files, bytes) = (RealFileSystem(), Array(text.utf8))
         let resolved = realpath(path, nil)
@@ -34,7 +34,7 @@ struct SecretFile {
             throw failure("\(error)")
         }
         if wasThere, chown(path, former.st_uid, former.st_gid) != 0 || chmod(path, former.st_mode & 0o777) != 0 {
-            say("aviaryctl: \(path) has another owner now; see that the server may read it")
+            say("aviaryctl: cannot preserve the owner and mode of \(path); check that the server can read it")
         }
     }
 

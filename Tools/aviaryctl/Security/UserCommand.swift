@@ -5,11 +5,11 @@ import Login
 
 struct UserCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "user", abstract: "Keeps the file of users whose passwords a server checks itself.",
+        commandName: "user", abstract: "Manage the users file for password authentication.",
         discussion: """
-            Name the file by aviary.usersFile, the same on each server; a change counts for new logins within two seconds. \
-            Clients log in with "addauth digest NAME:PASSWORD", and access lists name them as user:NAME. The file holds \
-            salted scrypt hashes.
+            Set aviary.usersFile to this file, and keep it identical on every server. A change applies to new \
+            authentications within two seconds. Clients authenticate with "addauth digest NAME:PASSWORD", and \
+            ACLs refer to them as user:NAME. The file stores salted scrypt hashes.
 
               aviaryctl user add /etc/aviary/users billing
             """,
@@ -17,12 +17,12 @@ struct UserCommand: ParsableCommand {
 
     struct Add: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Adds a user, or replaces one. The password is asked for, or is the first line of standard input."
+            abstract: "Add or replace a user. Prompts for the password, or reads the first line of standard input."
         )
 
-        @Argument(help: "The file of users; made if it is missing.") var file: String
-        @Argument(help: "The user.") var name: String
-        @Flag(name: .customLong("super"), help: "Access lists do not bind this user.") var isSuper = false
+        @Argument(help: "The users file, which is created if it is missing.") var file: String
+        @Argument(help: "The user name.") var name: String
+        @Flag(name: .customLong("super"), help: "Make the user a superuser, who bypasses ACLs.") var isSuper = false
 
         func run() throws {
             let (text, _) = try UserCommand.read(file)
@@ -38,35 +38,35 @@ struct UserCommand: ParsableCommand {
 
         private func readPassword() throws -> String {
             guard isatty(STDIN_FILENO) == 1 else { return readLine() ?? "" }
-            let typed = ["Password: ", "Once more: "].map { (prompt: String) in
+            let typed = ["Password: ", "Repeat password: "].map { (prompt: String) in
                 getpass(prompt).map { String(cString: $0) } ?? ""
             }
-            guard typed[0] == typed[1] else { throw ValidationError("the two passwords differ") }
+            guard typed[0] == typed[1] else { throw ValidationError("the passwords do not match") }
             return typed[0]
         }
     }
 
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Removes a user. Connections that are logged in stay.")
+            abstract: "Remove a user. Connections that are already authenticated stay open.")
 
-        @Argument(help: "The file of users.") var file: String
-        @Argument(help: "The user.") var name: String
+        @Argument(help: "The users file.") var file: String
+        @Argument(help: "The user name.") var name: String
 
         func run() throws {
             let (text, users) = try UserCommand.read(file)
             guard users[name] != nil else {
-                throw SecretFile(file).failure("it has no user \(shown(name.utf8))", status: 1)
+                throw SecretFile(file).failure("there is no user \(shown(name.utf8))", status: 1)
             }
             try SecretFile(file).write(UserCommand.lines(of: text, without: name))
         }
     }
 
     struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Lists the users.")
+        static let configuration = CommandConfiguration(abstract: "List the users.")
 
-        @Argument(help: "The file of users.") var file: String
-        @Flag(help: "One JSON object a line.") var json = false
+        @Argument(help: "The users file.") var file: String
+        @Flag(help: "Print one JSON object per line.") var json = false
 
         func run() throws {
             guard access(file, F_OK) == 0 else { throw SecretFile(file).failure("there is no such file") }
