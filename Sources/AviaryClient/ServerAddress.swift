@@ -1,31 +1,32 @@
 public import AviaryCommon
 
-/// Where a server listens.
+/// The address of a server's client port.
 public struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
-    /// A name, or an address.
+    /// The host name or IP address.
     public var host: String
-    /// The port for clients.
+    /// The client port.
     public var port: Int
 
-    /// Port 2181 unless another one is named.
+    /// Creates an address. The default port is 2181.
     public init(_ host: String, port: Int = 2_181) {
         self.host = host
         self.port = port
     }
 
-    /// As it stands in a connect string.
+    /// The address in the format of a connect string.
     public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
-    /// Reads ZooKeeper's connect string: `host:port` with commas between; an IPv6 address with a port is in brackets.
+    /// Parses a ZooKeeper connect string, which is a comma-separated list of `host:port`. An IPv6 address with a port
+    /// must be in brackets.
     ///
-    /// - Throws: `AviaryError`: `badArguments`, with the part that is none.
+    /// - Throws: `AviaryError`: `badArguments`, quoting the invalid entry.
     public static func parse(_ text: String) throws(AviaryError) -> [ServerAddress] {
         var addresses: [ServerAddress] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
             let part = part.trimmingPrefix { $0 == " " }
             guard let address = ServerAddress(part: part) else {
                 throw AviaryError(
-                    .badArguments, "\"\(part)\" is no server: name host:port, with commas between several")
+                    .badArguments, "invalid server address \"\(part)\": expected a comma-separated list of host:port")
             }
             addresses.append(address)
         }

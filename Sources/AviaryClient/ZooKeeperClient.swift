@@ -6,7 +6,7 @@ internal import Synchronization
 internal import TLS
 internal import ZooKeeperWire
 
-/// A client of `aviaryd`, or of Apache ZooKeeper 3.6 and later, with the calls of `MetadataStore`.
+/// A client for `aviaryd` or Apache ZooKeeper 3.6 and later, with the same API as `MetadataStore`.
 ///
 /// ```swift
 /// let client = try await ZooKeeperClient.connect("10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181")
@@ -15,26 +15,29 @@ internal import ZooKeeperWire
 /// try await client.close()
 /// ```
 ///
-/// When a connection ends the client goes on at the next server, with the same session. Reads are then sent again. A write that
-/// had no answer yet throws `outcomeUnknown`; one that was not sent waits, for as long as `withTimeout` allows.
+/// When a connection is lost, the client reconnects to the next server with the same session and resends its reads. A
+/// write that was sent but not answered throws `outcomeUnknown`. A write that was not sent yet waits for as long as
+/// `withTimeout` allows.
 ///
-/// If no server was reached for longer than the session's timeout, the ephemerals are gone; a new session takes its place, and
-/// writes that waited throw `sessionExpired`.
+/// If the client reaches no server within the session timeout, the session expires and its ephemeral znodes are
+/// deleted. Waiting writes then throw `sessionExpired`, and the client opens a new session.
 public final class ZooKeeperClient: Sendable {
-    /// How a client connects. The defaults are good for most programs.
+    /// The connection options. The defaults suit most programs.
     public struct Options: Sendable {
-        /// How long the ephemerals outlive a program that is gone, in milliseconds, if the server allows it.
+        /// The requested session timeout, in milliseconds. The server may adjust it. Ephemeral znodes are deleted this
+        /// long after the program dies.
         public var sessionTimeoutMilliseconds = 10_000
-        /// The most bytes of one request; more is refused. A server closes the connection at more than its `jute.maxbuffer`.
+        /// The maximum size of a request, in bytes. The client rejects larger requests, because a server closes the
+        /// connection when a request exceeds its `jute.maxbuffer`.
         public var requestByteCountMax = 1_048_575
-        /// What the client proves to be, for access rules of that scheme: for `digest`, `user:password`.
+        /// The credentials with which the client authenticates. For the `digest` scheme, the secret is `user:password`.
         public var credentials: [(scheme: String, secret: String)] = []
-        /// With these it speaks TLS, to servers whose certificates are for the hosts that it names.
+        /// The files for connecting with TLS. Each server's certificate must match its host in the connect string.
         public var tls: TLSFiles?
-        /// Is told of lost connections and sessions; nil for nobody.
+        /// The logger for lost connections and expired sessions, or nil for no logging.
         public var logger: Logger?
 
-        /// The defaults.
+        /// Creates the default options.
         public init() {}
     }
 
@@ -50,10 +53,11 @@ public final class ZooKeeperClient: Sendable {
 
     deinit { closeSoon() }
 
-    /// Opens a session at one of the servers. They are tried until one answers, or `withTimeout` ends that.
+    /// Opens a session. The client tries the servers until one responds or `withTimeout` ends the call.
     ///
-    /// - Parameter servers: `host:port`, with commas between several.
-    /// - Throws: `AviaryError`: `badArguments`, `timedOut`, `cancelled`; `notAuthorized` if credentials are not taken.
+    /// - Parameter servers: a comma-separated list of `host:port`.
+    /// - Throws: `AviaryError`: `badArguments`, `timedOut`, `cancelled`; `notAuthorized` if the server rejects the
+    ///   credentials.
     public static func connect(_ servers: String, options: Options = Options()) async throws(AviaryError)
         -> ZooKeeperClient
     {
@@ -80,7 +84,7 @@ public final class ZooKeeperClient: Sendable {
             credentials: options.credentials, keys: keys, loop: loop, logger: logger)
         session.start()
         let client = ZooKeeperClient(session, servers, options)
-        // The first answer is behind the opening of the session.
+        // The first response arrives only after the session is open.
         let outcome = await session.call(.exists, isRead: true, ClientCall.body("/", watch: false))
         if case .reply(let error, _, _) = outcome, error != .authFailed, error != .sessionClosedRequireSASLAuth {
             return client
@@ -88,41 +92,43 @@ public final class ZooKeeperClient: Sendable {
         if case .givenUp = outcome, keys != nil, let reason = session.lastFailure.withLock({ $0 }) {
             throw CallLimit.error("connecting with TLS (\(reason))")
         }
-        _ = try outcome.body("connecting with \(servers.map { "\($0)" }.joined(separator: ","))")
+        _ = try outcome.body("connecting to \(servers.map { "\($0)" }.joined(separator: ","))")
         return client
     }
 
-    /// Opens another session, with ephemerals of its own, over a connection of its own. It is not renewed when it has expired.
+    /// Opens another session, with its own connection and ephemeral znodes. It is not replaced when it expires.
     ///
-    /// - Throws: as `connect`.
+    /// - Throws: the same errors as `connect`.
     public func openSession(timeoutMilliseconds: Int = 10_000) async throws(AviaryError) -> ZooKeeperSession {
         var options = options
         options.sessionTimeoutMilliseconds = timeoutMilliseconds
         return ZooKeeperSession(try await Self.connect(servers, options: options, isRenewed: false))
     }
 
-    /// Whether the ephemerals are there for all to see, as far as this program can know: false after an expiry, and when no
-    /// server has answered for two thirds of the session's timeout. Behind that it is true again.
+    /// Whether the session and its ephemeral znodes are known to exist.
+    ///
+    /// This is false after the session expires, or when no server has responded for two thirds of the session timeout.
+    /// It becomes true again when the client has reconnected.
     public var isOpen: Bool { session.isOpen }
 
-    /// The highest zxid that a server has told of so far.
+    /// The highest zxid that the client has seen.
     public var lastZxid: Int64 { session.knownZxid.load(ordering: .relaxed) }
 
-    /// Returns when `isOpen` has become false, or when the task is cancelled.
+    /// Waits until `isOpen` becomes false or the task is cancelled.
     public func waitForEnd() async { await session.ending.wait() }
 
-    /// Ends the session, and with it its ephemerals.
+    /// Closes the session and deletes its ephemeral znodes.
     ///
-    /// - Throws: `AviaryError`: `closed` if it was; `outcomeUnknown` if no server has answered within a second: the client is closed
-    ///   then, and the session ends by its timeout.
-    public func close() async throws(AviaryError) { _ = try await session.close().body("the end of the session") }
+    /// - Throws: `AviaryError`: `closed` if the client is already closed; `outcomeUnknown` if no server responds within
+    ///   one second. In that case the client is closed anyway, and the session expires after its timeout.
+    public func close() async throws(AviaryError) { _ = try await session.close().body("closing the session") }
 
-    /// The same, without waiting for it.
+    /// Closes the session in the background.
     public func closeSoon() { session.beginClosing { _ in } }
 
     // MARK: Reads
 
-    /// The data and the Stat of a znode, as the server has it that this client is connected with.
+    /// Returns the data and Stat of a znode, read from the connected server.
     ///
     /// - Throws: `AviaryError`: `noNode`, `notAuthorized`, `timedOut`, `cancelled`, `closed`.
     public func get(_ path: String) async throws(AviaryError) -> Znode {
@@ -134,9 +140,9 @@ public final class ZooKeeperClient: Sendable {
         }
     }
 
-    /// The Stat of a znode; nil if there is none.
+    /// Returns the Stat of a znode, or nil if the znode does not exist.
     ///
-    /// - Throws: as `get`, but `noNode`.
+    /// - Throws: the errors of `get`, except `noNode`.
     public func exists(_ path: String) async throws(AviaryError) -> NodeStat? {
         do throws(AviaryError) {
             let body = try await read(.exists, path, ClientCall.body(path, watch: false))
@@ -147,9 +153,9 @@ public final class ZooKeeperClient: Sendable {
         }
     }
 
-    /// The names of all children of a znode, sorted.
+    /// Returns the names of all children of a znode, in sorted order.
     ///
-    /// - Throws: as `get`.
+    /// - Throws: the same errors as `get`.
     public func children(of path: String) async throws(AviaryError) -> [String] {
         let body = try await read(.getChildren, path, ClientCall.body(path, watch: false))
         return try body.decode(path) { reader throws(JuteError) in
@@ -161,9 +167,9 @@ public final class ZooKeeperClient: Sendable {
         }
     }
 
-    /// The access rules of a znode.
+    /// Returns the ACL of a znode.
     ///
-    /// - Throws: as `get`.
+    /// - Throws: the same errors as `get`.
     public func access(of path: String) async throws(AviaryError) -> [AccessRule] {
         let body = try await read(.getACL, path, ClientCall.body(path, watch: nil))
         return try body.decode(path) { reader throws(JuteError) in
@@ -171,15 +177,17 @@ public final class ZooKeeperClient: Sendable {
         }
     }
 
-    /// Returns when the server has everything that was acknowledged anywhere before: a read that follows sees it.
+    /// Waits until the connected server has applied every write acknowledged before this call, so that subsequent reads
+    /// see those writes.
     ///
     /// - Throws: `AviaryError`: `timedOut`, `cancelled`, `closed`.
     public func sync() async throws(AviaryError) { _ = try await read(.sync, "/", ClientCall.body("/", watch: nil)) }
 
-    /// Watches a znode, which need not exist: see `MetadataStore.watch`.
+    /// Watches a znode, which does not have to exist. See `MetadataStore.watch`.
     ///
-    /// What changed while no server was connected is told behind it; of several changes the last. A `.subtree` watch cannot know
-    /// what it missed: it ends with `overflow` when a connection was lost, and the program reads anew and watches again.
+    /// Changes made while the client was disconnected are reported after it reconnects. Repeated changes are reported
+    /// once, as the last of them. A `.subtree` watch cannot detect what it missed, so it ends with `overflow` after a
+    /// lost connection. The program must then read the subtree again and set a new watch.
     ///
     /// - Throws: `AviaryError`: `badArguments`, `timedOut`, `cancelled`, `closed`.
     public func watch(_ path: String, _ scope: WatchScope) async throws(AviaryError) -> ZnodeEvents {
@@ -202,9 +210,9 @@ public final class ZooKeeperClient: Sendable {
 
     // MARK: Writes
 
-    /// Creates a znode; an ephemeral one goes with this client's session. See `MetadataStore.create`.
+    /// Creates a znode. An ephemeral znode belongs to this client's session. See `MetadataStore.create`.
     ///
-    /// - Throws: as `MetadataStore.create`, and `notAuthorized`, `outcomeUnknown`, `timedOut`, `cancelled`.
+    /// - Throws: the errors of `MetadataStore.create`, and `notAuthorized`, `outcomeUnknown`, `timedOut`, `cancelled`.
     @discardableResult
     public func create(
         _ path: String, _ data: [UInt8]? = [], mode: NodeMode = .persistent, access: [AccessRule] = [.open]
@@ -220,7 +228,7 @@ public final class ZooKeeperClient: Sendable {
         }
     }
 
-    /// Sets the data of a znode, if it has the given version; nil for any. See `MetadataStore.set`.
+    /// Sets the data of a znode if its version matches. A nil `version` matches any version. See `MetadataStore.set`.
     @discardableResult
     public func set(_ path: String, _ data: [UInt8]?, version: Int32? = nil) async throws(AviaryError) -> NodeStat {
         let body = try await write(.setData, path) { bytes in
@@ -229,12 +237,13 @@ public final class ZooKeeperClient: Sendable {
         return try body.decode(path) { reader throws(JuteError) in NodeStat(try Stat(from: &reader)) }
     }
 
-    /// Deletes a znode that has no children, if it has the given version; nil for any. See `MetadataStore.delete`.
+    /// Deletes a childless znode if its version matches. A nil `version` matches any version. See
+    /// `MetadataStore.delete`.
     public func delete(_ path: String, version: Int32? = nil) async throws(AviaryError) {
         _ = try await write(.delete, path) { $0.append(deleteRequest: path, version: version ?? -1) }
     }
 
-    /// Sets the access rules of a znode, if it has the given access version; nil for any.
+    /// Sets the ACL of a znode if its ACL version matches. A nil `version` matches any version.
     @discardableResult
     public func setAccess(
         _ path: String, _ access: [AccessRule], version: Int32? = nil
@@ -247,7 +256,7 @@ public final class ZooKeeperClient: Sendable {
 
     /// Builds and commits a transaction: all of its operations take effect, or none. See `MetadataStore.transaction`.
     ///
-    /// The Stat of a created znode is that of a moment behind the transaction if the server is ZooKeeper 3.8.
+    /// With a ZooKeeper 3.8 server, the Stat of a created znode is read separately, just after the transaction.
     @discardableResult
     public nonisolated(nonsending) func transaction(
         _ build: (inout Transaction) throws -> Void
@@ -257,7 +266,7 @@ public final class ZooKeeperClient: Sendable {
         return try await commit(transaction)
     }
 
-    /// Commits a transaction that was put together: see `transaction`.
+    /// Commits a transaction atomically. See `transaction`.
     @discardableResult
     public func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome] {
         if CallLimit.isOver { throw CallLimit.error("transaction") }
@@ -265,19 +274,20 @@ public final class ZooKeeperClient: Sendable {
         transaction.encode(into: bytes)
         try checkSize(bytes, "transaction")
         let outcome = await session.call(.multi, isRead: false, [UInt8](copying: bytes.bytes))
-        // A multi that failed has an error, and the results that say which operation it was.
+        // A failed multi has an error code, and also results that identify the operation that failed.
         var body = ResultBody(copying: RawSpan())
         if case .reply(_, let results, _) = outcome { body = results }
         if body.bytes.byteCount == 0 { body = try outcome.body("transaction") }
         return await complete(try transaction.outcomes(body))
     }
 
-    /// Looks up what ZooKeeper 3.8 does not tell of created znodes. One that the transaction has deleted has no Stat.
+    /// Fetches the Stats of created znodes, which ZooKeeper 3.8 omits. A znode that the same transaction deleted keeps
+    /// an empty Stat.
     private func complete(_ outcomes: [Transaction.Outcome]) async -> [Transaction.Outcome] {
         var outcomes = outcomes
         for (index, outcome) in outcomes.enumerated() {
             guard case .created(let path, let stat) = outcome, stat.createdZxid == 0 else { continue }
-            // The transaction is done, whatever becomes of this.
+            // Errors are ignored, because the transaction has already committed.
             if let found = try? await exists(path) { outcomes[index] = .created(path: path, stat: found) }
         }
         return outcomes
@@ -309,7 +319,7 @@ public final class ZooKeeperClient: Sendable {
 }
 
 extension CallOutcome {
-    /// What follows the reply header, or what is thrown to the one who waits.
+    /// Returns the reply without its header, or throws the error for the caller.
     func body(_ path: String, mode: NodeMode? = nil) throws(AviaryError) -> ResultBody {
         switch self {
         case .reply(.ok, let body, _): return body
@@ -317,21 +327,30 @@ extension CallOutcome {
         case .unknown:
             throw AviaryError(
                 .outcomeUnknown,
-                "\(path.short): it was sent and has no answer; it may be done or not: look before you do it again")
+                """
+                \(path.short): the request was sent but not answered; it may or may not be applied, so check \
+                before you retry
+                """)
         case .givenUp: throw CallLimit.error(path.short)
         case .refused:
-            throw AviaryError(.notReady, "\(path.short): no server is there, and very many requests wait for one")
+            throw AviaryError(
+                .notReady, "\(path.short): no server is reachable, and too many requests are already waiting")
         case .failed(let count):
             throw AviaryError(
-                .notReady, "\(path.short): \(count) connections ended before the answer, perhaps because of it")
-        case .sessionOver: throw AviaryError(.sessionExpired, "\(path.short): not done, since the session is over")
+                .notReady,
+                """
+                \(path.short): the connection was lost \(count) times before the response; this request may be \
+                the cause
+                """)
+        case .sessionOver:
+            throw AviaryError(.sessionExpired, "\(path.short): not applied, because the session has ended")
         case .closed: throw AviaryError(.closed, "the client is closed")
         }
     }
 }
 
 extension ResultBody {
-    /// Reads a reply.
+    /// Decodes a reply.
     func decode<Value>(
         _ path: String, _ read: (inout JuteReader) throws(JuteError) -> Value
     ) throws(AviaryError) -> Value {
@@ -339,20 +358,20 @@ extension ResultBody {
             var reader = JuteReader(bytes)
             return try read(&reader)
         } catch {
-            throw AviaryError(.system, "\(path.short): the server's answer cannot be read: \(error)")
+            throw AviaryError(.system, "\(path.short): cannot decode the server's response: \(error)")
         }
     }
 }
 
 extension ZooKeeperClient: CoordinationStore {
-    /// True: other clients write too.
+    /// Always true, because the connected server can lag behind other clients' writes.
     public var readsMayBeOld: Bool { true }
 
-    /// The names of the first children of a znode, sorted. The server sends all.
+    /// Returns the first `limit` child names of a znode, in sorted order. The server still sends all names.
     ///
-    /// - Throws: as `children`, and `badArguments` for a limit below 1.
+    /// - Throws: the errors of `children`, and `badArguments` if `limit` is less than 1.
     public func childNames(of path: String, limit: Int) async throws(AviaryError) -> [String] {
-        guard limit > 0 else { throw AviaryError(.badArguments, "a page of \(limit) children; ask for at least 1") }
+        guard limit > 0 else { throw AviaryError(.badArguments, "invalid page limit \(limit): it must be at least 1") }
         return Array(try await children(of: path).prefix(limit))
     }
 }

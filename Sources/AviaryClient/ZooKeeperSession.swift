@@ -1,22 +1,24 @@
 public import AviaryCommon
 
-/// A session with ephemerals of its own, beside that of the client that opened it: see `Session`, which is the same for an
-/// embedded store. It goes when it is closed, or when its program has been gone for as long as its timeout says.
+/// An additional client session that owns its own ephemeral znodes, like `Session` in an embedded store. It ends when
+/// it is closed, or when its program has been unreachable for the session timeout.
 public final class ZooKeeperSession: CoordinationSession {
     private let client: ZooKeeperClient
 
     init(_ client: ZooKeeperClient) { self.client = client }
 
-    /// Whether its ephemerals are there for all to see, as far as this program can know: false after an expiry, and when no
-    /// server has answered for two thirds of its timeout. It stays false then, so that whoever relied on it is not deceived.
+    /// Whether the session and its ephemeral znodes are known to exist.
+    ///
+    /// This is false after the session expires, or when no server has responded for two thirds of the session timeout.
+    /// It then stays false, so that a caller cannot miss the interruption.
     public var isOpen: Bool { client.isOpen }
 
-    /// Returns when `isOpen` is false, or when the task is cancelled.
+    /// Waits until `isOpen` is false or the task is cancelled.
     public func waitForEnd() async { await client.waitForEnd() }
 
-    /// Creates a znode; an ephemeral one is this session's.
+    /// Creates a znode. An ephemeral znode belongs to this session.
     ///
-    /// - Throws: as `ZooKeeperClient.create`, and `sessionExpired`.
+    /// - Throws: the errors of `ZooKeeperClient.create`, and `sessionExpired`.
     @discardableResult
     public func create(
         _ path: String, _ data: [UInt8]? = [], mode: NodeMode = .ephemeral, access: [AccessRule] = [.open]
@@ -24,9 +26,9 @@ public final class ZooKeeperSession: CoordinationSession {
         try await client.create(path, data, mode: mode, access: access)
     }
 
-    /// Builds and commits a transaction, in which ephemerals are this session's.
+    /// Builds and commits a transaction. Ephemeral znodes that it creates belong to this session.
     ///
-    /// - Throws: as `ZooKeeperClient.transaction`, and `sessionExpired`.
+    /// - Throws: the errors of `ZooKeeperClient.transaction`, and `sessionExpired`.
     @discardableResult
     public nonisolated(nonsending) func transaction(
         _ build: (inout Transaction) throws -> Void
@@ -34,17 +36,17 @@ public final class ZooKeeperSession: CoordinationSession {
         try await client.transaction(build)
     }
 
-    /// Commits a transaction that was put together; ephemerals are this session's.
+    /// Commits a transaction atomically. Ephemeral znodes that it creates belong to this session.
     @discardableResult
     public func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome] {
         try await client.commit(transaction)
     }
 
-    /// Ends it: its ephemerals are deleted, in one step.
+    /// Closes the session and deletes its ephemeral znodes atomically.
     ///
-    /// - Throws: as `ZooKeeperClient.close`.
+    /// - Throws: the same errors as `ZooKeeperClient.close`.
     public func close() async throws(AviaryError) { try await client.close() }
 
-    /// The same, without waiting for it.
+    /// Closes the session in the background.
     public func closeSoon() { client.closeSoon() }
 }

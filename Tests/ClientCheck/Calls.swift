@@ -1,6 +1,6 @@
 import AviaryClient
 
-/// Every call of the client, with what it must answer.
+/// Checks the result of every client call.
 struct Calls {
     let client: ZooKeeperClient
     private let root = "/client-check"
@@ -112,7 +112,7 @@ struct Calls {
         try check(late == .closed, "a closed session took a write: \(String(describing: late))")
     }
 
-    /// What can be no argument is refused, as by an embedded store.
+    /// Invalid arguments are rejected, as in an embedded store.
     private func badArguments() async throws {
         let watched = await code { _ = try await client.watch("no path", .node) }
         try check(watched == .badArguments, "watched what can be no path: \(String(describing: watched))")
@@ -121,7 +121,7 @@ struct Calls {
         try await ZooKeeperClient.withTimeout(.seconds(Int64.max)) { try await client.sync() }
     }
 
-    /// Tasks at once: each gets the reply that is its own.
+    /// Concurrent tasks each receive their own reply.
     private func many() async throws {
         try await withThrowingTaskGroup(of: Void.self) { group in
             for task in 0..<64 {
@@ -141,7 +141,7 @@ struct Calls {
 }
 
 extension NodeStat {
-    /// This one with what changes when children are made.
+    /// Returns this Stat with the fields that creating children changes taken from `other`.
     fileprivate func with(childCount: Int, _ other: NodeStat) -> NodeStat {
         var stat = self
         stat.childCount = childCount

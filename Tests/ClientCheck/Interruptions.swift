@@ -1,10 +1,10 @@
 import AviaryClient
 
-/// What becomes of watches and sessions when the server is gone for a while, or this process stands still.
+/// Checks watches and sessions across a server restart or a suspension of this process.
 struct Interruptions: Sendable {
     let client: ZooKeeperClient
 
-    /// The server is restarted behind "watching", and /watched changed then.
+    /// After this prints "watching", the test restarts the server and changes /watched.
     func watches() async throws {
         try await client.create("/watched")
         let node = try await client.watch("/watched", .node)
@@ -14,13 +14,13 @@ struct Interruptions: Sendable {
             try check(event.kind == .dataChanged && event.path == "/watched", "\(event)")
             break
         }
-        // It cannot know what it missed.
+        // A subtree watch cannot detect what it missed.
         let end = await code { for try await _ in subtree {} }
         try check(end == .overflow, "a subtree watch ended with \(String(describing: end))")
         try check(client.isOpen, "the session is over")
     }
 
-    /// This process is stopped behind "open" for longer than its sessions live.
+    /// After this prints "open", the test suspends this process for longer than the session timeout.
     func sessions() async throws {
         let session = try await client.openSession(timeoutMilliseconds: 4_000)
         try await session.create("/held")
@@ -30,7 +30,7 @@ struct Interruptions: Sendable {
         try check(
             late == .sessionExpired || late == .closed, "a lost session took a write: \(String(describing: late))")
         try check(!session.isOpen, "open after its end")
-        // The client's own is renewed.
+        // The client's built-in session is replaced automatically.
         try await client.create("/again", mode: .ephemeral)
         try check(try await client.exists("/late") == nil, "a lost session wrote")
     }

@@ -1,6 +1,6 @@
 import AviaryClient
 
-/// How many sets and gets so many clients make in a second, each with so many tasks.
+/// Measures sets and gets per second, for given numbers of connections and tasks.
 struct Speed {
     let servers: String
     let connectionCount: Int

@@ -1,12 +1,12 @@
 import AviaryClient
 import Glibc
 
-/// Writes while servers are killed and started again. Each acknowledged write is there in the end, and none is done twice.
+/// Writes while servers are killed and restarted. Checks that every acknowledged write is applied exactly once.
 struct Through {
     let client: ZooKeeperClient
     let count: Int
 
-    /// Whoever kills servers has done so.
+    /// The test closes standard input when it has finished killing servers.
     private var isInputClosed: Bool {
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         return poll(&input, 1, 0) > 0
@@ -33,7 +33,7 @@ struct Through {
                 if acknowledged.isMultiple(of: 100) { say("acknowledged \(acknowledged)") }
             } catch {
                 guard error.code == .outcomeUnknown else { throw error }
-                // It was done or not; a read at the next server says so.
+                // Read from the next server to find out whether the write was applied.
                 unknown += 1
                 let found = try await client.get(root).stat.version
                 try check(found == version || found == version + 1, "version \(found) after \(version)")

@@ -1,14 +1,14 @@
 // Checks the client against a server, Apache ZooKeeper or aviaryd:
 //
 //   client-check SERVERS calls          every call once, with its errors and watches
-//   client-check SERVERS nobody         no server is there
-//   client-check SERVERS watches        the server is restarted meanwhile
-//   client-check SERVERS sessions       this process is stopped meanwhile, for longer than they live
+//   client-check SERVERS nobody         no server is listening
+//   client-check SERVERS watches        the server is restarted during the check
+//   client-check SERVERS sessions       this process is suspended for longer than the session timeout
 //   client-check SERVERS speed CONNECTIONS TASKS SECONDS
-//   client-check SERVERS through COUNT  writes until standard input is closed and COUNT are acknowledged, whatever happens to
-//                                      the server meanwhile
+//   client-check SERVERS through COUNT  writes until standard input is closed and COUNT writes are acknowledged,
+//                                       while servers fail
 //
-// The last line of output is "done", or what is wrong.
+// The last line of output is "done", or a description of the failure.
 
 import AviaryClient
 import Glibc
@@ -17,7 +17,7 @@ struct Wrong: Error, CustomStringConvertible {
     var description: String
 }
 
-/// Prints a line at once.
+/// Prints a line without buffering.
 func say(_ line: String) {
     var line = line + "\n"
     line.withUTF8 { _ = write(STDOUT_FILENO, $0.baseAddress, $0.count) }

@@ -2,21 +2,21 @@ internal import AviaryCommon
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// A request, and who waits for its reply.
+/// A request and the callback for its reply.
 struct ClientCall: Sendable {
     var number: UInt64 = 0
     var operation: OpCode
     var body: [UInt8]
-    /// It changes nothing, so it is sent again if a connection ends before its reply.
+    /// Whether the request changes nothing, so that it can be resent after a lost connection.
     var isRead = false
-    /// How often it was sent.
+    /// The number of times that the request has been sent.
     var sentCount = 0
-    /// Called on the event loop, once; nil when nobody waits any more.
+    /// Called once, on the event loop. Nil if the caller has stopped waiting.
     var completion: (@Sendable (CallOutcome) -> Void)?
 
-    /// The body of a request that has a path only.
+    /// Encodes the body of a request that consists of a path and an optional watch flag.
     ///
-    /// - Parameter watch: nil for requests that have no such field.
+    /// - Parameter watch: nil for requests that have no watch flag.
     static func body(_ path: String, watch: Bool?) -> [UInt8] {
         let bytes = ByteBuilder()
         bytes.append(pathRequest: path, watch: watch)
@@ -24,18 +24,18 @@ struct ClientCall: Sendable {
     }
 }
 
-/// What became of a request.
+/// The outcome of a request.
 enum CallOutcome: Sendable {
     case reply(ErrorCode, ResultBody, zxid: Int64)
-    /// It was sent, and may be done or not.
+    /// The request was sent, and may or may not be applied.
     case unknown
-    /// It was not sent, and will not be: its time is over, or its task was cancelled.
+    /// The request timed out or was cancelled, and has no effect. It is a read or was never sent.
     case givenUp
-    /// It was not sent, since so many wait for a server already.
+    /// The request was not sent, because too many requests are waiting for a connection.
     case refused
-    /// Connection after connection ended before its reply, perhaps because of it.
+    /// Several connections in a row were lost before the reply, possibly because of this request.
     case failed(connectionCount: Int)
-    /// Its session is over, and it was not done.
+    /// The request was not applied, because the session has ended.
     case sessionOver
     /// The client was closed.
     case closed

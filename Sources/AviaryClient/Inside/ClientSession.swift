@@ -8,29 +8,31 @@ internal import Synchronization
 internal import TLS
 internal import ZooKeeperWire
 
-/// A session at one of several servers: it is attached again, at the next one, when a connection ends.
+/// A client session with one of several servers. When a connection is lost, the session reattaches to the next server.
 ///
 /// Invariants:
-/// - requests are sent in the order in which they were made, and replies are those of the oldest that has none;
-/// - a write is sent once: if its connection ends before the reply, nobody knows whether it was done;
-/// - events come before any reply that shows what they tell of, as the server sends them;
-/// - `isOpen` is false before a server may end the session. It ends it when it has heard nothing for the timeout; what it has
-///   heard is what it answered, so silence counts from the moment when the last request was *sent* that has an answer.
-// Sendable because everything below `submissions` is touched on the event loop alone; what is above it guards itself.
+/// - Requests are sent in the order in which they were made. Each reply belongs to the oldest unanswered request.
+/// - A write is sent only once. If the connection is lost before the reply, its outcome is unknown.
+/// - A watch event is delivered before any reply that reflects the same change, in the order that the server sends
+///   them.
+/// - `isOpen` becomes false before a server can expire the session. A server expires a session after receiving nothing
+///   for the timeout. Only a reply proves that a request was received, so the client measures from the time at which it
+///   *sent* the last answered request.
+// Sendable because only the event loop accesses the properties after `submissions`. The others synchronize themselves.
 final class ClientSession: @unchecked Sendable {
     private let loop: any EventLoop
     private let servers: [ServerAddress]
     private let logger: Logger
     private let askedTimeoutMilliseconds: Int32
-    /// Another session takes its place when it has expired.
+    /// Whether to open a new session when this one expires.
     private let isRenewed: Bool
     private let credentials: [(scheme: String, secret: String)]
     private let keys: WatchedFiles<TLSKeys>?
-    /// Why the last connection ended, or was not made.
+    /// The reason why the last connection failed or was lost.
     let lastFailure = Mutex<String?>(nil)
     private let callCount = Atomic<UInt64>(0)
     private let endings = Mutex(SessionEnding())
-    /// Nanoseconds of `NIODeadline` until when no server can have ended the session.
+    /// The time, in `NIODeadline` nanoseconds, until which no server can have expired the session.
     private let safeUntil = Atomic<Int64>(.max)
     let knownZxid = Atomic<Int64>(0)
     private let submissions = Mutex<[ClientCall]>([])
@@ -50,21 +52,21 @@ final class ClientSession: @unchecked Sendable {
     private var nextXid: Int32 = 1
     private var nextServer: Int
     private var failureCount = 0
-    /// Sent, in this order.
+    /// The requests that await a reply, in the order sent.
     private var pending: Deque<(xid: Int32, sentAt: NIODeadline, call: ClientCall)> = []
-    /// To be sent.
+    /// The requests that have not been sent yet.
     private var waiting: Deque<ClientCall> = []
-    /// When a server last sent anything, on this connection.
+    /// The time at which data was last received on this connection.
     private var heardAt = NIODeadline.now()
     private var sentAt = NIODeadline.now()
-    /// When those were sent that have no answer.
+    /// The send times of the unanswered pings.
     private var pings: Deque<NIODeadline> = []
     private var watches = ClientWatches()
     private let frames = ByteBuilder(capacity: 4_096)
 
     private static let connectSecondsMax: Int64 = 5
     private static let pauseMillisecondsMax: Int64 = 1_000
-    /// So many may wait before more are refused.
+    /// The maximum number of unsent requests. Further requests are rejected.
     private static let waitingCountMax = 65_536
     private static let sentCountMax = 4
     private static let closeMilliseconds: Int64 = 1_000
@@ -91,12 +93,12 @@ final class ClientSession: @unchecked Sendable {
 
     var ending: SessionEnding { endings.withLock { $0 } }
 
-    /// The clock is asked too: a program that was suspended may ask before its timers run.
+    /// Also checks the clock, because a program that was suspended may call this before its timers fire.
     var isOpen: Bool {
         !ending.isOver && Int64(NIODeadline.now().uptimeNanoseconds) < safeUntil.load(ordering: .relaxed)
     }
 
-    /// Connects, and goes on doing so until it is closed.
+    /// Connects, and keeps reconnecting until the session is closed.
     func start() {
         loop.execute { [self] in
             connect()
@@ -104,7 +106,7 @@ final class ClientSession: @unchecked Sendable {
         }
     }
 
-    /// Sends a request and waits for what becomes of it, no longer than the task has time.
+    /// Sends a request and waits for its outcome, subject to the task's deadline and cancellation.
     func call(_ operation: OpCode, isRead: Bool, _ body: [UInt8]) async -> CallOutcome {
         await limited(isRead: isRead) { number, completion in
             let call = ClientCall(
@@ -117,14 +119,15 @@ final class ClientSession: @unchecked Sendable {
         }
     }
 
-    /// Sets a watch; the outcome is that of looking whether the znode is there, behind it.
+    /// Sets a watch. The outcome is that of an `exists` request sent right after `addWatch`.
     func watch(_ path: String, _ scope: WatchScope, _ feed: WatchStream) async -> (number: UInt64, CallOutcome) {
         let watch = callCount.wrappingAdd(1, ordering: .relaxed).newValue
         let outcome = await limited(isRead: true) { number, completion in
             loop.execute { [self] in
                 takeSubmissions()
                 watches.add(watch, path, scope, feed)
-                // Sent at once, so that of two for one path the one is sent last that was asked for last.
+                // Submit immediately, so that two watches on one path reach the server in the order in which they were
+                // set.
                 submit([
                     setting(of: path, isRead: true),
                     ClientCall(
@@ -144,15 +147,15 @@ final class ClientSession: @unchecked Sendable {
             guard let path = watches.remove(number), phase == .attached else { return }
             let body = ByteBuilder()
             body.append(juteString: path)
-            // Of any kind.
+            // Watcher type 3 means any type.
             body.append(bigEndian: Int32(3))
             submit([ClientCall(operation: .removeWatches, body: [UInt8](copying: body.bytes))])
         }
     }
 
-    /// Ends the session, and tells a server if one is there.
+    /// Closes the session, and notifies a server if one is reachable.
     ///
-    /// - Returns: `unknown` if none has answered: the session ends by its timeout.
+    /// - Returns: `unknown` if no server responded. The session then expires after its timeout.
     func close() async -> CallOutcome {
         await withUnsafeContinuation { done in beginClosing { done.resume(returning: $0) } }
     }
@@ -170,7 +173,7 @@ final class ClientSession: @unchecked Sendable {
             submit([
                 ClientCall(operation: .closeSession, body: []) { [self] outcome in
                     if case .reply = outcome { done(outcome) } else { done(.unknown) }
-                    // Before the server closes the connection, which would be made anew.
+                    // End now. Otherwise the server's closing of the connection would trigger a reconnect.
                     end(.closed)
                 }
             ])
@@ -178,7 +181,7 @@ final class ClientSession: @unchecked Sendable {
         }
     }
 
-    /// Waits for an outcome until the deadline of the task, or a moment after its cancellation.
+    /// Waits for an outcome until the task's deadline, or until a grace period after its cancellation.
     private func limited(
         isRead: Bool, _ begin: (UInt64, @escaping @Sendable (CallOutcome) -> Void) -> Void
     ) async -> CallOutcome {
@@ -187,7 +190,7 @@ final class ClientSession: @unchecked Sendable {
         return await withTaskCancellationHandler {
             await withUnsafeContinuation { continuation in
                 begin(number) { continuation.resume(returning: $0) }
-                // From the loop, so that it comes behind the request.
+                // Schedule this on the event loop, so that it runs after the request is submitted.
                 if let deadline { loop.execute { self.giveUp(number, after: deadline - .now) } }
             }
         } onCancel: {
@@ -233,7 +236,7 @@ final class ClientSession: @unchecked Sendable {
             frames.append(bigEndian: nextXid)
             frames.append(bigEndian: call.operation.rawValue)
             frames.append(call.body.span.bytes)
-            // Only what is sent again needs its body.
+            // Only reads are resent, so a write's body can be freed.
             if !call.isRead { call.body = [] }
             pending.append((nextXid, now, call))
             nextXid = nextXid == .max ? 1 : nextXid + 1
@@ -249,7 +252,7 @@ final class ClientSession: @unchecked Sendable {
         channel.writeAndFlush(buffer, promise: nil)
     }
 
-    /// Nobody waits for it any more.
+    /// Completes a request whose caller has timed out or was cancelled.
     private func giveUp(_ number: UInt64) {
         takeSubmissions()
         if let index = waiting.firstIndex(where: { $0.number == number }) {
@@ -261,7 +264,7 @@ final class ClientSession: @unchecked Sendable {
         }
     }
 
-    /// Asks for the watches of a path, in the kind that they need now.
+    /// Builds the `addWatch` request for a path, in the mode that its watches currently need.
     private func setting(of path: String, isRead: Bool) -> ClientCall {
         let isRecursive = watches.isRecursive(path)
         return ClientCall(
@@ -291,8 +294,21 @@ final class ClientSession: @unchecked Sendable {
             .whenFailure { [self] error in
                 guard phase == .connecting else { return }
                 phase = .waiting
-                tryAgain(server, "\(error)")
+                tryAgain(server, Self.reason(for: error))
             }
+    }
+
+    /// Describes a connection error for users, without SwiftNIO's type and function names.
+    static func reason(for error: any Error) -> String {
+        if let failure = error as? NIOConnectionError {
+            guard let first = failure.connectionErrors.first else { return "cannot resolve \(failure.host)" }
+            return reason(for: first.error)
+        }
+        if case .connectTimeout? = error as? ChannelError { return "the connection attempt timed out" }
+        let text = "\(error)"
+        // An `IOError` is described as "function(labels:): the system's message) (errno: N)".
+        guard error is IOError, let separator = text.firstRange(of: ": ") else { return text }
+        return String(text[separator.upperBound...].prefix { $0 != ")" })
     }
 
     private func tryAgain(_ server: ServerAddress?, _ reason: String) {
@@ -301,8 +317,8 @@ final class ClientSession: @unchecked Sendable {
         lastFailure.withLock { $0 = reason }
         keys?.lookSoon(logger: logger)
         let name = server.map { "\($0)" } ?? "a server"
-        if failureCount == 1 || failureCount % 64 == 0 { logger.warning("no connection with \(name): \(reason)") }
-        // All servers are tried at once, then again after a pause that grows.
+        if failureCount == 1 || failureCount % 64 == 0 { logger.warning("connection to \(name) failed: \(reason)") }
+        // Try each server once without delay, then back off exponentially with jitter.
         var pause: Int64 = 0
         if failureCount % servers.count == 0 {
             var generator = SystemRandomNumberGenerator()
@@ -332,7 +348,7 @@ final class ClientSession: @unchecked Sendable {
         pings.removeAll()
         guard phase != .closed else { return }
         phase = .waiting
-        // Reads go to the next server, before what waits; of writes nobody knows.
+        // Reads are resent to the next server, ahead of the unsent requests. The outcome of writes is unknown.
         let sent = pending
         pending.removeAll()
         for (_, _, call) in sent.reversed() where call.isRead && call.completion != nil {
@@ -348,7 +364,7 @@ final class ClientSession: @unchecked Sendable {
         tryAgain(nil, reason)
     }
 
-    /// Looks at the clock twelve times in a timeout, whatever a server has made of that.
+    /// Sends pings and detects timeouts. Runs twelve times per negotiated session timeout.
     private func passTime() {
         guard phase != .closed else { return }
         loop.scheduleTask(in: .milliseconds(max(timeoutMilliseconds / 12, 1))) { self.passTime() }
@@ -368,20 +384,22 @@ final class ClientSession: @unchecked Sendable {
         write(to: channel)
     }
 
-    /// A server has answered what was sent then.
+    /// Records that a server answered the request that was sent at `sentAt`.
     private func confirm(_ sentAt: NIODeadline) {
         let until = sentAt + .milliseconds(timeoutMilliseconds * 2 / 3)
         let nanoseconds = Int64(until.uptimeNanoseconds)
         let known = safeUntil.load(ordering: .relaxed)
         if known == .max || nanoseconds > known { safeUntil.store(nanoseconds, ordering: .relaxed) }
-        // Who relied on the session was told, and stays told. The client itself goes on.
+        // Existing waiters keep the signalled `SessionEnding`. The client continues with a new one.
         guard isRenewed, !isClosing, until > .now() else { return }
         endings.withLock { if $0.isOver { $0 = SessionEnding() } }
     }
 
     // MARK: What the server sends
 
-    /// - Returns: false if it makes no sense.
+    /// Processes one frame from the server.
+    ///
+    /// - Returns: false if the frame is malformed or unexpected.
     func take(frame: RawSpan, on channel: any Channel) -> Bool {
         guard self.channel === channel else { return true }
         heardAt = .now()
@@ -402,10 +420,10 @@ final class ClientSession: @unchecked Sendable {
                 guard let type = WatchEventType(rawValue: try reader.int32()) else { return true }
                 _ = try reader.int32()
                 let path = String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self)
-                // ZooKeeper before 3.9 does not say by which command.
+                // ZooKeeper before 3.9 does not send the zxid of the change.
                 watches.fire(type, path, zxid: header.zxid > 0 ? header.zxid : nil, atLeast: lastZxid)
             case SpecialXid.auth where header.error != .ok:
-                logger.error("the server does not take the credentials")
+                logger.error("authentication failed: the server rejected the credentials")
                 end(.reply(.authFailed, ResultBody(copying: RawSpan()), zxid: 0))
             case SpecialXid.auth: break
             case SpecialXid.ping: if let sentAt = pings.popFirst() { confirm(sentAt) }
@@ -427,7 +445,7 @@ final class ClientSession: @unchecked Sendable {
         (id, password) = (response.session, response.password)
         timeoutMilliseconds = Int64(response.timeoutMilliseconds)
         phase = .attached
-        logger.debug("session \(String(id.rawValue, radix: 16)) is \(isNew ? "open" : "attached again")")
+        logger.debug("session \(isNew ? "opened" : "reattached") session=\(String(id.rawValue, radix: 16))")
         if isNew { safeUntil.store(.max, ordering: .relaxed) }
         confirm(sentAt)
         proveIdentities()
@@ -444,7 +462,7 @@ final class ClientSession: @unchecked Sendable {
         send(first + calls)
     }
 
-    /// A connection knows nothing of the last one's.
+    /// Sends the credentials. Authentication is per connection, so this runs after every reconnect.
     private func proveIdentities() {
         guard let channel, !credentials.isEmpty else { return }
         frames.removeAll()
@@ -461,7 +479,7 @@ final class ClientSession: @unchecked Sendable {
     }
 
     private func expired() {
-        logger.warning("session \(String(id.rawValue, radix: 16)) has expired")
+        logger.warning("session expired session=\(String(id.rawValue, radix: 16))")
         ending.signal()
         guard isRenewed else { return end(.sessionOver) }
         (id, password) = (.none, .zero)

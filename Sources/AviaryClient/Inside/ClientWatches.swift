@@ -2,17 +2,17 @@ internal import AviaryCommon
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// The watches of one session. The server is asked for a persistent one at each path, which `addWatch` sets, and what a
-/// program waits for is chosen from its events.
+/// The watches of one session. The client sets one persistent watch per path with `addWatch`, and filters its events
+/// for each of the program's watches.
 ///
-/// A server knows one kind for each path: the last one it was asked for. The recursive kind tells of created and deleted children,
-/// and ZooKeeper does not tell then that the list of children has changed, so that is made of the former.
+/// A server keeps one mode per path, the one requested last. A recursive watch reports the creation and deletion of
+/// children, but ZooKeeper sends no children-changed event for it. The client therefore synthesizes that event.
 struct ClientWatches {
     private struct Watch {
         var path: String
         var scope: WatchScope
         var feed: WatchStream
-        /// A server has it.
+        /// Whether a server has confirmed the watch.
         var isSet = false
         var isOver = false
 
@@ -38,15 +38,15 @@ struct ClientWatches {
     }
 
     private struct Place {
-        /// Somebody watches what is below.
+        /// Whether the program watches the subtree.
         var isRecursive = false
-        /// The server tells of what is below, from the reply on that it does.
+        /// Whether the server has confirmed a recursive watch.
         var isToldRecursively = false
-        /// Up to which zxid everything was told; nil before the first look.
+        /// The zxids up to which all changes have been reported. Nil before the first `exists` reply.
         var told: Told?
-        /// Whether the znode was there at `told.existence`.
+        /// Whether the znode existed at the zxid up to which creations and deletions have been reported.
         var wasThere = false
-        /// The same by the events since.
+        /// Whether the znode exists, according to the events since then.
         var isThere = false
     }
 
@@ -60,10 +60,10 @@ struct ClientWatches {
 
     func isRecursive(_ path: String) -> Bool { places[path]?.isRecursive == true }
 
-    /// A server has answered that it watches a path.
+    /// Records that a server confirmed the watch on a path.
     mutating func isSet(_ path: String, isRecursive: Bool) { places[path]?.isToldRecursively = isRecursive }
 
-    /// - Returns: the path if nobody watches it any more.
+    /// - Returns: the path, if it has no watches left.
     mutating func remove(_ number: UInt64) -> String? {
         guard let watch = watches.removeValue(forKey: number) else { return nil }
         if watches.values.contains(where: { $0.path == watch.path }) { return nil }
@@ -73,8 +73,10 @@ struct ClientWatches {
 
     // MARK: Events
 
+    /// Handles a watch event from the server.
+    ///
     /// - Parameters:
-    ///   - zxid: of the change; nil if the server does not say.
+    ///   - zxid: the zxid of the change, or nil if the server did not send it.
     ///   - least: the highest zxid seen so far.
     mutating func fire(_ type: WatchEventType, _ path: String, zxid: Int64?, atLeast least: Int64) {
         let kind: ZnodeEvent.Kind
@@ -108,7 +110,7 @@ struct ClientWatches {
         }
     }
 
-    /// - Parameter isOld: it may be older than a watch that no server has yet.
+    /// - Parameter isOld: whether the event may predate unconfirmed watches, which then do not receive it.
     private mutating func tell(_ event: ZnodeEvent, isOld: Bool = false) {
         for (number, watch) in watches where !watch.isOver && watch.wants(event) && (watch.isSet || !isOld) {
             if watch.scope == .nextChange || watch.scope == .nextChildrenChange { watches[number]?.isOver = true }
@@ -116,9 +118,9 @@ struct ClientWatches {
         }
     }
 
-    // MARK: Looks
+    // MARK: Reconnecting
 
-    /// What a server is asked for a watch with.
+    /// Encodes the body of an `addWatch` request.
     static func request(_ path: String, isRecursive: Bool) -> [UInt8] {
         let body = ByteBuilder()
         body.append(juteString: path)
@@ -126,23 +128,29 @@ struct ClientWatches {
         return [UInt8](copying: body.bytes)
     }
 
-    /// The session is attached to another server, or again.
+    /// Called when the session attaches to a server.
     ///
-    /// - Returns: the paths that it must be asked for, and looked at.
+    /// - Returns: the paths to watch again and to check for missed changes.
     mutating func connectionChanged() -> [String] {
         for path in places.keys { places[path]?.isToldRecursively = false }
-        // What was created and deleted below meanwhile is told by nobody.
+        // Changes in a subtree during the disconnection cannot be reconstructed.
         for (number, watch) in watches where watch.scope == .subtree && watch.isSet && !watch.isOver {
             watches[number]?.isOver = true
             watch.feed.end(
-                AviaryError(.overflow, "\(watch.path.short): the connection was lost; read anew, and watch again"))
+                AviaryError(
+                    .overflow,
+                    """
+                    \(watch.path.short): the connection was lost, so events may be missing; read the subtree again \
+                    and set a new watch
+                    """))
         }
         return places.keys.sorted()
     }
 
-    /// A znode was looked at behind the setting of its watch. Tells what events have not, because there was no connection.
+    /// Handles the `exists` reply that follows an `addWatch`, and reports the changes that were missed while
+    /// disconnected.
     ///
-    /// - Parameter number: of a watch that is new.
+    /// - Parameter number: the watch's number if it is new, or nil after a reconnect.
     mutating func looked(at path: String, _ outcome: CallOutcome, isNew number: UInt64? = nil) {
         guard case .reply(let error, let body, let zxid) = outcome, error == .ok || error == .noNode,
             let place = places[path]

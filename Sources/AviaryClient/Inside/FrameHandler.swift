@@ -3,9 +3,9 @@ internal import NIOCore
 internal import TLS
 internal import ZooKeeperWire
 
-/// Cuts what a server sends into frames, for the session that the connection belongs to.
+/// Splits the server's byte stream into frames and passes them to the connection's session.
 ///
-/// Thread: the event loop's.
+/// Thread: the event loop.
 final class FrameHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
@@ -16,14 +16,16 @@ final class FrameHandler: ChannelInboundHandler {
 
     func channelActive(context: ChannelHandlerContext) { session.opened(context.channel) }
 
-    func channelInactive(context: ChannelHandlerContext) { session.lost(context.channel, "the server closed it") }
+    func channelInactive(context: ChannelHandlerContext) {
+        session.lost(context.channel, "the server closed the connection")
+    }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .refused(let reason, _)? = event as? TLSEvent { session.lost(context.channel, reason) }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        session.lost(context.channel, "\(error)")
+        session.lost(context.channel, ClientSession.reason(for: error))
         context.close(promise: nil)
     }
 
@@ -41,7 +43,7 @@ final class FrameHandler: ChannelInboundHandler {
             unread.discardReadBytes()
         }
         if isBroken {
-            session.lost(context.channel, "it sent what is no reply")
+            session.lost(context.channel, "the server sent an invalid reply")
             context.close(promise: nil)
         }
     }
