@@ -1,43 +1,44 @@
-/// One entry of a znode's access list: who may do what. Rules are not inherited by children.
+/// One entry of a znode's ACL, which grants permissions to an identity. Children do not inherit ACLs.
 public struct AccessRule: Hashable, Sendable {
-    /// What a rule allows.
+    /// The operations that an ACL entry allows.
     public struct Permissions: OptionSet, Hashable, Sendable {
-        /// ZooKeeper's bits.
+        /// The permission bits, as in ZooKeeper.
         public var rawValue: Int32
 
-        /// From ZooKeeper's bits.
+        /// Creates permissions from ZooKeeper's bits.
         public init(rawValue: Int32) { self.rawValue = rawValue }
 
-        /// Read its data and list its children.
+        /// Permission to read the znode's data and list its children.
         public static let read = Permissions(rawValue: 1)
-        /// Set its data.
+        /// Permission to set the znode's data.
         public static let write = Permissions(rawValue: 2)
-        /// Create children.
+        /// Permission to create children.
         public static let create = Permissions(rawValue: 4)
-        /// Delete children.
+        /// Permission to delete children.
         public static let delete = Permissions(rawValue: 8)
-        /// Set its access rules.
+        /// Permission to set the znode's ACL.
         public static let admin = Permissions(rawValue: 16)
-        /// All of them.
+        /// All permissions.
         public static let all: Permissions = [.read, .write, .create, .delete, .admin]
     }
 
-    /// What the rule allows.
+    /// The permissions that the entry grants.
     public var permissions: Permissions
-    /// `world`, `digest`, `ip`, ...
+    /// The authentication scheme, such as `world`, `digest` or `ip`.
     public var scheme: String
-    /// Who, in the scheme's own form: `anyone`, `user:base64(sha1(user:password))`, an address with a prefix length.
+    /// The ID in the scheme's format, such as `anyone`, `user:base64(sha1(user:password))` or an address with a prefix
+    /// length.
     public var identity: String
 
-    /// A rule for one identity.
+    /// Creates an ACL entry for one identity.
     public init(_ permissions: Permissions, scheme: String, identity: String) {
         self.permissions = permissions
         self.scheme = scheme
         self.identity = identity
     }
 
-    /// Anyone may do anything: what a znode gets if nothing is said.
+    /// Grants all permissions to anyone. This is the default ACL of a new znode.
     public static let open = AccessRule(.all, scheme: "world", identity: "anyone")
-    /// Anyone may read.
+    /// Grants read permission to anyone.
     public static let readable = AccessRule(.read, scheme: "world", identity: "anyone")
 }

@@ -1,8 +1,8 @@
 public import FoundationEssentials
 
-/// What every call of the library throws: a code to decide by, and a text that says what, where and what to do next.
+/// The error that the library throws. It has a code for programs and a message for people.
 public struct AviaryError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The kind of an error. Open: later versions may add codes, so a `switch` over it needs a `default`.
+    /// The kind of error. Later versions may add codes, so a `switch` over it needs a `default` case.
     public struct Code: Hashable, Sendable, CustomStringConvertible {
         private enum Value: String, Hashable, Sendable {
             case noNode, nodeExists, notEmpty, badVersion, noChildrenForEphemerals, notAuthorized, invalidAccess
@@ -15,89 +15,92 @@ public struct AviaryError: Error, Hashable, Sendable, CustomStringConvertible {
 
         private init(_ value: Value) { self.value = value }
 
-        /// The code's name, as it stands in the source.
+        /// The name of the code, such as `noNode`.
         public var description: String { value.rawValue }
 
-        /// There is no znode at the path, or no parent.
+        /// The znode or its parent does not exist.
         public static let noNode = Code(.noNode)
-        /// A znode stands at the path already.
+        /// A znode already exists at the path.
         public static let nodeExists = Code(.nodeExists)
         /// The znode has children.
         public static let notEmpty = Code(.notEmpty)
-        /// The znode's version is not the one that was named.
+        /// The znode's version does not match the expected version.
         public static let badVersion = Code(.badVersion)
         /// An ephemeral znode cannot have children.
         public static let noChildrenForEphemerals = Code(.noChildrenForEphemerals)
-        /// The access rules of the znode do not allow it.
+        /// The znode's ACL does not allow the operation, or authentication failed.
         public static let notAuthorized = Code(.notAuthorized)
-        /// The access rules that were given are not valid.
+        /// The given ACL is invalid.
         public static let invalidAccess = Code(.invalidAccess)
-        /// An argument is not valid; the text names it.
+        /// An argument is invalid. The message identifies it.
         public static let badArguments = Code(.badArguments)
-        /// The session is over; its ephemerals are gone, and the operation was not done.
+        /// The session has ended and its ephemeral znodes are deleted. The operation was not applied.
         public static let sessionExpired = Code(.sessionExpired)
-        /// The value is larger than the limit that the text names.
+        /// The data or request exceeds a size limit. The message gives the limit.
         public static let tooLarge = Code(.tooLarge)
         /// The store was closed by this program.
         public static let closed = Code(.closed)
-        /// The store stopped for good, for the reason in the text; whether the write took effect is not known.
+        /// The store has stopped permanently, for the reason in the message. The write may or may not have been
+        /// applied.
         public static let stopped = Code(.stopped)
-        /// The disk is full: the write was not done, and later ones will be when there is room.
+        /// The disk is full. The write was not applied. Writes succeed again once there is free space.
         public static let diskFull = Code(.diskFull)
-        /// Another process, or this one, has the directory open.
+        /// The directory is already open, in this process or another.
         public static let directoryInUse = Code(.directoryInUse)
         /// The directory was written by a newer version.
         public static let newerVersion = Code(.newerVersion)
         /// The directory cannot be read or written.
         public static let directoryNotUsable = Code(.directoryNotUsable)
-        /// What is on disk is damaged; the text names file, place and tool.
+        /// Data on disk is corrupt. The message gives the file, the position and the repair tool.
         public static let damaged = Code(.damaged)
-        /// Another operation of the same transaction failed, so this one was not done.
+        /// The operation was not applied, because another operation in the same transaction failed.
         public static let transactionAborted = Code(.transactionAborted)
-        /// More events wait than are kept; what is watched must be read anew.
+        /// A watch lost events, because its buffer overflowed or a connection was lost. Read the watched znodes again.
         public static let overflow = Code(.overflow)
-        /// The cluster does not serve within the time that was given; the text says what is missing.
+        /// The cluster did not become available in time. The message gives the cause.
         public static let notReady = Code(.notReady)
-        /// The write may be done or not, now or later: it had no result when its time was over or its task was cancelled,
-        /// when the store was closed without the others' help, or when it took over their state. Look before you do it again.
+        /// The write may or may not be applied, now or later. Check before you retry.
+        ///
+        /// This happens if no result has arrived when the call times out or is cancelled, when the store closes without
+        /// a quorum, when the replica installs a snapshot from a peer, or when a client loses its connection.
         public static let outcomeUnknown = Code(.outcomeUnknown)
-        /// The time that the call was given is over, and it was not done: see `CoordinationStore.withTimeout`.
+        /// The call timed out and was not applied. See `CoordinationStore.withTimeout`.
         public static let timedOut = Code(.timedOut)
-        /// Its task was cancelled, and it was not done.
+        /// The task was cancelled, and the call was not applied.
         public static let cancelled = Code(.cancelled)
-        /// Something that should not happen; the text says more.
+        /// An unexpected failure. The message has the details.
         public static let system = Code(.system)
     }
 
-    /// What to decide by.
+    /// The kind of error, for use in program logic.
     public var code: Code
 
-    /// What happened, where, and what to do next.
+    /// A description of the failure, its cause and the remedy.
     public var message: String
 
-    /// An error of a code, with its text.
+    /// Creates an error with a code and a message.
     public init(_ code: Code, _ message: String) {
         self.code = code
         self.message = message
     }
 
-    /// Code and text.
+    /// The code and the message.
     public var description: String { "\(code): \(message)" }
 }
 
 extension AviaryError.Code {
-    /// Lets a `catch` name a code where Swift no longer knows the type of the error:
+    /// Lets a `catch` clause match a code when the error's static type is `any Error`:
     ///
     /// ```swift
     /// do { try await store.transaction { ... } } catch AviaryError.Code.badVersion { ... }
     /// ```
     ///
-    /// Where Swift does know it, write `do throws(any Error)`: in a release build the compiler of Swift 6.3 ends with signal 11
-    /// at a `catch` with a condition that stands in a loop and gets an error of a known type.
+    /// If the error's static type is `AviaryError`, write `do throws(any Error)`. In release builds, the Swift 6.3
+    /// compiler crashes with signal 11 on a conditional `catch` of a typed error inside a loop.
     public static func ~= (code: AviaryError.Code, error: any Error) -> Bool { (error as? AviaryError)?.code == code }
 }
 
 extension AviaryError: LocalizedError {
-    /// The text alone.
+    /// The message, without the code.
     public var errorDescription: String? { message }
 }

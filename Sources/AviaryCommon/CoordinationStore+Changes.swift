@@ -1,11 +1,12 @@
 internal import FoundationEssentials
 
-// MARK: What may be missing
+// MARK: Creating missing znodes
 
 extension CoordinationStore {
-    /// Creates a znode, and those above it that are missing: these stay, are empty, and are open to everybody.
+    /// Creates a znode and, if `withParents` is true, its missing ancestors. The ancestors are persistent and empty,
+    /// and have the open ACL.
     ///
-    /// - Throws: as `create`.
+    /// - Throws: the same errors as `create`.
     @discardableResult
     public func create(
         _ path: String, _ data: [UInt8]? = [], mode: NodeMode = .persistent, access: [AccessRule] = [.open],
@@ -16,15 +17,15 @@ extension CoordinationStore {
                 return try await create(path, data, mode: mode, access: access)
             } catch {
                 guard withParents, error.code == .noNode, let parent = path.parentPath else { throw error }
-                // Somebody may delete them again before the next try.
+                // Another writer may delete the ancestors again, so retry in a loop.
                 try await createIfMissing(parent)
             }
         }
     }
 
-    /// Creates a znode that holds text.
+    /// Creates a znode that holds UTF-8 text.
     ///
-    /// - Throws: as `create`.
+    /// - Throws: the same errors as `create`.
     @discardableResult
     public func create(
         _ path: String, _ text: String, mode: NodeMode = .persistent, withParents: Bool = false
@@ -32,13 +33,14 @@ extension CoordinationStore {
         try await create(path, Array(text.utf8), mode: mode, withParents: withParents)
     }
 
-    /// Lets there be a znode, and those above it. What is there already stays as it is.
+    /// Creates a znode and its ancestors if they do not exist. Existing znodes are left unchanged.
     ///
-    /// - Returns: whether it was missing.
-    /// - Throws: as `create`.
+    /// - Returns: whether the znode was created.
+    /// - Throws: the same errors as `create`.
     @discardableResult
     public func createIfMissing(_ path: String, _ data: [UInt8]? = []) async throws(AviaryError) -> Bool {
-        // What is here still may be deleted elsewhere.
+        // A stale read could show a znode that another replica has deleted, so use this shortcut only if reads are
+        // current.
         if !readsMayBeOld, try await exists(path) != nil { return false }
         do throws(AviaryError) {
             try await create(path, data, withParents: true)
@@ -49,9 +51,9 @@ extension CoordinationStore {
         }
     }
 
-    /// Sets the data of a znode, which is created, with those above it, if it is missing.
+    /// Sets the data of a znode, creating the znode and its ancestors if necessary.
     ///
-    /// - Throws: as `set` and `create`.
+    /// - Throws: the errors of `set` and `create`.
     public func put(_ path: String, _ data: [UInt8]?) async throws(AviaryError) {
         while true {
             do throws(AviaryError) {
@@ -64,16 +66,16 @@ extension CoordinationStore {
         }
     }
 
-    /// Sets the data of a znode to text, and creates what is missing.
+    /// Sets the data of a znode to UTF-8 text, creating the znode and its ancestors if necessary.
     ///
-    /// - Throws: as `set` and `create`.
+    /// - Throws: the errors of `set` and `create`.
     public func put(_ path: String, _ text: String) async throws(AviaryError) {
         try await put(path, Array(text.utf8))
     }
 
-    /// Sets the data of a znode to text, if it has the given version; nil for any.
+    /// Sets the data of a znode to UTF-8 text if its version matches. A nil `version` matches any version.
     ///
-    /// - Throws: as `set`.
+    /// - Throws: the same errors as `set`.
     @discardableResult
     public func set(_ path: String, _ text: String, version: Int32? = nil) async throws(AviaryError) -> NodeStat {
         try await set(path, Array(text.utf8), version: version)
@@ -83,10 +85,10 @@ extension CoordinationStore {
 // MARK: Trees
 
 extension CoordinationStore {
-    /// Deletes a znode and everything below it. Not in one step: others may see parts of it meanwhile.
+    /// Deletes a znode and its descendants. The deletion is not atomic, so readers may see a partial subtree.
     ///
-    /// - Returns: how many znodes were deleted; 0 if there was none.
-    /// - Throws: as `delete`; `notEmpty` if others create znodes in it faster than they can be deleted.
+    /// - Returns: the number of znodes deleted, which is 0 if the znode did not exist.
+    /// - Throws: the errors of `delete`; `notEmpty` if other writers create znodes faster than this call deletes them.
     @discardableResult
     public func deleteTree(_ path: String) async throws(AviaryError) -> Int {
         if readsMayBeOld { try await sync() }
@@ -126,7 +128,7 @@ extension CoordinationStore {
                 count += try await commit(transaction).count
             } catch {
                 guard error.code == .noNode || error.code == .notEmpty else { throw error }
-                // Some have children of their own, or others are at work here.
+                // Some children have children of their own, or another writer is changing the subtree.
                 for name in names { count += try await deleteAll(path.appendingName(name)) }
             }
             if count == former { return count }
@@ -134,23 +136,23 @@ extension CoordinationStore {
     }
 }
 
-// MARK: Changes that depend on what is there
+// MARK: Read-modify-write
 
 extension CoordinationStore {
-    /// Changes the data of a znode, whoever else does the same: nobody's change is lost.
+    /// Reads, modifies and writes the data of a znode without losing concurrent updates.
     ///
     /// ```swift
     /// try await store.update("/visits") { data in data.append(1) }
     /// ```
     ///
-    /// Those of this program take turns, so they do not disturb each other. If somebody else was faster, the change is made
-    /// again of what is there then.
+    /// Updates of one path through the same store object are serialized, so they do not conflict. If another writer
+    /// changes the znode first, the call retries with the new data.
     ///
     /// - Parameters:
-    ///   - path: of a znode that is there.
-    ///   - change: may be called more than once.
-    /// - Returns: the data as it was written.
-    /// - Throws: what `change` throws, and then nothing was done; or as `get` and `set`.
+    ///   - path: the path of an existing znode.
+    ///   - change: modifies the data. It may be called more than once.
+    /// - Returns: the data that was written.
+    /// - Throws: the error that `change` throws, in which case nothing was written; or the errors of `get` and `set`.
     @discardableResult
     public nonisolated(nonsending) func update(
         _ path: String, _ change: (inout [UInt8]) throws -> Void
@@ -169,7 +171,7 @@ extension CoordinationStore {
             } catch {
                 guard error.code == .badVersion else { throw error }
                 if readsMayBeOld { try await sync() }
-                // Whoever comes from elsewhere tries at another time.
+                // Back off with jitter, so that competing programs retry at different times.
                 try? await Task.sleep(for: .milliseconds(Int.random(in: 0...waitMilliseconds, using: &generator)))
                 if Task.isCancelled || CallLimit.isOver { throw CallLimit.error(path.short) }
                 waitMilliseconds = min(waitMilliseconds * 2, 256)
@@ -181,33 +183,33 @@ extension CoordinationStore {
 // MARK: Text and JSON
 
 extension Znode {
-    /// Its data as text; nil if it is null or no UTF-8.
+    /// The data as text, or nil if the data is null or is not valid UTF-8.
     public var text: String? { data.flatMap { String(validating: $0, as: UTF8.self) } }
 
-    /// Its data, which is JSON, as a value.
+    /// Decodes the data as JSON.
     ///
-    /// - Throws: what the decoder throws.
+    /// - Throws: the decoder's error.
     public func decoded<Value: Decodable>(_ type: Value.Type) throws -> Value {
         try JSONDecoder().decode(type, from: Data(data ?? []))
     }
 }
 
 extension CoordinationStore {
-    /// What a znode holds as JSON.
+    /// Reads a znode and decodes its data as JSON.
     ///
-    /// - Throws: as `get`, and what the decoder throws.
+    /// - Throws: the errors of `get`, or the decoder's error.
     public func get<Value: Decodable>(_ path: String, json type: Value.Type) async throws -> Value {
         try await get(path).decoded(type)
     }
 
-    /// Sets the data of a znode to a value as JSON, and creates what is missing: see `put`.
+    /// Stores a value in a znode as JSON, creating the znode and its ancestors if necessary. See `put`.
     ///
-    /// - Throws: as `put`, and what the encoder throws.
+    /// - Throws: the errors of `put`, or the encoder's error.
     public func put(_ path: String, json value: some Encodable & Sendable) async throws {
         try await put(path, Array(try JSONEncoder().encode(value)))
     }
 
-    /// Changes a value that a znode holds as JSON, whoever else does the same: see `update`.
+    /// Reads, modifies and writes a JSON value without losing concurrent updates. See `update`.
     @discardableResult
     public nonisolated(nonsending) func update<Value: Codable>(
         _ path: String, json type: Value.Type, _ change: (inout Value) throws -> Void

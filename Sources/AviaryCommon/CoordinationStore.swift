@@ -1,5 +1,5 @@
-/// What an embedded store (`MetadataStore`) and a client of a server (`ZooKeeperClient`) can both do. What is written against it
-/// moves from one to the other by the line that opens it.
+/// The operations that an embedded store (`MetadataStore`) and a client (`ZooKeeperClient`) share. Code written against
+/// this protocol works with either. Only the line that opens the store differs.
 ///
 /// ```swift
 /// func announce(in store: some CoordinationStore) async throws {
@@ -7,24 +7,24 @@
 /// }
 /// ```
 ///
-/// Locks, elections, queues, counters and barriers take any of them.
+/// Locks, elections, queues, counters and barriers work with any conforming type.
 public protocol CoordinationStore: AnyObject, Sendable {
-    /// A further session, with ephemerals of its own.
+    /// The type of an additional session, which owns its own ephemeral znodes.
     associatedtype OpenedSession: CoordinationSession
 
-    /// The data and the Stat of a znode.
+    /// Returns the data and Stat of a znode.
     func get(_ path: String) async throws(AviaryError) -> Znode
-    /// The Stat of a znode; nil if there is none.
+    /// Returns the Stat of a znode, or nil if the znode does not exist.
     func exists(_ path: String) async throws(AviaryError) -> NodeStat?
-    /// The names of the first children of a znode, sorted.
+    /// Returns the first `limit` child names of a znode, in sorted order.
     func childNames(of path: String, limit: Int) async throws(AviaryError) -> [String]
-    /// The access rules of a znode.
+    /// Returns the ACL of a znode.
     func access(of path: String) async throws(AviaryError) -> [AccessRule]
-    /// Lets the reads behind it see everything that was acknowledged anywhere before.
+    /// Waits until subsequent reads see every write that any replica acknowledged before this call.
     func sync() async throws(AviaryError)
-    /// Whether a read may miss what was written elsewhere a moment ago.
+    /// Whether reads can be stale, that is, can miss a recent write made through another replica.
     var readsMayBeOld: Bool { get }
-    /// Watches a znode, which need not exist.
+    /// Watches a znode, which does not have to exist.
     func watch(_ path: String, _ scope: WatchScope) async throws(AviaryError) -> ZnodeEvents
 
     /// Creates a znode.
@@ -32,65 +32,67 @@ public protocol CoordinationStore: AnyObject, Sendable {
     func create(
         _ path: String, _ data: [UInt8]?, mode: NodeMode, access: [AccessRule]
     ) async throws(AviaryError) -> (path: String, stat: NodeStat)
-    /// Sets the data of a znode, if it has the given version; nil for any.
+    /// Sets the data of a znode if its version matches. A nil `version` matches any version.
     @discardableResult
     func set(_ path: String, _ data: [UInt8]?, version: Int32?) async throws(AviaryError) -> NodeStat
-    /// Deletes a znode that has no children, if it has the given version; nil for any.
+    /// Deletes a childless znode if its version matches. A nil `version` matches any version.
     func delete(_ path: String, version: Int32?) async throws(AviaryError)
-    /// Sets the access rules of a znode, if it has the given access version; nil for any.
+    /// Sets the ACL of a znode if its ACL version matches. A nil `version` matches any version.
     @discardableResult
     func setAccess(_ path: String, _ access: [AccessRule], version: Int32?) async throws(AviaryError) -> NodeStat
-    /// Commits what was put together: all of it takes effect, or nothing.
+    /// Commits a transaction atomically.
     @discardableResult
     func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome]
 
-    /// Opens a further session, whose ephemerals outlive a program that is gone for so long.
+    /// Opens an additional session. If the program dies, the session's ephemeral znodes are deleted after the timeout.
     func openSession(timeoutMilliseconds: Int) async throws(AviaryError) -> OpenedSession
-    /// Ends the store's or the client's own session, and whatever belongs to it.
+    /// Closes the store or client, including its built-in session, and deletes that session's ephemeral znodes.
     func close() async throws(AviaryError)
 }
 
-/// A session with ephemerals of its own.
+/// A session that owns ephemeral znodes.
 public protocol CoordinationSession: AnyObject, Sendable {
-    /// Whether its ephemerals are there for all to see, as far as this program can know: false before others may end it.
+    /// Whether the session and its ephemeral znodes are known to exist. This becomes false before the cluster can
+    /// expire the session.
     var isOpen: Bool { get }
-    /// Returns when `isOpen` is false, or when the task is cancelled.
+    /// Waits until `isOpen` is false or the task is cancelled.
     func waitForEnd() async
-    /// Creates a znode; an ephemeral one is this session's.
+    /// Creates a znode. An ephemeral znode belongs to this session.
     @discardableResult
     func create(
         _ path: String, _ data: [UInt8]?, mode: NodeMode, access: [AccessRule]
     ) async throws(AviaryError) -> (path: String, stat: NodeStat)
-    /// Commits what was put together; ephemerals are this session's.
+    /// Commits a transaction atomically. Ephemeral znodes that it creates belong to this session.
     @discardableResult
     func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome]
-    /// Ends it: its ephemerals are deleted, in one step.
+    /// Closes the session and deletes its ephemeral znodes atomically.
     func close() async throws(AviaryError)
-    /// The same, without waiting for it.
+    /// Closes the session in the background.
     func closeSoon()
 }
 
-/// What a read may miss.
+/// The consistency level of a read.
 public enum ReadConsistency: Hashable, Sendable {
-    /// What others wrote a moment ago (`ClusterStatus.unconfirmedMilliseconds`). At once, from any thread.
+    /// Reads the local copy without waiting. The read can miss recent writes made through other replicas. See
+    /// `ClusterStatus.unconfirmedMilliseconds`.
     case local
-    /// Nothing: the read sees whatever was acknowledged anywhere before it began. Asks more than half of the voters, unless the
-    /// replica holds a lease or stands alone.
+    /// Sees every write that was acknowledged before the read began. This needs a round trip to a quorum, unless the
+    /// replica holds a lease or is standalone.
     case linearizable
 }
 
 extension CoordinationStore {
-    /// The data and the Stat of a znode, with the consistency that is asked for.
+    /// Returns the data and Stat of a znode, at the given consistency level.
     ///
-    /// - Throws: as `get` and `sync`.
+    /// - Throws: the errors of `get` and `sync`.
     public func get(_ path: String, _ consistency: ReadConsistency) async throws(AviaryError) -> Znode {
         if consistency == .linearizable, readsMayBeOld { try await catchUp() }
         return try await get(path)
     }
 
-    /// The Stat of a znode, with the consistency that is asked for; nil if there is none.
+    /// Returns the Stat of a znode at the given consistency level, or nil if the znode does not exist.
     ///
-    /// - Throws: as `exists` and `sync`.
+    /// - Throws: the errors of `exists` and `sync`.
     public func exists(_ path: String, _ consistency: ReadConsistency) async throws(AviaryError) -> NodeStat? {
         if consistency == .linearizable, readsMayBeOld { try await catchUp() }
         return try await exists(path)
@@ -100,7 +102,7 @@ extension CoordinationStore {
         if let store = self as? any LeaseReading { try await store.sync(mayUseLease: true) } else { try await sync() }
     }
 
-    /// Limits how long all calls of a closure may wait together, whichever store or client they go to.
+    /// Sets one deadline for all calls inside a closure, on any store or client.
     ///
     /// ```swift
     /// try await ZooKeeperClient.withTimeout(.seconds(2)) { try await client.set("/config", value) }
@@ -120,11 +122,11 @@ package protocol LeaseReading: Sendable {
     func sync(mayUseLease: Bool) async throws(AviaryError)
 }
 
-/// Calls with what most programs leave out.
+/// Convenience overloads with default arguments.
 extension CoordinationStore {
-    /// The names of the first children of a znode, sorted, with the consistency that is asked for.
+    /// Returns the first `limit` child names of a znode in sorted order, at the given consistency level.
     ///
-    /// - Throws: as `childNames` and `sync`.
+    /// - Throws: the errors of `childNames` and `sync`.
     public func childNames(
         of path: String, limit: Int, _ consistency: ReadConsistency
     ) async throws(AviaryError) -> [String] {
@@ -132,9 +134,9 @@ extension CoordinationStore {
         return try await childNames(of: path, limit: limit)
     }
 
-    /// Creates a znode that is open to everybody.
+    /// Creates a znode with the open ACL.
     ///
-    /// - Throws: as `create`.
+    /// - Throws: the same errors as `create`.
     @discardableResult
     public func create(
         _ path: String, _ data: [UInt8]? = [], mode: NodeMode = .persistent
@@ -142,29 +144,29 @@ extension CoordinationStore {
         try await create(path, data, mode: mode, access: [.open])
     }
 
-    /// Sets the data of a znode, whatever its version.
+    /// Sets the data of a znode regardless of its version.
     ///
-    /// - Throws: as `set`.
+    /// - Throws: the same errors as `set`.
     @discardableResult
     public func set(_ path: String, _ data: [UInt8]?) async throws(AviaryError) -> NodeStat {
         try await set(path, data, version: nil)
     }
 
-    /// Deletes a znode that has no children, whatever its version.
+    /// Deletes a childless znode regardless of its version.
     ///
-    /// - Throws: as `delete`.
+    /// - Throws: the same errors as `delete`.
     public func delete(_ path: String) async throws(AviaryError) { try await delete(path, version: nil) }
 
-    /// Opens a further session, whose ephemerals outlive a program that is gone for ten seconds.
+    /// Opens an additional session with a timeout of ten seconds.
     ///
-    /// - Throws: as `openSession`.
+    /// - Throws: the same errors as `openSession`.
     public func openSession() async throws(AviaryError) -> OpenedSession {
         try await openSession(timeoutMilliseconds: 10_000)
     }
 
     /// Builds and commits a transaction: all of its operations take effect, or none.
     ///
-    /// - Throws: as `commit`, and whatever `build` throws.
+    /// - Throws: the errors of `commit`, or the error that `build` throws.
     @discardableResult
     public nonisolated(nonsending) func transaction(
         _ build: (inout Transaction) throws -> Void
@@ -176,9 +178,9 @@ extension CoordinationStore {
 }
 
 extension CoordinationSession {
-    /// Creates an ephemeral znode of this session, open to everybody.
+    /// Creates an ephemeral znode that belongs to this session and has the open ACL.
     ///
-    /// - Throws: as `create`.
+    /// - Throws: the same errors as `create`.
     @discardableResult
     public func create(_ path: String, _ data: [UInt8]? = []) async throws(AviaryError) -> (
         path: String, stat: NodeStat
@@ -188,12 +190,12 @@ extension CoordinationSession {
 }
 
 extension String {
-    /// The path of the znode above; nil for the root, and for what is no path.
+    /// The parent's path, or nil for the root or a string without a slash.
     package var parentPath: String? {
         guard utf8.count > 1, let slash = utf8.lastIndex(of: UInt8(ascii: "/")) else { return nil }
         return slash == startIndex ? "/" : String(self[..<slash])
     }
 
-    /// The path of a child.
+    /// Returns the path of the child with the given name.
     package func appendingName(_ name: String) -> String { self == "/" ? "/" + name : self + "/" + name }
 }

@@ -1,19 +1,20 @@
-/// The files with which a program speaks TLS, as PEM, PKCS#12 or JKS. They are read again when they change.
+/// The key and certificate files for TLS, in PEM, PKCS#12 or JKS format. They are reloaded when they change.
 ///
 /// ```swift
 /// let files = TLSFiles(directory: "/etc/myapp/tls")
 /// ```
 public struct TLSFiles: Sendable, CustomReflectable {
-    /// The own key and its certificate. A client needs none if its servers ask for none.
+    /// The path of this program's private key and certificate. A client needs one only if the servers require client
+    /// certificates.
     public var keyStore: String?
-    /// The certificates of those who may sign that of the other end.
+    /// The path of the trusted CA certificates, which verify the other side's certificate.
     public var trustStore: String
-    /// Of both stores, if they have one.
+    /// The password of both stores, if they have one.
     public var password: String?
-    /// Revocation lists, or revoked certificates.
+    /// The path of a file with certificate revocation lists or revoked certificates.
     public var revoked: String?
 
-    /// Files of any name.
+    /// Creates the settings from individual file paths.
     public init(keyStore: String? = nil, trustStore: String, password: String? = nil, revoked: String? = nil) {
         self.keyStore = keyStore
         self.trustStore = trustStore
@@ -21,12 +22,12 @@ public struct TLSFiles: Sendable, CustomReflectable {
         self.revoked = revoked
     }
 
-    /// A folder that `aviaryctl certificates` has made.
+    /// Creates the settings from a directory that `aviaryctl certificates` generated.
     public init(directory: String) {
         self.init(
             keyStore: directory + "/key.pem", trustStore: directory + "/ca.pem", revoked: directory + "/revoked.pem")
     }
 
-    /// Without the password, which must not get into logs.
+    /// A mirror that omits the password, to keep it out of logs.
     public var customMirror: Mirror { Mirror(self, children: ["keyStore": keyStore as Any, "trustStore": trustStore]) }
 }

@@ -1,17 +1,18 @@
 package import CoreTypes
 internal import ZooKeeperWire
 
-/// Operations that take effect together or not at all. Built by the closure of `transaction`.
+/// A list of operations that are applied atomically, like ZooKeeper's multi. The closure passed to `transaction` builds
+/// one.
 public struct Transaction: Sendable {
-    /// What one operation came to.
+    /// The result of one operation.
     public enum Outcome: Hashable, Sendable {
-        /// The path that was created, and its Stat.
+        /// The path and Stat of the created znode.
         case created(path: String, stat: NodeStat)
         /// The Stat after the data was set.
         case set(NodeStat)
-        /// The znode is deleted.
+        /// The znode was deleted.
         case deleted
-        /// The version was as it had to be.
+        /// The version check passed.
         case checked
     }
 
@@ -34,7 +35,7 @@ public struct Transaction: Sendable {
 
     package private(set) var operations: [Operation] = []
 
-    /// One without operations.
+    /// Creates an empty transaction.
     public init() {}
 
     /// Creates a znode.
@@ -44,24 +45,24 @@ public struct Transaction: Sendable {
         operations.append(.create(path, data, mode, access))
     }
 
-    /// Sets the data of a znode; nil for any version.
+    /// Sets the data of a znode if its version matches. A nil `version` matches any version.
     public mutating func set(_ path: String, _ data: [UInt8]?, version: Int32? = nil) {
         operations.append(.set(path, data, version ?? -1))
     }
 
-    /// Deletes a znode; nil for any version.
+    /// Deletes a znode if its version matches. A nil `version` matches any version.
     public mutating func delete(_ path: String, version: Int32? = nil) {
         operations.append(.delete(path, version ?? -1))
     }
 
-    /// Lets the transaction take effect only if a znode exists and has this version; nil for any.
+    /// Makes the transaction fail unless the znode exists and its version matches. A nil `version` matches any version.
     public mutating func check(_ path: String, version: Int32? = nil) {
         operations.append(.check(path, version ?? -1))
     }
 }
 
 extension Transaction {
-    /// Appends the request.
+    /// Encodes the transaction as the body of a multi request.
     package func encode(into bytes: ByteBuilder) {
         for operation in operations {
             let none = ErrorCode(rawValue: -1)
@@ -85,7 +86,7 @@ extension Transaction {
         MultiHeader.end.encode(into: bytes)
     }
 
-    /// Reads the result.
+    /// Decodes the reply to the multi request.
     ///
     /// - Throws: the error of the operation that failed, with its path.
     package func outcomes(_ body: ResultBody) throws(AviaryError) -> [Outcome] {
@@ -94,7 +95,7 @@ extension Transaction {
         } catch let error as AviaryError {
             throw error
         } catch {
-            throw AviaryError(.system, "the result of a transaction cannot be read: \(error)")
+            throw AviaryError(.system, "cannot decode the result of the transaction: \(error)")
         }
     }
 
@@ -107,7 +108,7 @@ extension Transaction {
             switch header.operation {
             case .create, .create2:
                 let path = String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self)
-                // ZooKeeper 3.8 leaves the Stat out, whatever it was asked for.
+                // ZooKeeper 3.8 omits the Stat, even if the request asked for it.
                 let stat = header.operation == .create ? Stat() : try Stat(from: &reader)
                 outcomes.append(.created(path: path, stat: NodeStat(stat)))
             case .setData: outcomes.append(.set(NodeStat(try Stat(from: &reader))))
@@ -115,7 +116,7 @@ extension Transaction {
             case .check: outcomes.append(.checked)
             default:
                 let error = ErrorCode(rawValue: try reader.int32())
-                // Those before the one that failed say OK, those after it that they were not tried.
+                // Operations before the failed one report OK. Those after it report that they were not attempted.
                 if error != .ok && failure == nil {
                     failure = AviaryError(error, path: operation.path, mode: operation.mode)
                 }

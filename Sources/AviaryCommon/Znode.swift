@@ -1,8 +1,8 @@
-/// A znode as a read found it.
+/// The data and Stat of a znode, as returned by a read.
 public struct Znode: Hashable, Sendable {
-    /// Its data; nil where null was set, which ZooKeeper keeps apart from empty.
+    /// The data, or nil if it is null. ZooKeeper distinguishes null data from empty data.
     public var data: [UInt8]?
-    /// What else is known of it.
+    /// The znode's metadata.
     public var stat: NodeStat
 
     package init(data: [UInt8]?, stat: NodeStat) {
@@ -11,47 +11,48 @@ public struct Znode: Hashable, Sendable {
     }
 }
 
-/// What is known of a znode besides its data: ZooKeeper's Stat, field by field.
+/// The metadata of a znode, equivalent to ZooKeeper's Stat.
 public struct NodeStat: Hashable, Sendable {
-    /// The zxid that made it.
+    /// The zxid of the znode's creation (`czxid`).
     public var createdZxid: Int64
-    /// The zxid that last set its data.
+    /// The zxid of the last change to the data (`mzxid`).
     public var modifiedZxid: Int64
-    /// The zxid that last made or deleted a child.
+    /// The zxid of the last creation or deletion of a child (`pzxid`).
     public var childrenZxid: Int64
-    /// When it was made, in milliseconds since 1970, by the clock of the leader of that time.
+    /// The creation time by the leader's clock, in milliseconds since 1970 (`ctime`).
     public var createdMilliseconds: Int64
-    /// When its data was last set, by the same clock.
+    /// The time of the last change to the data by the leader's clock, in milliseconds since 1970 (`mtime`).
     public var modifiedMilliseconds: Int64
-    /// How often its data was set.
+    /// The number of changes to the data.
     public var version: Int32
-    /// How often children were made or deleted.
+    /// The number of creations and deletions of children (`cversion`).
     public var childrenVersion: Int32
-    /// How often its access rules were set.
+    /// The number of changes to the ACL (`aversion`).
     public var accessVersion: Int32
-    /// The session whose end deletes it; 0 if none.
+    /// The ID of the session that owns the znode, or 0 if the znode is not ephemeral.
     public var ephemeralOwner: Int64
-    /// Bytes of its data.
+    /// The size of the data, in bytes (`dataLength`).
     public var dataByteCount: Int
-    /// Children it has.
+    /// The number of children (`numChildren`).
     public var childCount: Int
 }
 
-/// How a znode lives and dies, and whether its name gets a number.
+/// The lifetime of a znode, and whether its name gets a sequence number. Equivalent to ZooKeeper's create mode.
 public enum NodeMode: Hashable, Sendable {
-    /// It stays until it is deleted.
+    /// The znode exists until it is deleted.
     case persistent
-    /// It stays until it is deleted, and its name ends in a number of ten digits that grows with each child made.
+    /// A persistent znode whose name ends in a ten-digit sequence number, which increases with each child created under
+    /// the parent.
     case persistentSequential
-    /// It goes when its session ends. It has no children.
+    /// The znode is deleted when its session ends. It cannot have children.
     case ephemeral
-    /// It goes when its session ends, and its name ends in a number.
+    /// An ephemeral znode whose name ends in a sequence number.
     case ephemeralSequential
-    /// It is deleted some time after its last child was.
+    /// The znode is deleted some time after its last child is deleted.
     case container
-    /// It is deleted some time after nobody wrote it, or had children under it, for as long as given (milliseconds, at
-    /// most 1 099 511 627 775).
+    /// A TTL znode. It is deleted some time after it has had no writes and no children for the given time. The maximum
+    /// TTL is 1,099,511,627,775 ms.
     case timeToLive(milliseconds: Int64)
-    /// The same, and its name ends in a number.
+    /// A TTL znode whose name ends in a sequence number.
     case timeToLiveSequential(milliseconds: Int64)
 }

@@ -1,34 +1,34 @@
-/// What a watch waits for.
+/// The changes that a watch reports.
 public enum WatchScope: Hashable, Sendable {
-    /// The znode's next creation, deletion or change of data; then the sequence ends.
+    /// A one-time watch for the znode's next creation, deletion or data change.
     case nextChange
-    /// The next creation or deletion of a child, or the deletion of the znode itself; then the sequence ends.
+    /// A one-time watch for the next creation or deletion of a child, or the deletion of the znode itself.
     case nextChildrenChange
-    /// All changes of the znode and of its list of children.
+    /// A persistent watch for all changes to the znode and its list of children.
     case node
-    /// All creations, deletions and changes of data of the znode and of everything below it.
+    /// A persistent recursive watch for all creations, deletions and data changes of the znode and its descendants.
     case subtree
 }
 
-/// A change that a watch waited for.
+/// A change that a watch reports.
 public struct ZnodeEvent: Hashable, Sendable {
-    /// What changed.
+    /// The kind of change.
     public enum Kind: Hashable, Sendable {
         /// The znode was created.
         case created
         /// The znode was deleted.
         case deleted
-        /// Its data was set.
+        /// The znode's data was set.
         case dataChanged
         /// A child was created or deleted.
         case childrenChanged
     }
 
-    /// What changed.
+    /// The kind of change.
     public var kind: Kind
-    /// Of which znode.
+    /// The path of the znode that changed.
     public var path: String
-    /// By which command.
+    /// The zxid of the change.
     public var zxid: Int64
 
     package init(_ kind: Kind, path: String, zxid: Int64) {
@@ -40,46 +40,47 @@ public struct ZnodeEvent: Hashable, Sendable {
 
 /// The events of a watch, in the order of the changes.
 ///
-/// Never drops an event in silence: if more than 65 536 wait to be taken, the sequence ends with the error `overflow`,
-/// and the program reads anew what it watches. It ends without an error when the store is closed, or, for a watch that
-/// fires once, after its event.
+/// Events are never dropped silently. If more than 65,536 events are buffered, the sequence ends with the error
+/// `overflow`, and the program must read the watched znodes again. The sequence ends without an error when the store is
+/// closed, or after the event of a one-time watch.
 ///
-/// The watch ends by `cancel()`, with the task that waits for its next event, and when nobody refers to the sequence any
-/// more: a loop over `store.watch(...)` itself ends it when it is left, one over a variable can be entered again.
+/// The watch is removed when you call `cancel()`, when the task that awaits its next event is cancelled, or when the
+/// last reference to the sequence is released. Leaving a loop directly over `store.watch(...)` therefore removes the
+/// watch. A loop over a stored sequence can be entered again.
 public struct ZnodeEvents: AsyncSequence, Sendable {
-    /// Events that may wait to be taken.
+    /// The maximum number of buffered events.
     public static let waitingCountMax = 65_536
 
-    /// Open for as long as somebody watches it.
+    /// The store or client, which is retained so that it stays open while the watch exists.
     let owner: any Sendable
     let stream: AsyncThrowingStream<ZnodeEvent, any Error>
     let continuation: AsyncThrowingStream<ZnodeEvent, any Error>.Continuation
 
-    /// - Parameter owner: kept for as long as somebody watches.
+    /// - Parameter owner: the object to retain while the watch exists.
     package init(owner: any Sendable) {
         self.owner = owner
         (stream, continuation) = AsyncThrowingStream.makeStream(
             bufferingPolicy: .bufferingOldest(ZnodeEvents.waitingCountMax))
     }
 
-    /// - Parameter body: called once nobody takes events any more.
+    /// - Parameter body: called when the sequence ends or is released.
     package func onEnd(_ body: @escaping @Sendable () -> Void) { continuation.onTermination = { _ in body() } }
 
-    /// Ends the watch: the sequence ends behind the events that wait already.
+    /// Removes the watch. The sequence ends after the events that are already buffered.
     public func cancel() { continuation.finish() }
 
-    /// Takes events, one after the other.
+    /// An iterator over the events of a watch.
     public struct Iterator: AsyncIteratorProtocol {
         let owner: any Sendable
         var base: AsyncThrowingStream<ZnodeEvent, any Error>.Iterator
 
-        /// The next event; nil at the end.
+        /// Returns the next event, or nil at the end.
         ///
-        /// - Throws: `AviaryError`: `overflow`, or `stopped` when the store stopped by itself.
+        /// - Throws: `AviaryError`: `overflow`, or `stopped` if the store stopped itself.
         public mutating func next() async throws -> ZnodeEvent? { try await base.next() }
     }
 
-    /// Begins to take events. One at a time.
+    /// Creates an iterator. Use only one iterator at a time.
     public func makeAsyncIterator() -> Iterator { Iterator(owner: owner, base: stream.makeAsyncIterator()) }
 }
 
@@ -93,12 +94,16 @@ package struct WatchStream: Sendable {
         self.firesOnce = firesOnce
     }
 
-    /// Hands an event over, or ends the sequence where that would lose one.
+    /// Delivers an event, or ends the sequence with `overflow` if the buffer is full.
     package func send(_ event: ZnodeEvent) {
         if case .dropped = continuation.yield(event) {
             continuation.finish(
                 throwing: AviaryError(
-                    .overflow, "more than \(ZnodeEvents.waitingCountMax) events wait; read anew what is watched"))
+                    .overflow,
+                    """
+                    more than \(ZnodeEvents.waitingCountMax) events are buffered; read the znodes again and set \
+                    a new watch
+                    """))
         } else if firesOnce {
             continuation.finish()
         }

@@ -1,21 +1,21 @@
 internal import Synchronization
 
-/// Until when the calls of a task may wait, as long as the closure runs that was given the time.
+/// The task-local deadline that `withTimeout` sets. It applies only while the closure runs.
 package final class CallLimit: Sendable {
     @TaskLocal private static var current: CallLimit?
 
     private let deadline: ContinuousClock.Instant
     private let outer: CallLimit?
-    // What the closure has begun and left behind is not limited any more.
+    // Set when the closure returns, so that the deadline does not limit tasks that outlive the closure.
     private let hasEnded = Atomic<Bool>(false)
 
     private init(_ timeout: Duration, within outer: CallLimit?) {
-        // As good as none, and what sleeps can add it up.
+        // Clamp the timeout to a value that is effectively infinite but cannot overflow in sleep calculations.
         deadline = .now + min(timeout, .seconds(1 << 32))
         self.outer = outer
     }
 
-    /// The next deadline of those that are in force; nil if none is.
+    /// The earliest active deadline, or nil if there is none.
     package static var deadline: ContinuousClock.Instant? {
         var next: ContinuousClock.Instant?
         var limit = current
@@ -26,15 +26,15 @@ package final class CallLimit: Sendable {
         return next
     }
 
-    /// How long a cancelled task still waits: a store that serves has answered by then.
+    /// How long a cancelled task still waits for a result. A healthy store responds within this time.
     package static let grace = Duration.milliseconds(100)
-    /// The same for writes: a caller that cleans up after a cancellation can do so while another leader is elected.
+    /// The grace period for writes. It is long enough for a cancelled caller to clean up during a leader election.
     package static let graceOfWrites = Duration.seconds(1)
 
     package static var isOver: Bool { deadline.map { $0 <= .now } ?? false }
 
-    /// Whether there is a `deadline`. Who asks so handles no instant, whose size only the run time knows: that would cost
-    /// each write 0.2 µs.
+    /// Whether there is a `deadline`. This keeps the caller from handling an instant, whose size is known only at run
+    /// time. That would add 0.2 µs to each write.
     @inline(never)
     package static var isSet: Bool { current != nil && hasDeadline }
 
@@ -49,19 +49,19 @@ package final class CallLimit: Sendable {
         return try await $current.withValue(limit, operation: body)
     }
 
-    /// Runs what ends something that was begun in time: it has a second, whatever the time was.
+    /// Runs cleanup work with a deadline at least one second away, even if the caller's deadline has passed.
     package nonisolated(nonsending) static func runEnding<Value>(_ body: () async -> Value) async -> Value {
         guard let deadline, deadline < .now + .seconds(1) else { return await body() }
         return await $current.withValue(CallLimit(.seconds(1), within: nil), operation: body)
     }
 
-    /// Why a call was given up.
+    /// The reason why the call stopped waiting.
     package static var reason: String {
-        Task.isCancelled ? "its task was cancelled" : "the time that it was given is over"
+        Task.isCancelled ? "the task was cancelled" : "the call timed out"
     }
 
-    /// What a call throws that was given up and has changed nothing.
+    /// Returns the error for a call that timed out or was cancelled without changing anything.
     package static func error(_ name: String) -> AviaryError {
-        AviaryError(Task.isCancelled ? .cancelled : .timedOut, "\(name): not done, since \(reason)")
+        AviaryError(Task.isCancelled ? .cancelled : .timedOut, "\(name): not performed, because \(reason)")
     }
 }

@@ -32,7 +32,7 @@ extension AccessList {
 }
 
 extension NodeMode {
-    /// ZooKeeper's flags.
+    /// The equivalent ZooKeeper create flags.
     package var createMode: CreateMode {
         switch self {
         case .persistent: .persistent
@@ -52,48 +52,49 @@ extension NodeMode {
         }
     }
 
-    /// The op code of a create that answers with path and Stat.
+    /// The op code of a create request whose reply includes the path and Stat.
     package var operation: OpCode { timeToLiveMilliseconds == nil ? .create2 : .createTTL }
 }
 
 extension AviaryError {
-    /// From an error of ZooKeeper's about a path.
+    /// Converts a ZooKeeper error code for a path.
     ///
-    /// - Parameter mode: of a create.
+    /// - Parameter mode: the mode, if the operation is a create.
     package init(_ error: ErrorCode, path: String, mode: NodeMode? = nil) {
         let name = path.short
         switch error {
         case .noNode:
-            let reason = Self.problem(of: path, mode) ?? "there is no such znode, or its parent is missing"
+            let reason = Self.problem(of: path, mode) ?? "the znode or its parent does not exist"
             self.init(.noNode, "\(name): \(reason)")
-        case .nodeExists: self.init(.nodeExists, "\(name): the znode exists already")
+        case .nodeExists: self.init(.nodeExists, "\(name): the znode already exists")
         case .notEmpty: self.init(.notEmpty, "\(name): the znode has children; delete them first")
-        case .badVersion: self.init(.badVersion, "\(name): the version is not the one named; read it anew")
-        case .reconfigInProgress: self.init(.badVersion, "somebody else changed the replicas meanwhile; look again")
+        case .badVersion: self.init(.badVersion, "\(name): the version does not match; read the znode again")
+        case .reconfigInProgress:
+            self.init(.badVersion, "another reconfiguration was made concurrently; check the members and retry")
         case .noChildrenForEphemerals:
             self.init(.noChildrenForEphemerals, "\(name): an ephemeral znode cannot have children")
-        case .authFailed: self.init(.notAuthorized, "the server does not take the credentials")
-        case .sessionClosedRequireSASLAuth: self.init(.notAuthorized, "the server serves only those who log in")
-        case .noAuth: self.init(.notAuthorized, "\(name): the access rules do not allow it")
+        case .authFailed: self.init(.notAuthorized, "authentication failed: the server rejected the credentials")
+        case .sessionClosedRequireSASLAuth: self.init(.notAuthorized, "the server requires authentication")
+        case .noAuth: self.init(.notAuthorized, "\(name): the ACL does not allow this operation")
         case .invalidACL:
-            self.init(.invalidAccess, "\(name): the access rules are empty, or one names an unknown scheme")
+            self.init(.invalidAccess, "\(name): the ACL is empty or uses an unknown scheme")
         case .badArguments:
             let reason =
-                Self.problem(of: path, mode) ?? "the root, or what the store keeps for itself, cannot be deleted"
+                Self.problem(of: path, mode) ?? "the root and the store's reserved znodes cannot be deleted"
             self.init(.badArguments, "\(name): \(reason)")
-        case .sessionExpired, .sessionMoved: self.init(.sessionExpired, "\(name): the session is over")
+        case .sessionExpired, .sessionMoved: self.init(.sessionExpired, "\(name): the session has ended")
         case .runtimeInconsistency, .ok:
             self.init(.transactionAborted, "\(name): another operation of the transaction failed")
-        default: self.init(.system, "\(name): error \(error.rawValue)")
+        default: self.init(.system, "\(name): ZooKeeper error \(error.rawValue)")
         }
     }
 
-    /// What is wrong with a path, or with the time to live of a new znode.
+    /// Describes why a path or a new znode's TTL is invalid, or returns nil if both are valid.
     private static func problem(of path: String, _ mode: NodeMode?) -> String? {
         if let milliseconds = mode?.timeToLiveMilliseconds, !(1...Limits.ttlMillisecondsMax).contains(milliseconds) {
-            return "a time to live of \(milliseconds) ms; it is from 1 to \(Limits.ttlMillisecondsMax)"
+            return "invalid TTL of \(milliseconds) ms: it must be from 1 to \(Limits.ttlMillisecondsMax)"
         }
-        // The number that is to come makes a whole name of it.
+        // A sequential path may end in a slash, because the sequence number completes the name.
         let bytes = Array((mode?.createMode.isSequential == true ? path + "0" : path).utf8)
         do throws(PathError) {
             try PathRules.validate(bytes.span.bytes)
@@ -105,7 +106,7 @@ extension AviaryError {
 }
 
 extension String {
-    /// Refuses what can be no path.
+    /// Throws `badArguments` if the string is not a valid path.
     package func checkPath() throws(AviaryError) {
         let bytes = Array(utf8)
         do throws(PathError) {
@@ -115,7 +116,7 @@ extension String {
         }
     }
 
-    /// A path for a message: all of it, or the beginning of a very long one, on one line.
+    /// The path for use in a message: truncated if it is very long, and with control characters escaped.
     package var short: String {
         let characterCountMax = 256
         let isPlain = unicodeScalars.allSatisfy { $0.value >= 0x20 && $0.value != 0x7F }

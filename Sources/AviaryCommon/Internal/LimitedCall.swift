@@ -1,10 +1,9 @@
 internal import Synchronization
 
-/// A call that is waited for no longer than its task has time: until the deadline of `withTimeout`, or
-/// until a moment after the task was cancelled.
+/// A call whose caller stops waiting at the deadline of `withTimeout`, or shortly after its task is cancelled.
 ///
-/// The call itself goes on: nobody can take back what others may have seen. Its result is for the one who waits, or for
-/// `late`, and never for both.
+/// The operation itself continues, because peers may already have seen it. Its result goes either to the caller or to
+/// `late`, never to both.
 package final class LimitedCall<Value: Sendable>: Sendable {
     private enum State {
         case begun
@@ -17,11 +16,13 @@ package final class LimitedCall<Value: Sendable>: Sendable {
 
     private init(holding object: (any AnyObject & Sendable)? = nil) { held = object }
 
+    /// Runs an operation in a new task and waits for its result.
+    ///
     /// - Parameters:
-    ///   - grace: how long it is waited for after a cancellation.
-    ///   - late: gets a result that nobody waits for any more.
-    ///   - body: the call.
-    /// - Returns: nil if there was no result in time.
+    ///   - grace: how long to keep waiting after a cancellation.
+    ///   - late: receives a result that arrives after the caller has stopped waiting.
+    ///   - body: the operation.
+    /// - Returns: nil if no result arrived in time.
     package static func run(
         grace: Duration = CallLimit.grace, late: @escaping @Sendable (Value) -> Void = { _ in },
         _ body: @escaping @Sendable () async -> Value
@@ -34,11 +35,11 @@ package final class LimitedCall<Value: Sendable>: Sendable {
         }
     }
 
-    /// The same for a call that needs no task of its own.
+    /// Starts an operation without creating a task for it, and waits for its result.
     ///
     /// - Parameters:
-    ///   - object: is kept until the call has ended, also when nobody waits any more.
-    ///   - begin: begins the call, or does it at once; `end` ends it. What blocks here is waited for.
+    ///   - object: retained until the operation ends, even if the caller has stopped waiting.
+    ///   - begin: starts or performs the operation, which must call `end`. The deadline cannot interrupt this closure.
     package static func run(
         grace: Duration = CallLimit.grace, holding object: (any AnyObject & Sendable)? = nil,
         begin: (LimitedCall) -> Void
@@ -71,7 +72,9 @@ package final class LimitedCall<Value: Sendable>: Sendable {
         if let result { continuation.resume(returning: result) }
     }
 
-    /// - Returns: false if it was over.
+    /// Completes the call.
+    ///
+    /// - Returns: false if the call was already complete.
     @discardableResult
     package func end(_ value: Value?) -> Bool {
         let (isFirst, waiting): (Bool, UnsafeContinuation<Value?, Never>?) = state.withLock { state in

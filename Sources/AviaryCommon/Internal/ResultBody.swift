@@ -1,12 +1,12 @@
 internal import CoreTypes
 
-/// What follows the reply header of a write's result. The usual ones, a Stat or nothing, need no memory of their own.
+/// A write's reply without its header. The common replies, a Stat or nothing, are stored inline without allocation.
 package struct ResultBody: Sendable {
     private static let inlineByteCount = 72
 
     private var short = InlineArray<72, UInt8>(repeating: 0)
     private var shortByteCount = 0
-    /// In place of `short` if they do not fit.
+    /// Holds the bytes if they do not fit into `short`.
     private var long: [UInt8] = []
     private var isLong: Bool { !long.isEmpty }
 

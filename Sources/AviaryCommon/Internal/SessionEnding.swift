@@ -1,6 +1,6 @@
 internal import Synchronization
 
-/// Tells those who rely on a session that it is over, or may be.
+/// A one-time signal that a session has ended or may have ended.
 package final class SessionEnding: Sendable {
     private struct State {
         var isOver = false
@@ -23,7 +23,7 @@ package final class SessionEnding: Sendable {
         for continuation in waiting.values { continuation.resume() }
     }
 
-    /// Returns at the end, or when the task is cancelled.
+    /// Waits until the signal fires or the task is cancelled.
     package func wait() async {
         let number = state.withLock { state in
             state.count += 1

@@ -1,14 +1,14 @@
 internal import DequeModule
 internal import Synchronization
 
-/// Lets the tasks of this process take turns, by name.
+/// A set of asynchronous FIFO locks for the tasks of this process, identified by name.
 final class Turns: Sendable {
-    /// Of updates.
+    /// The locks that serialize `update` calls.
     static let ofUpdates = Turns()
 
     private let waiting = Mutex<[String: Deque<UnsafeContinuation<Void, Never>>]>([:])
 
-    /// The right to go on, which passes to the next one at its end.
+    /// Ownership of one lock. `end` passes the lock to the next waiter.
     struct Turn: Sendable {
         fileprivate let turns: Turns
         fileprivate let name: String

@@ -1,4 +1,4 @@
-/// Elects one of several programs, or of several tasks, to do what only one may do.
+/// Elects one leader among several programs or tasks, for work that must run in only one place.
 ///
 /// ```swift
 /// let election = LeaderElection(store, "/leader", name: "host-7")
@@ -10,22 +10,25 @@ public struct LeaderElection: Sendable {
     private let lock: ZnodeLock
     private let name: String
 
+    /// Creates a candidate for an election.
+    ///
     /// - Parameters:
-    ///   - store: where the election is held.
-    ///   - path: of the znode whose children are the candidates; made if it is missing.
-    ///   - name: what others are told who leads.
-    ///   - sessionTimeoutMilliseconds: how long nobody leads after a leader was killed.
+    ///   - store: the store or client to use.
+    ///   - path: the parent of the candidates' znodes, which is created if it is missing.
+    ///   - name: this candidate's name, which `leader()` returns while it leads.
+    ///   - sessionTimeoutMilliseconds: how long failover takes after a leader is killed.
     public init(_ store: some CoordinationStore, _ path: String, name: String, sessionTimeoutMilliseconds: Int = 10_000)
     {
         lock = ZnodeLock(store, path, sessionTimeoutMilliseconds: sessionTimeoutMilliseconds)
         self.name = name
     }
 
-    /// Waits until this one leads, and runs a closure. When it returns another one leads, and so does this call.
+    /// Waits until this candidate is elected, then runs a closure. When the closure returns, leadership passes on and
+    /// this call returns.
     ///
-    /// - Parameter body: gets a number that rises with each leader, for fencing. Its task is cancelled if the lead is lost; then
-    ///   this one is a candidate again, and the closure is run anew when it leads the next time.
-    /// - Throws: what `body` throws, and whatever keeps this one from being a candidate.
+    /// - Parameter body: receives a fencing token that increases with each leader. If leadership is lost, its task is
+    ///   cancelled and this candidate rejoins the election. The closure runs again when the candidate is next elected.
+    /// - Throws: the error that `body` throws, or an error from joining the election.
     public func run(_ body: @escaping @Sendable (_ term: Int64) async throws -> Void) async throws {
         while true {
             let holding = try await lock.acquire(text: name)
@@ -35,6 +38,6 @@ public struct LeaderElection: Sendable {
         }
     }
 
-    /// Who leads, as far as this store knows; nil if nobody does.
+    /// Returns the name of the current leader according to a local read, or nil if there is no leader.
     public func leader() async throws(AviaryError) -> String? { try await lock.holders().first }
 }

@@ -1,24 +1,26 @@
-/// Holds programs up until somebody lets them go on.
+/// A barrier that blocks programs until it is lifted.
 public struct ZnodeBarrier: Sendable {
     private let store: any CoordinationStore
     private let path: String
 
+    /// Creates a handle for a barrier.
+    ///
     /// - Parameters:
-    ///   - store: where the barrier is.
-    ///   - path: of the znode that is there as long as the barrier is up.
+    ///   - store: the store or client to use.
+    ///   - path: the znode that exists while the barrier is raised.
     public init(_ store: some CoordinationStore, _ path: String) {
         self.store = store
         self.path = path
     }
 
-    /// Puts the barrier up, if it is not.
+    /// Raises the barrier, unless it is already raised.
     ///
-    /// - Throws: as `CoordinationStore.create`.
+    /// - Throws: the same errors as `CoordinationStore.create`.
     public func raise() async throws(AviaryError) { try await store.createIfMissing(path) }
 
-    /// Lets everybody go on.
+    /// Lifts the barrier, which releases all waiting programs.
     ///
-    /// - Throws: as `CoordinationStore.delete`.
+    /// - Throws: the same errors as `CoordinationStore.delete`.
     public func lift() async throws(AviaryError) {
         do throws(AviaryError) {
             try await store.delete(path, version: nil)
@@ -27,9 +29,9 @@ public struct ZnodeBarrier: Sendable {
         }
     }
 
-    /// Returns when the barrier is not up.
+    /// Waits until the barrier is not raised.
     ///
-    /// - Throws: `AviaryError`: `timedOut` and `cancelled` as `CoordinationStore.withTimeout` says.
+    /// - Throws: `AviaryError`: `timedOut` or `cancelled`, as described for `CoordinationStore.withTimeout`.
     public func wait() async throws(AviaryError) {
         while true {
             let events = try await store.watch(path, .nextChange)

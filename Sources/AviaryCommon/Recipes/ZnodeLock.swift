@@ -1,21 +1,22 @@
 internal import Synchronization
 
-/// A lock that programs share: one of them has it, or several that only read.
+/// A distributed read-write lock. It has one exclusive holder, or any number of shared holders.
 ///
 /// ```swift
 /// let lock = ZnodeLock(store, "/locks/report")
 /// try await lock.withLock { holding in
-///     try await write(report, fencedBy: holding.fencingNumber)
+///     try await write(report, fencedBy: holding.fencingToken)
 /// }
 /// ```
 ///
-/// Whoever waits is served in the order of coming, and nobody is woken in vain. The lock is an ephemeral znode of a session
-/// of its own: it goes when its program ends, or was cut off from the others for longer than the session's timeout.
+/// Waiters are served in arrival order. Each watches only its predecessor, so there is no herd effect. The lock is an
+/// ephemeral znode with its own session. It is released when its program ends, or has been partitioned for longer than
+/// the session timeout.
 ///
-/// No lock can stop a program that was suspended and wakes up late. What the lock guards can: it refuses whoever comes with a
-/// lower `fencingNumber` than somebody before.
+/// No lock can stop a suspended program from resuming after it has lost the lock. To guard against that, make the
+/// protected resource reject any `fencingToken` that is lower than one it has already seen.
 ///
-/// The znodes are named as those of kazoo's locks, so its clients can take part.
+/// The znodes are named like those of kazoo's locks, so kazoo clients can share the lock.
 public struct ZnodeLock: Sendable {
     private let store: any CoordinationStore
     private let path: String
@@ -24,45 +25,47 @@ public struct ZnodeLock: Sendable {
     private static let exclusive = "__lock__"
     private static let shared = "__rlock__"
 
+    /// Creates a handle for a lock.
+    ///
     /// - Parameters:
-    ///   - store: where the lock is.
-    ///   - path: of the znode whose children are those who wait; made if it is missing.
-    ///   - sessionTimeoutMilliseconds: how long a program that is gone still has the lock.
+    ///   - store: the store or client to use.
+    ///   - path: the parent of the contenders' znodes, which is created if it is missing.
+    ///   - sessionTimeoutMilliseconds: how long a dead program keeps the lock.
     public init(_ store: some CoordinationStore, _ path: String, sessionTimeoutMilliseconds: Int = 10_000) {
         self.store = store
         self.path = path
         self.sessionTimeoutMilliseconds = sessionTimeoutMilliseconds
     }
 
-    /// Runs a closure while nobody else has the lock.
+    /// Runs a closure while holding the lock exclusively.
     ///
     /// - Parameters:
-    ///   - timeout: how long to wait for the lock; nil for as long as it takes.
-    ///   - body: its task is cancelled if the lock is lost meanwhile.
-    /// - Throws: what `body` throws; `timedOut` or `cancelled` if it was not begun; `sessionExpired` if the lock was lost before
-    ///   it had ended.
+    ///   - timeout: how long to wait for the lock, or nil to wait indefinitely.
+    ///   - body: the closure to run. Its task is cancelled if the lock is lost.
+    /// - Throws: the error that `body` throws; `timedOut` or `cancelled` if the lock was not acquired; `sessionExpired`
+    ///   if the lock was lost before `body` returned.
     public func withLock<Value: Sendable>(
         timeout: Duration? = nil, _ body: @escaping @Sendable (Holding) async throws -> Value
     ) async throws -> Value {
         try await acquire(timeout: timeout).run(body)
     }
 
-    /// Runs a closure while nobody has the lock but others that came by this function.
+    /// Runs a closure while holding the lock in shared mode, which excludes only exclusive holders.
     ///
-    /// The parameters and errors are those of `withLock`.
+    /// The parameters and errors are the same as for `withLock`.
     public func withSharedLock<Value: Sendable>(
         timeout: Duration? = nil, _ body: @escaping @Sendable (Holding) async throws -> Value
     ) async throws -> Value {
         try await acquire(shared: true, timeout: timeout).run(body)
     }
 
-    /// Waits for the lock. Who gets it gives it back by `Holding.release`, or by dropping the holding.
+    /// Waits for the lock and acquires it. To release it, call `Holding.release` or drop the returned object.
     ///
     /// - Parameters:
-    ///   - shared: others may have it too who ask for this.
-    ///   - timeout: how long to wait; nil for as long as it takes.
-    ///   - text: what others read in the znode.
-    /// - Throws: `AviaryError`: `timedOut`, `cancelled`, and as `CoordinationStore.create`.
+    ///   - shared: whether to acquire the lock in shared mode.
+    ///   - timeout: how long to wait, or nil to wait indefinitely.
+    ///   - text: the data of the contender's znode, which `holders()` returns.
+    /// - Throws: `AviaryError`: `timedOut`, `cancelled`, and the errors of `CoordinationStore.create`.
     public func acquire(
         shared: Bool = false, timeout: Duration? = nil, text: String = ""
     ) async throws(AviaryError) -> Holding {
@@ -112,11 +115,11 @@ public struct ZnodeLock: Sendable {
         }
     }
 
-    /// A place in the line, as its name tells.
+    /// A holder or waiter, parsed from the name of its znode.
     private struct Place {
         var name: String
         var isShared: Bool
-        /// Begins anew behind the greatest number.
+        /// The sequence number, which wraps around on overflow.
         var number: Int32
 
         init?(_ name: String) {
@@ -133,7 +136,7 @@ public struct ZnodeLock: Sendable {
         func isBefore(_ other: Place) -> Bool { number &- other.number < 0 }
     }
 
-    /// Those who have the lock or wait for it, in their order.
+    /// Returns the holders and waiters, in queue order.
     private func places() async throws(AviaryError) -> [Place] {
         do throws(AviaryError) {
             return try await store.childNames(of: path, limit: .max).compactMap { Place($0) }
@@ -144,17 +147,19 @@ public struct ZnodeLock: Sendable {
         }
     }
 
-    /// The one to wait for: the last that came before and does not get along with this one.
+    /// Returns the znode to wait for: the last earlier contender that conflicts with this one. Nil means that the lock
+    /// is acquired.
     private func before(_ holding: Holding, _ isShared: Bool) async throws(AviaryError) -> String? {
         var places = try await places()
         func own() -> Int? { places.firstIndex { path.appendingName($0.name) == holding.path } }
         if own() == nil, holding.isHeld, store.readsMayBeOld {
-            // The session is at another server, which is ahead.
+            // The session may be connected to another server, which is ahead of the one that serves this read.
             try await store.sync()
             places = try await self.places()
         }
         guard let own = own(), holding.isHeld else {
-            throw AviaryError(.sessionExpired, "\(path.short): the place in the line was lost")
+            throw AviaryError(
+                .sessionExpired, "\(path.short): this contender's znode was lost while it waited for the lock")
         }
         return places[..<own].last { !isShared || !$0.isShared }.map { path.appendingName($0.name) }
     }
@@ -165,29 +170,29 @@ public struct ZnodeLock: Sendable {
         try await events.waitForOne(in: holding.session, path)
     }
 
-    /// Who has the lock, and who waits for it, in their order: the texts that they gave.
+    /// Returns the `text` of each holder and waiter, in queue order.
     ///
-    /// - Throws: as `CoordinationStore.get`.
+    /// - Throws: the same errors as `CoordinationStore.get`.
     public func holders() async throws(AviaryError) -> [String] {
         var texts: [String] = []
         for place in try await places() {
             do throws(AviaryError) {
                 texts.append(try await store.get(path.appendingName(place.name)).text ?? "")
             } catch {
-                // It is gone already.
+                // The contender has left since the children were listed.
                 if error.code != .noNode { throw error }
             }
         }
         return texts
     }
 
-    /// A lock that was got.
+    /// A handle for an acquired lock.
     public final class Holding: Sendable {
         let session: any CoordinationSession
         fileprivate let path: String
         private let isReleased = Atomic<Bool>(false)
 
-        /// Higher than that of whoever had the lock before.
+        /// The fencing token, which is higher than that of every earlier holder. The same as `fencingToken`.
         public let fencingNumber: Int64
 
         init(_ session: any CoordinationSession, path: String, fencingNumber: Int64) {
@@ -198,15 +203,17 @@ public struct ZnodeLock: Sendable {
 
         deinit { session.closeSoon() }
 
-        /// False when it was released, or when others may have the lock soon because this program was cut off from them.
+        /// Whether the lock is still held. This is false after a release, or when this program is partitioned and
+        /// another may soon acquire the lock.
         public var isHeld: Bool { session.isOpen }
 
-        /// Returns when the lock is lost or released, or the task is cancelled.
+        /// Waits until the lock is lost or released, or the task is cancelled.
         public func waitForLoss() async { await session.waitForEnd() }
 
-        /// Gives the lock to the next one. It has it when this returns.
+        /// Releases the lock. When this call returns, the lock has passed to the next waiter.
         ///
-        /// - Throws: as `Session.close`. The lock is given back all the same, at the latest after the session's timeout.
+        /// - Throws: the same errors as `Session.close`. The lock is released even then, at the latest after the
+        ///   session timeout.
         public func release() async throws(AviaryError) {
             isReleased.store(true, ordering: .relaxed)
             do throws(AviaryError) {
@@ -217,17 +224,17 @@ public struct ZnodeLock: Sendable {
             }
         }
 
-        /// Runs a closure, which is cancelled if the lock is lost, and releases the lock.
+        /// Runs a closure and then releases the lock. The closure is cancelled if the lock is lost.
         func run<Value: Sendable>(
             _ body: @escaping @Sendable (Holding) async throws -> Value
         ) async throws -> Value {
             guard let result = await runUnlessLost(body) else {
-                throw AviaryError(.sessionExpired, "\(path.short): the lock was lost before the work was done")
+                throw AviaryError(.sessionExpired, "\(path.short): the lock was lost before the work finished")
             }
             return try result.get()
         }
 
-        /// The same; nil if the lock was lost.
+        /// Like `run`, but returns nil instead of throwing if the lock was lost.
         func runUnlessLost<Value: Sendable>(
             _ body: @escaping @Sendable (Holding) async throws -> Value
         ) async -> Result<Value, any Error>? {
@@ -243,7 +250,8 @@ public struct ZnodeLock: Sendable {
 }
 
 extension CoordinationSession {
-    /// Runs a closure in a task that is cancelled when the session ends, unless it was ended on purpose.
+    /// Runs a closure in a task that is cancelled when the session ends, unless `isWanted` says that the end was
+    /// intentional.
     func run<Value: Sendable>(
         unless isWanted: @escaping @Sendable () -> Bool = { false },
         _ body: @escaping @Sendable () async throws -> Value
@@ -263,9 +271,10 @@ extension CoordinationSession {
 }
 
 extension CoordinationStore {
-    /// Takes something that lasts as long as a session, and begins anew with another one when the session is lost before.
+    /// Acquires something that lasts as long as a new session. If the session expires first, retries with another
+    /// session.
     ///
-    /// - Parameter path: what errors name.
+    /// - Parameter path: the path to name in errors.
     func inNewSession<Value>(
         for path: String, timeoutMilliseconds: Int,
         _ take: (any CoordinationSession) async throws(AviaryError) -> Value
@@ -277,9 +286,9 @@ extension CoordinationStore {
                 session = opened
                 return try await take(opened)
             } catch {
-                // And with it what it took, also that of which nobody knows.
+                // Closing the session deletes its znodes, including any whose creation had an unknown outcome.
                 session?.closeSoon()
-                // Who was cut off and is back begins anew, at the end of the line.
+                // After a partition, start again at the back of the queue.
                 if error.code == .sessionExpired, !Task.isCancelled, !CallLimit.isOver { continue }
                 let isGivenUp = error.code == .outcomeUnknown && (Task.isCancelled || CallLimit.isOver)
                 throw isGivenUp ? CallLimit.error(path.short) : error
@@ -289,7 +298,7 @@ extension CoordinationStore {
 }
 
 extension ZnodeEvents {
-    /// Waits until there may be something new, no longer than the task has time and the session lasts.
+    /// Waits until something may have changed. The wait also ends with the task's deadline or the session.
     func waitForOne(in session: (any CoordinationSession)?, _ name: String) async throws(AviaryError) {
         let result = await LimitedCall.run { [self] () -> Result<Bool, AviaryError> in
             let guardian = session.map { session in
@@ -316,7 +325,7 @@ extension ZnodeEvents {
         }
         if try result.get() { return }
         throw session?.isOpen == false
-            ? AviaryError(.sessionExpired, "\(name.short): the session is over")
+            ? AviaryError(.sessionExpired, "\(name.short): the session has ended")
             : AviaryError(.closed, "\(name.short): the store was closed")
     }
 }

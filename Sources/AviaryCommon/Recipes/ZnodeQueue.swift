@@ -1,4 +1,5 @@
-/// A queue of jobs: each is done by one program, and by another one if that does not finish it.
+/// A distributed job queue. Each job goes to one worker at a time, and to another worker if the first does not finish
+/// it.
 ///
 /// ```swift
 /// let jobs = ZnodeQueue(store, "/jobs")
@@ -6,18 +7,19 @@
 /// try await jobs.withNext { job in try await resize(job.data) }
 /// ```
 ///
-/// A job is there until its closure has returned. If the program ends before, or is cut off from the others for longer than
-/// the session's timeout, somebody else gets it: so a job may be begun more than once, and is finished once.
+/// A job stays in the queue until its closure returns. If the worker dies first, or is partitioned for longer than the
+/// session timeout, another worker receives the job. A job can therefore be started more than once, but is completed
+/// only once.
 ///
-/// The znodes are those of kazoo's `LockingQueue`, so its clients can take part.
+/// The znodes have the layout of kazoo's `LockingQueue`, so kazoo clients can share the queue.
 public struct ZnodeQueue: Sendable {
-    /// A job that was taken.
+    /// A job that a worker has claimed.
     public struct Job: Sendable {
-        /// Its name in the queue.
+        /// The name of the job's znode.
         public let name: String
-        /// What was added.
+        /// The data that was passed to `add`.
         public let data: [UInt8]
-        /// Higher than that of whoever had this job before.
+        /// The fencing token, which is higher than that of every earlier claim of this job. The same as `fencingToken`.
         public let fencingNumber: Int64
     }
 
@@ -28,10 +30,12 @@ public struct ZnodeQueue: Sendable {
     private var entries: String { path.appendingName("entries") }
     private var taken: String { path.appendingName("taken") }
 
+    /// Creates a handle for a queue.
+    ///
     /// - Parameters:
-    ///   - store: where the queue is.
-    ///   - path: of the znode that the queue lies in; made if it is missing.
-    ///   - sessionTimeoutMilliseconds: how long the jobs of a program that is gone wait for another one.
+    ///   - store: the store or client to use.
+    ///   - path: the queue's root znode, which is created if it is missing.
+    ///   - sessionTimeoutMilliseconds: how long a dead worker keeps its job.
     public init(_ store: some CoordinationStore, _ path: String, sessionTimeoutMilliseconds: Int = 10_000) {
         self.store = store
         self.path = path
@@ -41,26 +45,28 @@ public struct ZnodeQueue: Sendable {
     /// Adds a job.
     ///
     /// - Parameters:
-    ///   - data: what the job is.
-    ///   - priority: 0 to 999; those with a lower one are taken first, and of equals the oldest.
-    /// - Throws: as `CoordinationStore.create`.
+    ///   - data: the job's payload.
+    ///   - priority: from 0 to 999. Lower values are taken first, and jobs of equal priority are taken oldest first.
+    /// - Throws: the same errors as `CoordinationStore.create`.
     public func add(_ data: [UInt8], priority: Int = 100) async throws(AviaryError) {
         guard (0...999).contains(priority) else {
-            throw AviaryError(.badArguments, "\(path.short): a priority of \(priority); it is from 0 to 999")
+            throw AviaryError(.badArguments, "\(path.short): invalid priority \(priority): it must be from 0 to 999")
         }
         let digits = String(String(1_000 + priority).dropFirst())
         try await store.create(
             entries.appendingName("entry-\(digits)-"), data, mode: .persistentSequential, withParents: true)
     }
 
-    /// How many jobs there are, those that are worked on included.
+    /// Returns the number of jobs, including those in progress.
     public func count() async throws(AviaryError) -> Int { try await store.exists(entries)?.childCount ?? 0 }
 
-    /// Waits for a job and runs a closure with it. The job is done when that returns; when it throws, somebody else gets it.
+    /// Waits for a job and passes it to a closure. If the closure returns, the job is removed. If it throws, the job
+    /// becomes available again.
     ///
-    /// - Parameter body: its task is cancelled if the job is lost meanwhile.
-    /// - Throws: what `body` throws; `sessionExpired` if the job was lost before it was done; `timedOut` and `cancelled` if
-    ///   there was none in time (`CoordinationStore.withTimeout`, which also holds for the calls in `body`).
+    /// - Parameter body: processes the job. Its task is cancelled if the claim is lost.
+    /// - Throws: the error that `body` throws; `sessionExpired` if the claim was lost before the job finished;
+    ///   `timedOut` or `cancelled` if no job arrived in time. A deadline set with `CoordinationStore.withTimeout` also
+    ///   covers the calls in `body`.
     @discardableResult
     public func withNext<Value: Sendable>(
         _ body: @escaping @Sendable (Job) async throws -> Value
@@ -68,7 +74,7 @@ public struct ZnodeQueue: Sendable {
         let (session, job) = try await store.inNewSession(
             for: path, timeoutMilliseconds: sessionTimeoutMilliseconds
         ) { session throws(AviaryError) in (session, try await take(in: session)) }
-        // Whatever happens: at the latest this lets others have the job, if it is still there.
+        // Closing the session releases the claim if the job was not completed.
         defer { session.closeSoon() }
         let value = try await session.run { try await body(job) }.get()
         var transaction = Transaction()
@@ -81,7 +87,7 @@ public struct ZnodeQueue: Sendable {
                 return .success(())
             } catch {
                 guard error.code == .noNode || error.code == .sessionExpired else { return .failure(error) }
-                let text = "\(path.short): \(job.name) was lost before it was done"
+                let text = "\(path.short): the claim on \(job.name) was lost before the job finished"
                 return .failure(AviaryError(.sessionExpired, text))
             }
         }
@@ -89,11 +95,11 @@ public struct ZnodeQueue: Sendable {
         return value
     }
 
-    /// Waits for a job, which is this program's as long as the session lasts.
+    /// Waits for a job and claims it for the lifetime of the session.
     private func take(in session: any CoordinationSession) async throws(AviaryError) -> Job {
         for part in [entries, taken] where try await store.exists(part) == nil { try await store.createIfMissing(part) }
         while true {
-            // Before the look: whatever comes behind it is told.
+            // Set the watch before reading, so that no later change is missed.
             let changes = try await store.watch(path, .subtree)
             defer { changes.cancel() }
             if let job = try await takeFirst(in: session) { return job }
@@ -101,7 +107,7 @@ public struct ZnodeQueue: Sendable {
         }
     }
 
-    /// Most often the first one or two can be had.
+    /// The number of entries to list first. One of the first two is usually unclaimed.
     private static let firstLookCount = 4
 
     private func takeFirst(in session: any CoordinationSession) async throws(AviaryError) -> Job? {
@@ -118,7 +124,7 @@ public struct ZnodeQueue: Sendable {
         }
     }
 
-    /// - Returns: nil if somebody else was faster.
+    /// - Returns: nil if another worker claimed the job first.
     private func take(_ name: String, in session: any CoordinationSession) async throws(AviaryError) -> Job? {
         var transaction = Transaction()
         transaction.check(entries.appendingName(name))
