@@ -6,7 +6,7 @@ import PeerWire
 import ReplicaEngine
 import Testing
 
-/// Members whose engines are not opened: what they are opened with is kept.
+/// A member whose engine is never opened. It records the options that the engine would get.
 private final class TestMember {
     struct NotOpened: Error {}
 
@@ -49,13 +49,13 @@ private final class TestMember {
     }
 }
 
-@Suite("Members of a cluster, joined in memory")
+@Suite("Cluster members connected in memory")
 struct ClusterMemberTests {
     private func members(_ count: UInt8, _ peers: InProcessPeers) throws -> [TestMember] {
         try (1...count).map { try TestMember($0, of: count, in: peers) }
     }
 
-    @Test("a first start waits for every voter, and then the lowest founds")
+    @Test("the bootstrap waits for every voter, and then the lowest one creates the record")
     func founding() throws {
         let peers = InProcessPeers()
         let members = try members(3, peers)
@@ -74,7 +74,7 @@ struct ClusterMemberTests {
         for member in members { member.queues.stop() }
     }
 
-    @Test("who is isolated is disconnected, and connected again when it rejoins")
+    @Test("an isolated replica is disconnected, and reconnects when it rejoins")
     func isolation() throws {
         let peers = InProcessPeers()
         let members = try members(3, peers)
@@ -94,7 +94,7 @@ struct ClusterMemberTests {
         for member in members.prefix(2) { member.queues.stop() }
     }
 
-    @Test("a peer that is sent more than it takes in is disconnected until it has room")
+    @Test("a peer whose inbox overflows is disconnected until the inbox has space")
     func overflow() throws {
         let peers = InProcessPeers()
         let members = try members(2, peers)
@@ -125,14 +125,14 @@ struct ClusterMemberTests {
         for member in members { member.queues.stop() }
     }
 
-    @Test("what is sent over a connection that is over does not leave on the next one")
+    @Test("a message for a closed connection is not sent on the next one")
     func laterConnection() throws {
         let peers = InProcessPeers()
         let members = try members(2, peers)
         for member in members { try member.start() }
         for member in members { member.step() }
         let (first, second) = (members[0], members[1])
-        // Both know nothing of the new connection yet.
+        // Neither member knows of the new connection yet.
         peers.isolate(ReplicaID(rawValue: 2))
         peers.rejoin(ReplicaID(rawValue: 2))
         let garbage = ByteBuilder()
@@ -145,7 +145,7 @@ struct ClusterMemberTests {
         sendGarbage()
         second.step()
         first.step()
-        // It would have been disconnected for what it sent.
+        // Had the garbage been delivered, the sender would have been disconnected.
         #expect(second.member.connectedReplicas == [first.member.identity.replica])
         #expect(first.member.connectedReplicas == [second.member.identity.replica])
         sendGarbage()

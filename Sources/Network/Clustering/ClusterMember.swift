@@ -5,23 +5,24 @@ package import PeerWire
 package import ReplicaEngine
 import ZooKeeperWire
 
-/// A replica's part in its cluster, beside the engine: forms the cluster at a first start, then hands the messages of
-/// the peers to the engine. Whatever carries the messages tells it who connects, who goes and what comes in.
+/// Connects a replica's engine to its cluster. It bootstraps the cluster at the first start, and then passes the peers'
+/// messages to the engine. The transport reports connections, disconnections and messages to it.
 ///
-/// Thread: confined to the one that drives the engine.
+/// Threading: confined to the thread that drives the engine.
 package final class ClusterMember {
-    /// What a configuration says beside who the members are.
+    /// The cluster settings of the configuration, other than the members' IDs.
     package struct Terms {
         package var servers: ServerList?
         /// The replicas share no secret.
         package var isOnLoopbackOnly = false
-        /// The servers are expected to change: a configuration that differs from the directory may be ahead of it.
+        /// Reconfiguration is enabled, so a configuration that differs from the directory may be newer than the
+        /// directory.
         package var mayBeAhead = false
 
         package init(servers: ServerList? = nil) { self.servers = servers }
     }
 
-    /// Who this directory is.
+    /// The server ID and incarnation of this directory.
     package let identity: ReplicaIdentity
     /// This server's ID.
     package let serverID: ServerID
@@ -30,42 +31,44 @@ package final class ClusterMember {
     private var peerIDs: [ReplicaID: ServerID] = [:]
     /// The version of the list against which the IDs of all connected peers were checked.
     private var checkedListVersion: UInt64?
-    /// The members that the configuration names, or the list of servers, once there is one.
+    /// The configured members, or those of the cluster's server list once there is one.
     package private(set) var configured: ConfiguredMembers
-    /// Where the other replicas are looked for.
+    /// The addresses of the other replicas.
     package private(set) var addresses: [ReplicaID: PeerAddress] = [:]
-    /// Told of each list of the cluster's that names this replica, but for those that it meets while it catches up.
+    /// Called with each server list that includes this replica, except for old lists that it passes while catching up.
     package var onServers: (ServerList) -> Void = { _ in }
     private let terms: Terms
-    /// At the start, or after the last change that is complete.
+    /// Whether this replica was a member at startup, or after the last completed reconfiguration.
     private var wasMember = false
-    /// The versions of the last list that was followed, that was told of, and that has let go of all who left.
+    /// The versions of three server lists: the last one adopted, the last one reported, and the last one whose removed
+    /// servers were released.
     private var versions = (followed: UInt64(0), told: UInt64(0), settled: UInt64(0))
-    /// Whether the directory may hold such a list: then it counts, and is looked at before the configuration is judged.
+    /// Whether the directory may hold a server list. Such a list overrides the configuration, so it is read before the
+    /// configuration is validated.
     private var mayHaveServers = false
     private let logger: Logger
     private let openEngine: (ReplicationOptions) throws -> ReplicaEngine
     private var formation: Formation
     private weak var network: (any PeerNetwork)?
     private var engine: ReplicaEngine?
-    /// Who is connected, by rising number.
+    /// The connected peers, in ascending order of ID.
     private var connected: [ReplicaIdentity] = []
     /// The highest versions that each of them supports.
     private var peerVersions: [ReplicaID: (commands: UInt16, messages: UInt16)] = [:]
-    /// Told of the engine, once; nil afterwards.
+    /// Called once with the engine; nil afterwards.
     private var onOpened: ((Result<ReplicaEngine, any Error>) -> Void)?
-    /// What last kept the replica from a peer, or from its cluster; nil if nothing did.
+    /// The last reason why this replica refused a peer; nil if there is none.
     package private(set) var trouble: String?
 
     /// The host of a server that is not in the list, but that a client is trying to add.
     package func nominatedHost(of replica: ReplicaID) -> String? { engine?.nominatedHost(of: replica) }
 
     /// - Parameters:
-    ///   - configured: this replica is among them.
-    ///   - state: what the data directory says; see `DataDirectory.prepareMember`.
-    ///   - isInitializing: an operator vouches that there was no cluster before.
+    ///   - configured: must include this replica.
+    ///   - state: the state of the data directory; see `DataDirectory.prepareMember`.
+    ///   - isInitializing: an operator asserts that no cluster existed before.
     ///   - clusterID: for a cluster that this replica bootstraps; nil for a random one.
-    ///   - openEngine: called once, when it is known what cluster the replica belongs to.
+    ///   - openEngine: called once, when the replica's cluster is known.
     package init(
         configured: ConfiguredMembers, terms: Terms = Terms(), state: DirectoryState, isInitializing: Bool = false,
         clusterID: ClusterID? = nil, logger: Logger,
@@ -87,8 +90,8 @@ package final class ClusterMember {
         guard alone == nil || configured.voters.contains(identity.replica) else {
             throw EngineError(
                 .directoryNotUsable,
-                "the data directory is that of a server that stood alone, and the configuration makes it an observer: let it "
-                    + "be a participant until the others have what it holds")
+                "the data directory holds standalone data, but the configuration makes this server an observer; keep "
+                    + "it a participant until the other servers have copied its data")
         }
         var random = SystemRandomNumberGenerator()
         formation = Formation(
@@ -100,19 +103,19 @@ package final class ClusterMember {
 
     // MARK: State
 
-    /// The cluster, once it is durable here that this replica is of it.
+    /// The cluster ID, once this replica has durably joined the cluster.
     package var cluster: ClusterID? { formation.founding?.cluster }
 
-    /// The voters that a first start still waits for; empty once there is nothing to wait for.
+    /// The voters that the bootstrap is still waiting for; empty once the wait is over.
     package var missingVoters: [ReplicaID] { formation.missingVoters }
 
-    /// The peers that are connected now, by rising number.
+    /// The connected peers, in ascending order of ID.
     package var connectedReplicas: [ReplicaID] { connected.map(\.replica) }
 
     /// The memberships that govern the current and later slots; empty before bootstrap.
     package var memberships: [ScheduledMembership] { engine?.scheduledMemberships ?? [] }
 
-    /// Whether so many voters are connected, this one counted if it is one, that something can be decided.
+    /// Whether a quorum of voters is connected, including this replica if it votes.
     package var isQuorumConnected: Bool {
         let reached = configured.voters.count { voter in
             voter == identity.replica || connected.contains { $0.replica == voter }
@@ -125,15 +128,15 @@ package final class ClusterMember {
         engine?.serverID(of: replica) ?? terms.servers?[replica]?.member.id ?? peerIDs[replica] ?? ServerID(replica)
     }
 
-    // MARK: Life
+    // MARK: Life cycle
 
-    /// Opens the engine, if the directory belongs to a cluster already. The first call of all.
+    /// Opens the engine if the directory already belongs to a cluster. Call this before any other method.
     ///
     /// - Parameters:
-    ///   - network: kept weakly.
-    ///   - onOpened: called once, from inside this call or a later one: with the engine when the cluster is formed, or
-    ///     with why that can never be.
-    /// - Returns: whether peers are to be looked for.
+    ///   - network: held by a weak reference.
+    ///   - onOpened: called once, during this call or a later one. It receives the engine once the cluster is
+    ///     bootstrapped, or the error that prevents that.
+    /// - Returns: whether the caller should start connecting to peers.
     package func prepare(
         _ network: any PeerNetwork, onOpened: @escaping (Result<ReplicaEngine, any Error>) -> Void
     ) -> Bool {
@@ -148,7 +151,7 @@ package final class ClusterMember {
         return engine != nil
     }
 
-    /// Peers can be reached from now on, and reach this one.
+    /// Call this once the transport can connect to peers and accept their connections.
     package func begin() {
         perform { formation, effects in formation.start(into: &effects) }
         sayWhoIsMissing()
@@ -163,22 +166,22 @@ package final class ClusterMember {
         perform { formation, effects in formation.stopWaitingForObservers(into: &effects) }
     }
 
-    /// Peers can never be reached.
+    /// Reports a fatal error, such as a transport that cannot start.
     package func fail(_ error: any Error) {
         guard let onOpened else { return logger.error("\(error)") }
         self.onOpened = nil
         onOpened(.failure(error))
     }
 
-    // MARK: What the network tells
+    // MARK: Network events
 
-    /// A peer has proved who it is. An earlier connection to it is over.
+    /// Called when a peer has connected and is authenticated. Replaces any earlier connection to that peer.
     ///
     /// - Parameters:
     ///   - id: the peer's server ID; nil if it equals the replica number.
     ///   - version: the highest command version that the peer supports.
     ///   - messageVersion: the highest version of `PeerWire` that it supports.
-    /// - Returns: why it is not welcome, and the connection is to be ended; nil if it is.
+    /// - Returns: the reason to close the connection; nil if the peer is accepted.
     package func peerConnected(
         _ peer: ReplicaIdentity, serverID id: ServerID? = nil, commandVersion version: UInt16,
         messageVersion: UInt16 = PeerWire.version
@@ -193,7 +196,7 @@ package final class ClusterMember {
         connected.removeAll { $0.replica == peer.replica }
         connected.append(peer)
         connected.sort { $0.replica < $1.replica }
-        // Before anything is sent: nobody is connected then.
+        // Reject an incompatible peer before anything is sent to it.
         if let refusal = engine?.refusal(of: peer.replica, commandVersion: version) {
             connected.removeAll { $0.replica == peer.replica }
             trouble = refusal
@@ -204,14 +207,14 @@ package final class ClusterMember {
             peer.replica, serverID: id, commandVersion: version, messageVersion: messageVersion)
     }
 
-    /// The connection with a peer is gone.
+    /// Called when the connection to a peer has closed.
     package func peerDisconnected(_ replica: ReplicaID) {
         connected.removeAll { $0.replica == replica }
         formation.disconnected(replica)
         engine?.peerDisconnected(replica)
     }
 
-    /// One message of a peer that is connected.
+    /// Handles one message from a connected peer.
     ///
     /// - Throws: when it is malformed; the connection is to be closed.
     package func peerReceived(_ body: RawSpan, from peer: ReplicaIdentity) throws(PeerWireError) {
@@ -226,7 +229,7 @@ package final class ClusterMember {
         sayWhoIsMissing()
     }
 
-    /// Part of something large passed between this replica and a peer.
+    /// Part of a large message was sent to or received from a peer.
     package func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
         engine?.transferGotOn(direction, with: replica)
     }
@@ -263,7 +266,7 @@ package final class ClusterMember {
         return other.map { .otherServerID(configured: $0, founded: record.serverIDs[$0.replica]) }
     }
 
-    // MARK: Formation
+    // MARK: Bootstrap
 
     private func perform(_ step: (inout Formation, inout [FormationEffect]) -> Void) {
         var effects: [FormationEffect] = []
@@ -280,7 +283,7 @@ package final class ClusterMember {
             PeerWire.append(.formation, payload: bytes.span.bytes, to: body)
             network?.send(body.bytes, to: replica)
         case .found(let record):
-            logger.info("founding cluster \(record.cluster.value)")
+            logger.info("bootstrapping cluster \(record.cluster.value)")
             join(record)
         case .adopt(let record):
             logger.info("joining cluster \(record.cluster.value)")
@@ -305,14 +308,14 @@ package final class ClusterMember {
         if let peer = refusal.peer { network?.disconnect(peer, reason: text) }
     }
 
-    /// Opens the engine; what the record says is durable when this returns, or the start has failed.
+    /// Opens the engine. On return, either the record is durable or the start has failed.
     private func open(_ record: FoundingRecord) {
         var founding = ReplicationOptions.Founding(
             cluster: record.cluster, incarnation: identity.incarnation, membership: record.membership)
         founding.serverIDs = record.serverIDs
         do {
             var options = ReplicationOptions(founding: founding)
-            // A configuration that does not fit gives nobody a vote.
+            // A configuration that does not match the record must not grant any votes.
             options.voters = record.fits(configured) ? configured.voters : []
             (options.servers, options.isOnLoopbackOnly) = (terms.servers, terms.isOnLoopbackOnly)
             let engine = try openEngine(options)
@@ -339,15 +342,17 @@ package final class ClusterMember {
         }
     }
 
-    /// Where the configuration counts, it must name those who vote. Where the cluster's list does, a difference is explained.
+    /// Validates the configuration. Without a server list, it must list the voters. With one, a difference is only
+    /// logged.
     private func judgeConfiguration(by engine: ReplicaEngine, _ record: FoundingRecord) -> FormationRefusal? {
         if engine.isLeftOut { sayThatItIsLeftOut() }
         if let listed = engine.listedServers {
             guard let own = terms.servers, own.lines != listed.lines else { return nil }
             logger.warning(
                 """
-                the configuration differs from the cluster's list of servers, which counts, but for where this server listens; \
-                configured: \(own.lines.joined(separator: " ")); the list: \(listed.lines.joined(separator: " "))
+                the configuration differs from the cluster's server list; using the list, except for this server's \
+                listen addresses; configured: \(own.lines.joined(separator: " ")); \
+                list: \(listed.lines.joined(separator: " "))
                 """)
             return nil
         }
@@ -369,12 +374,12 @@ package final class ClusterMember {
         return nil
     }
 
-    // MARK: The list of servers
+    // MARK: The server list
 
-    /// Takes over which servers the cluster is to have; to be called at the end of a turn.
+    /// Adopts the cluster's current server list. Call it at the end of each event-loop iteration.
     ///
-    /// Addresses are only added until the replica has caught up and the votes have moved: it may be going through lists of long ago,
-    /// and who leaves is needed to the last.
+    /// Addresses are only added, not removed, until this replica has caught up and the change of voters is complete.
+    /// Before that, it may be replaying old lists, and departing servers are still needed.
     package func followServers() {
         checkPeerIDs()
         guard let engine, engine.listedVersion != versions.settled, let list = engine.listedServers else { return }
@@ -388,12 +393,18 @@ package final class ClusterMember {
         if versions.told != list.version {
             versions.told = list.version
             logger.notice(
-                "the cluster's list of servers is version \(String(list.version, radix: 16)): \(list.lines.joined(separator: " "))"
+                """
+                server list changed version=\(String(list.version, radix: 16)) \
+                \(list.lines.joined(separator: " "))
+                """
             )
             if engine.isLeftOut { sayThatItIsLeftOut() } else { onServers(list) }
             if terms.servers?.voters == [identity.replica], list.voters != [identity.replica], !engine.isLeftOut {
                 logger.warning(
-                    "this server was started as the only voter: see that its configuration names the others, or it would begin anew alone on an empty directory"
+                    """
+                    this server was started as the only voter; list the other servers in its configuration, or \
+                    it will start a second, empty tree if its data directory is lost
+                    """
                 )
             }
         }
@@ -401,7 +412,7 @@ package final class ClusterMember {
         versions.settled = list.version
         defer { wasMember = !engine.isLeftOut }
         guard !engine.isLeftOut else {
-            if wasMember { logger.notice("the cluster does without this server: it may be stopped") }
+            if wasMember { logger.notice("this server was removed from the cluster, and may be stopped") }
             return
         }
         addresses = addresses.filter { list[$0.key] != nil }
@@ -416,7 +427,10 @@ package final class ClusterMember {
 
     private func sayThatItIsLeftOut() {
         logger.warning(
-            "this server is no member of the cluster: it serves no clients unless it is added (aviaryctl cluster add)")
+            """
+            this server is not a member of the cluster; it serves no clients until it is added with aviaryctl \
+            cluster add
+            """)
     }
 
     /// Observers have no vote to wait for.
@@ -424,12 +438,12 @@ package final class ClusterMember {
         guard record.voters.contains(identity.replica) else { return }
         logger.warning(
             """
-            cluster \(record.cluster.value) knows this replica by a directory that is gone: as incarnation \
-            \(identity.incarnation.value) it learns what was chosen, and does not vote until it is readmitted
+            this server's data directory replaces a lost one in cluster \(record.cluster.value); it catches up as \
+            incarnation \(identity.incarnation.value), and does not vote until it is readmitted
             """)
     }
 
-    /// Logs what the engine has to say of the membership; to be called at the end of a turn.
+    /// Writes the engine's notices to the log. Call it at the end of each event-loop iteration.
     package func logNotices() {
         guard let engine else { return }
         for notice in engine.takeNotices() { logger.notice("\(notice)") }
@@ -446,11 +460,11 @@ package final class ClusterMember {
     }
 }
 
-/// What carries the messages of a member: a network, or the memory of a process.
+/// The transport for a member's messages: a network, or memory within one process.
 package protocol PeerNetwork: PeerOutbox {
-    /// Ends the connection with a peer, after the current call. It may be made anew later.
+    /// Closes the connection to a peer after the current call. The peer may reconnect later.
     func disconnect(_ replica: ReplicaID, reason: String)
 
-    /// Other servers belong to the cluster now, or are elsewhere.
+    /// Updates the set of peers and their addresses.
     func follow(_ addresses: [ReplicaID: PeerAddress])
 }

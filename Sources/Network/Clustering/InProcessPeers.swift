@@ -3,10 +3,10 @@ package import CoreTypes
 package import ReplicaEngine
 import Synchronization
 
-/// Joins replicas of one process without sockets: any two of them are connected, as long as both are there and neither
-/// is isolated.
+/// Connects replicas within one process, without sockets. Any two running replicas are connected unless one is
+/// isolated.
 ///
-/// Threads: any. Lock order: this one, then the inbox of a replica's queues.
+/// Threading: any thread. Lock order: this object's lock, then the inbox lock of a replica's queues.
 package final class InProcessPeers: Sendable {
     private struct Member {
         var queues: PeerQueues
@@ -14,13 +14,13 @@ package final class InProcessPeers: Sendable {
         var serverID: ServerID
     }
 
-    /// Two replicas that are connected, or will be when one of them has room.
+    /// A connection between two replicas. It is suspended while one of them has a full inbox.
     private struct Connection {
         var lower: ReplicaID
         var higher: ReplicaID
-        /// 0 while it waits.
+        /// The connection's number; 0 while it is suspended.
         var number: UInt64
-        /// Who had no room; none while it is connected.
+        /// The replica whose inbox was full; `none` while connected.
         var waitsFor = ReplicaID.none
 
         func joins(_ replica: ReplicaID) -> Bool { lower == replica || higher == replica }
@@ -39,7 +39,7 @@ package final class InProcessPeers: Sendable {
 
     package init() {}
 
-    /// Cuts a replica off from all others, whether it is there or comes later.
+    /// Disconnects a replica from all others. This also applies if the replica starts later.
     package func isolate(_ replica: ReplicaID) {
         state.withLock { state in
             if !state.isolated.contains(replica) { state.isolated.append(replica) }
@@ -47,7 +47,7 @@ package final class InProcessPeers: Sendable {
         }
     }
 
-    /// Connects a replica again that was isolated.
+    /// Reconnects an isolated replica.
     package func rejoin(_ replica: ReplicaID) {
         state.withLock { state in
             guard state.isolated.contains(replica) else { return }
@@ -58,7 +58,7 @@ package final class InProcessPeers: Sendable {
 
     // MARK: Endpoints
 
-    /// - Returns: false if a replica of that number is there already.
+    /// - Returns: false if a replica with that ID is already present.
     func enter(_ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID) -> Bool {
         state.withLock { state in
             guard state.member(of: identity.replica) == nil else { return false }
@@ -108,7 +108,7 @@ package final class InProcessPeers: Sendable {
         }
     }
 
-    // MARK: Inside
+    // MARK: Internals
 
     private static func connectAll(to replica: ReplicaID, in state: inout State) {
         guard state.member(of: replica) != nil, !state.isolated.contains(replica) else { return }
@@ -136,7 +136,7 @@ package final class InProcessPeers: Sendable {
         state.connections.removeAll { $0.joins(replica) }
     }
 
-    /// A replica does not take in what the other one sends: they are disconnected until there is room.
+    /// Suspends a connection whose receiver has a full inbox, until the inbox has space again.
     private static func hold(_ index: Int, until receiver: Member, in state: inout State) {
         tellEnd(of: state.connections[index], in: state)
         state.connections[index].number = 0
@@ -158,7 +158,7 @@ package final class InProcessEndpoint: PeerEndpoint {
     private let peers: InProcessPeers
     private let replica: ReplicaID
 
-    /// There is a replica of that number already.
+    /// A replica with this ID is already present.
     package struct Taken: Error {}
 
     package init(_ peers: InProcessPeers, replica: ReplicaID) {

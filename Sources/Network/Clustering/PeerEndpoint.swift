@@ -3,41 +3,41 @@ package import CoreTypes
 import PosixIO
 package import ReplicaEngine
 
-/// A replica's end of the network, for one that has a thread of its own: it puts what comes in into the replica's queues,
-/// and numbers the connections with each peer.
+/// The network endpoint of a replica that runs on its own thread. It puts incoming messages into the replica's queues,
+/// and numbers the connections to each peer.
 package protocol PeerEndpoint: AnyObject, Sendable {
-    /// Begins to connect with peers, and to fill the queues. Blocks until that is so.
+    /// Starts connecting to peers and filling the queues. Blocks until the endpoint is running.
     ///
-    /// - Parameter cluster: that of the replica; nil while it is of none.
+    /// - Parameter cluster: the replica's cluster ID; nil before the bootstrap.
     func start(_ queues: PeerQueues, as identity: ReplicaIdentity, serverID: ServerID, cluster: ClusterID?) throws
 
     /// The replica has become a member of a cluster.
     func founded(_ cluster: ClusterID)
 
-    /// Other replicas are to be looked for, or elsewhere.
+    /// Updates the set of peers and their addresses.
     func follow(_ addresses: [ReplicaID: PeerAddress])
 
-    /// Sends what is meant for connections that stand, and drops the rest. Does not block.
+    /// Sends the messages whose connections are still open, and drops the rest. Does not block.
     func carry(_ messages: OutgoingMessages)
 
-    /// Ends a connection, unless it is gone.
+    /// Closes a connection if it is still open.
     func disconnect(_ replica: ReplicaID, connection: UInt64, reason: String)
 
-    /// The queues have room again, after they had none for a message.
+    /// Called when the queues have space again after rejecting a message.
     func queuesHaveRoom()
 
-    /// Ends all connections. Nothing comes into the queues once this has returned. Blocks; once.
+    /// Closes all connections, and blocks until nothing more can enter the queues. Call it only once.
     func stop()
 }
 
-/// What leaves for peers at the end of a turn.
+/// The messages to send to peers at the end of an event-loop iteration.
 package struct OutgoingMessages: Sendable {
     package struct Item: Sendable {
         package var replica: ReplicaID
-        /// The connection that it is meant for: it must not leave on a later one, whose other side may be another
+        /// The connection to send the message on. It must not be sent on a later connection, whose peer may be another
         /// incarnation.
         package var connection: UInt64
-        /// Its place in `bytes`.
+        /// The message's range in `bytes`.
         package var place: Range<Int>
     }
 
@@ -63,7 +63,7 @@ package struct OutgoingMessages: Sendable {
         }
     }
 
-    /// Forgets everything, and keeps the memory that is of use again.
+    /// Removes all messages, and keeps the buffers unless they have grown too large.
     mutating func removeAll() {
         items.removeAll(keepingCapacity: true)
         bytes.removeAll(keepingCapacity: bytes.capacity <= Limits.keptInboxByteCountMax)
@@ -83,6 +83,6 @@ package struct PeerAddress: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
-    /// True when only this machine is meant: 127.0.0.0/8, ::1 or `localhost`.
+    /// Whether the host is a loopback address: 127.0.0.0/8, ::1 or `localhost`.
     package var isLoopback: Bool { HostAddress(host)?.isLoopback ?? (host == "localhost") }
 }

@@ -4,22 +4,21 @@ import PeerWire
 package import ReplicaEngine
 import Synchronization
 
-/// The messages between an embedded replica, which has a thread of its own, and its endpoint in the network: what comes
-/// in waits here for the thread, what goes out leaves at the end of the thread's turn.
+/// The message queues between an embedded replica, which runs on its own thread, and its network endpoint. Incoming
+/// messages wait here for the replica's thread. Outgoing messages are sent at the end of each iteration of that thread.
 ///
-/// Messages of one connection arrive in order. A connection over which more comes than is taken in time is ended, and
-/// made anew.
+/// The messages of one connection arrive in order. A connection that overflows the inbox is closed and later reopened.
 ///
-/// Threads: the endpoint may call from any; everything else is for the one that drives the member.
+/// Threading: the endpoint may call from any thread. All other methods are for the thread that drives the member.
 package final class PeerQueues: PeerNetwork, @unchecked Sendable {
-    // Safe: the inbox is under its lock, and what is not constant else is touched by the member's thread alone.
+    // Sendable because the inbox has its own lock, and only the member's thread accesses the other mutable state.
     private let inbox = Mutex(IncomingMessages())
     private let sharedMemberships = Mutex<[ScheduledMembership]>([])
     private let endpoint: any PeerEndpoint
     private let wake: @Sendable () -> Void
     private var taken = IncomingMessages()
     private var outgoing = OutgoingMessages()
-    /// The connection that the member was told of, by replica; 0 for none.
+    /// The connection number last reported to the member, by server ID; 0 for none.
     private var connections = [UInt64](repeating: 0, count: 256)
     private var cluster: ClusterID?
 
@@ -31,7 +30,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
 
     // MARK: The replica's thread
 
-    /// Looks for peers, for a member that was prepared. Blocks until they can reach this replica.
+    /// Starts the endpoint for a prepared member. Blocks until peers can reach this replica.
     package func start(for member: ClusterMember) throws {
         cluster = member.cluster
         shareMemberships(of: member)
@@ -39,7 +38,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
         if !member.addresses.isEmpty { endpoint.follow(member.addresses) }
     }
 
-    /// Hands what came in to the member.
+    /// Passes the queued incoming messages and connection events to the member.
     package func deliver(to member: ClusterMember) {
         var messages = IncomingMessages()
         swap(&messages, &taken)
@@ -113,7 +112,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
 
     package func follow(_ addresses: [ReplicaID: PeerAddress]) { endpoint.follow(addresses) }
 
-    /// Ends all connections. Blocks until that is so.
+    /// Closes all connections, and blocks until they are closed.
     package func stop() { endpoint.stop() }
 
     // MARK: The endpoint
@@ -121,7 +120,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
     /// `ClusterMember.memberships` as of the last delivery.
     package var memberships: [ScheduledMembership] { sharedMemberships.withLock { $0 } }
 
-    /// - Parameter version: the highest version of commands that the peer's program executes.
+    /// - Parameter version: the highest command version that the peer supports.
     package func connected(
         _ peer: ReplicaIdentity, serverID: ServerID, connection: UInt64,
         commandVersion version: UInt16 = ReplicaEngine.commandVersionMax,
@@ -136,9 +135,10 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
 
     package func disconnected(_ replica: ReplicaID) { inbox.withLock { $0.append(.disconnected(replica)) } }
 
-    /// Takes a message.
+    /// Queues an incoming message.
     ///
-    /// - Returns: false if there is no room: the connection it came on must end, and `queuesHaveRoom` is called later.
+    /// - Returns: false if the inbox is full. The endpoint must then close the connection, and `queuesHaveRoom` is
+    ///   called later.
     package func received(_ body: RawSpan, from peer: ReplicaIdentity) -> Bool {
         inbox.withLock { messages in
             guard messages.bytes.count < Limits.peerInboxByteCountMax else {
@@ -150,35 +150,36 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
         }
     }
 
-    /// Part of something large passed between this replica and a peer.
+    /// Part of a large message was sent to or received from a peer.
     package func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
         inbox.withLock { $0.note(direction, with: replica) }
     }
 
-    /// The replica's thread should look.
+    /// Wakes the replica's thread so that it calls `deliver`.
     package func announce() { wake() }
 }
 
-/// What came in from peers and waits for the replica's thread, in order.
+/// The messages and connection events that wait for the replica's thread, in order of arrival.
 struct IncomingMessages: Sendable {
     enum Item: Sendable {
-        /// A connection stands, by its number: 1 or more, higher than that of any earlier one with the peer.
+        /// A peer has connected. The connection number is at least 1, and higher than that of any earlier connection to
+        /// the peer.
         case connected(ReplicaIdentity, ServerID, connection: UInt64, commandVersion: UInt16, messageVersion: UInt16)
         case disconnected(ReplicaID)
-        /// A message, by its place in `bytes`.
+        /// A message, given as its range in `bytes`.
         case received(ReplicaIdentity, Range<Int>)
-        /// Part of something large passed.
+        /// Part of a large message was sent or received.
         case transferGotOn(TransferDirection, with: ReplicaID)
     }
 
     private(set) var items: [Item] = []
     private(set) var bytes: [UInt8] = []
-    /// A message was left out for want of room.
+    /// A message was dropped because the inbox was full.
     var isOverfull = false
 
     mutating func append(_ item: Item) { items.append(item) }
 
-    /// Notes that part of something large passed: once, if nothing else happened since.
+    /// Records progress of a large message. Consecutive identical reports are merged.
     mutating func note(_ direction: TransferDirection, with replica: ReplicaID) {
         if case .transferGotOn(direction, with: replica)? = items.last { return }
         items.append(.transferGotOn(direction, with: replica))
@@ -190,7 +191,7 @@ struct IncomingMessages: Sendable {
         items.append(.received(peer, start..<bytes.count))
     }
 
-    /// Forgets everything, and keeps the memory that is of use again.
+    /// Removes all items, and keeps the buffers unless they have grown too large.
     mutating func removeAll() {
         items.removeAll(keepingCapacity: true)
         bytes.removeAll(keepingCapacity: bytes.capacity <= Limits.keptInboxByteCountMax)
