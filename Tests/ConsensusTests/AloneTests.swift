@@ -3,7 +3,7 @@ import Testing
 
 @testable import Consensus
 
-/// A cluster of one: what the single-node server runs.
+/// A cluster of one replica, as run by a standalone server.
 @Suite struct AloneTests {
     static func makeReplica(_ change: (inout RecoveredState) -> Void = { _ in }) throws -> ConsensusReplica {
         let membership = try #require(Membership([Member(identity: identity(1), isVoter: true)]))
@@ -16,7 +16,7 @@ import Testing
 
     let value = ValueDescriptor(byteCount: 10, checksum: 1, commandCount: 1)
 
-    @Test("it leads after one durable promise of a higher round, and serves at once")
+    @Test("a standalone replica leads after one durable promise of a higher round, and serves immediately")
     func leads() throws {
         var replica = try Self.makeReplica {
             $0.promised = Ballot(round: 4, replica: ReplicaID(rawValue: 1))
@@ -37,7 +37,7 @@ import Testing
         #expect(replica.propose(value, into: &effects) == Slot(rawValue: 10))
     }
 
-    @Test("it serves only when everything accepted before is applied")
+    @Test("a standalone replica serves only after applying all previously accepted slots")
     func replayComesFirst() throws {
         var replica = try Self.makeReplica {
             $0.chosenThrough = Slot(rawValue: 9)
@@ -70,7 +70,7 @@ import Testing
         #expect(effects.chosenThrough == Slot(rawValue: 2))
     }
 
-    @Test("the window is bounded in slots not applied and in bytes not chosen")
+    @Test("the window limits unapplied slots and unchosen bytes")
     func windowIsBounded() throws {
         var replica = try Self.makeReplica()
         var effects = Effects()
@@ -92,7 +92,7 @@ import Testing
         #expect(replica.propose(value, into: &effects) == nil)
     }
 
-    @Test("a read is confirmed at the end of the turn")
+    @Test("a read is confirmed by the next flush")
     func reads() throws {
         var replica = try Self.makeReplica {
             $0.chosenThrough = Slot(rawValue: 2)
@@ -107,7 +107,7 @@ import Testing
         #expect(effects.readAnswers == [ReadAnswer(token: ReadToken(rawValue: 8), slot: Slot(rawValue: 2))])
     }
 
-    @Test("after its log failed it neither leads nor proposes")
+    @Test("a replica whose log failed neither leads nor proposes")
     func storageFailure() throws {
         var replica = try Self.makeReplica()
         var effects = Effects()
@@ -123,7 +123,8 @@ import Testing
         #expect(replica.roleState == .follower(leader: .none, ballot: ballot))
     }
 
-    /// Replica `voter` votes alone up to slot 9, and all three from there on.
+    /// A replica of a cluster in which `voter` is the sole voter through slot 9, and all three replicas vote from slot
+    /// 10.
     private func growing(voter: UInt8, chosenThrough: Slot) throws -> SingleReplica {
         let first = try #require(Membership((1...3).map { Member(identity: identity($0), isVoter: $0 == voter) }))
         let all = try #require(Membership.voters(3))
@@ -136,14 +137,14 @@ import Testing
         }
     }
 
-    @Test("the only voter of the next slot leads by itself, though others vote later")
+    @Test("the sole voter of the next slot can lead, even if others vote on later slots")
     func leadsUntilOthersVote() throws {
         #expect(try growing(voter: 1, chosenThrough: 4).core.isSoleVoter)
         #expect(try growing(voter: 1, chosenThrough: 9).core.isSoleVoter == false)
         #expect(try growing(voter: 2, chosenThrough: 4).core.isSoleVoter == false)
     }
 
-    @Test("who is to vote later fetches what it lacks from whoever asks for its vote")
+    @Test("a future voter fetches its missing slots from a replica that requests its pre-vote")
     func learnsWithoutLeader() throws {
         var replica = try growing(voter: 2, chosenThrough: 4)
         let asked = replica.receive(.preVote(ballot: .of(5, 2), chosenThrough: 12), from: 2)

@@ -2,27 +2,27 @@ import Consensus
 import CoreTypes
 import Testing
 
-/// All interleavings of changes of the members, and of leases. `SCOPE=name` in the environment explores that one, and
-/// `SCOPE=all` the large ones too; they are meant for optimised builds.
+/// Explores all interleavings of membership changes and leases. Set `SCOPE=name` in the environment to explore one
+/// scope, or `SCOPE=all` to include the large ones, which are meant for optimized builds.
 @Suite struct ChangeExplorerTests {
     enum Name: String, CaseIterable {
-        /// One change to another voter, and a rival that learns of it at any time.
+        /// One change to a different voter, and a rival that may learn of it at any time.
         case oneChange
-        /// Two changes under way at once, each to voters that the one before does not have.
+        /// Two concurrent changes, each to voters that are not in the preceding membership.
         case twoChanges
-        /// Two leaders that want different voters.
+        /// Two leaders that propose different voters.
         case rivalChanges
-        /// Two changes, and the new voter asks for the lead too.
+        /// Two changes, and the new voter also campaigns.
         case threeLeaders
-        /// From three voters to the leader alone, while the other two elect another.
+        /// From three voters to the leader as sole voter, while the other two elect a new leader.
         case fromThree
         /// From two voters to two others, and back to one.
         case twoToTwo
-        /// A follower holds a lease, or the leader does, and another replica takes the lead.
+        /// A follower or the leader holds a lease, and another replica becomes the leader.
         case followerHolds, leaderHolds
-        /// Two questions and two values under one leader.
+        /// Two lease requests and two values under one leader.
         case renewal
-        /// Another replica gets the only vote, and leases are switched off with that.
+        /// Another replica becomes the sole voter, and the same change disables leases.
         case leaseAcrossChange
     }
 
@@ -58,7 +58,7 @@ import Testing
         environment("SCOPE").map { $0 == "all" || $0 == name.rawValue } ?? small.contains(name)
     }
 
-    @Test("no slot has two values and no lease is wrong, in any interleaving", arguments: names)
+    @Test("no interleaving chooses two values in a slot or allows a stale leased read", arguments: names)
     func isSafe(_ name: Name) {
         var explorer = ChangeExplorer(Self.scope(name))
         explorer.run()

@@ -2,13 +2,13 @@ import Consensus
 import CoreTypes
 import Testing
 
-/// A leader at the border between two memberships that have no voter in common but, perhaps, itself.
+/// A leader at the boundary between two memberships that share no voter, except possibly the leader.
 @Suite struct ChangingMembersTests {
     private func promise(_ ballot: Ballot, chosenThrough slot: Slot = .none) -> Message {
         .promise(Promise(ballot: ballot, chosenThrough: slot, entries: [], unknown: []))
     }
 
-    /// Slot 1, the last one of the old voters, is chosen and applied.
+    /// Chooses and applies slot 1, the last slot of the old membership.
     private func finishOldVoters(_ replica: inout SingleReplica, _ ballot: Ballot) {
         replica.step(.flush)
         replica.persistAll()
@@ -16,20 +16,20 @@ import Testing
         replica.step(.applied(through: 1))
     }
 
-    @Test("a read that only the new voters confirm sees every slot of the old ones")
+    @Test("a read confirmed only by the new voters sees every slot chosen by the old voters")
     func readAcrossChange() {
         var replica = SingleReplica(voters: [1: [1, 2, 3], 2: [1, 4, 5]])
         let ballot = replica.lead()
         replica.receive(promise(ballot), from: 4)
         replica.step(.propose(.named("A")))
-        // The vote of 2 is long on its way. Meanwhile 2 and 3 elect another leader, which tells a client of A.
+        // The vote of replica 2 is delayed. Meanwhile 2 and 3 elect another leader, which shows A to a client.
         replica.step(.readIndex(ReadToken(rawValue: 1)))
         finishOldVoters(&replica, ballot)
         let effects = replica.receive(.heartbeatReply(ballot: ballot, round: 2, tick: Tick(rawValue: 1)), from: 4)
         #expect(effects.readAnswers.map(\.slot) == [1])
     }
 
-    @Test("a leader that serves asks again when a new voter has forgotten what it said to be chosen")
+    @Test("a serving leader campaigns again when a new voter has forgotten a slot that it reported as chosen")
     func forgottenByNewVoter() {
         var replica = SingleReplica(voters: [1: [1, 2, 3], 2: [1, 4, 5]])
         let ballot = replica.lead()
@@ -39,7 +39,7 @@ import Testing
         #expect(replica.core.promised > ballot)
     }
 
-    @Test("a leader that serves takes further promises while a quorum of the new voters cannot tell what it accepted")
+    @Test("a serving leader takes more promises while the new voters' answers cannot decide a slot")
     func newVoterCannotTell() {
         var replica = SingleReplica(voters: [1: [1, 2, 3], 2: [1, 4, 5]])
         let ballot = replica.lead()
@@ -49,12 +49,12 @@ import Testing
         #expect(replica.receive(promise(ballot), from: 5).acceptedValues == [.noOp])
     }
 
-    @Test("a leader does not wait for the promises of voters whose time is over")
+    @Test("a leader does not wait for promises from replicas that are no longer voters")
     func votersAreGone() {
         var replica = SingleReplica(voters: [1: [1, 2, 3], 2: [4, 5]])
         let ballot = replica.lead()
         finishOldVoters(&replica, ballot)
-        // 4 and 5 have given their votes to others since: they follow, and promise nothing.
+        // Replicas 4 and 5 have since been replaced as voters, so they follow but do not promise.
         replica.idle(through: 1_000)
         replica.step(.heardOfChosen(through: 1, from: ReplicaID(rawValue: 4)))
         #expect(replica.core.isLeader)
@@ -63,7 +63,7 @@ import Testing
         #expect(effects.messages == [.fetch(first: 2, last: 9)])
     }
 
-    @Test("the lead is not handed to a replica that waits to be admitted again")
+    @Test("leadership is not transferred to a replica that is waiting to rejoin as a voter")
     func noHandOverToWiped() {
         var replica = SingleReplica()
         let ballot = replica.lead()
@@ -73,7 +73,8 @@ import Testing
         #expect(replica.step(.transferLeadership(.none)).send.map(\.receiver.rawValue) == [3])
     }
 
-    /// Among the voters 1 to 3, of which one has another life from slot 2 on: 1 is the same one, 0 none.
+    /// A replica with voters 1 to 3, where voter `number` has incarnation `life` from slot 2 on. Incarnation 1 is the
+    /// original one, and 0 removes the voter.
     private func replica(whereVoter number: UInt8, hasLife life: UInt64) -> SingleReplica {
         let members = (1...3).compactMap { (voter: UInt8) -> Member? in
             if voter == number, life == 0 { return nil }
@@ -83,7 +84,7 @@ import Testing
         return SingleReplica({ $0.memberships += next })
     }
 
-    @Test("only a leader without a vote hands over to one who is shunned", arguments: [0, 1, 2] as [UInt64])
+    @Test("only a leader without a vote transfers to a barred replica", arguments: [0, 1, 2] as [UInt64])
     func handOverToShunned(life: UInt64) {
         var replica = replica(whereVoter: 1, hasLife: life)
         replica.core.shunned = [ReplicaID(rawValue: 2), ReplicaID(rawValue: 3)]
@@ -92,7 +93,7 @@ import Testing
         #expect(replica.step(.transferLeadership(.none)).messages.contains(.lead(ballot: ballot)) == (life != 1))
     }
 
-    @Test("it asks the others first, and the shunned when one of those has let it pass")
+    @Test("a leader without a vote tries a barred replica only after a transfer to another voter failed")
     func handOverAfterRefusal() {
         var replica = replica(whereVoter: 1, hasLife: 0)
         replica.core.shunned = [ReplicaID(rawValue: 2)]
@@ -107,7 +108,7 @@ import Testing
         #expect(asked() == [2])
     }
 
-    @Test("who is shunned takes the lead only from a leader without a vote", arguments: [0, 1, 2] as [UInt64])
+    @Test("a barred replica takes over only from a leader without a vote", arguments: [0, 1, 2] as [UInt64])
     func shunnedTakesLead(life: UInt64) {
         var replica = replica(whereVoter: 2, hasLife: life)
         replica.core.shunned = [ReplicaID(rawValue: 1)]
@@ -116,7 +117,7 @@ import Testing
         #expect((replica.core.promised > .of(1, 2)) == (life != 1))
     }
 
-    @Test("the only voter takes what it lost from one without a vote, but nothing of an older ballot")
+    @Test("a sole voter recovers a lost value from a non-voter, but not a value of an older ballot")
     func lostByOnlyVoter() {
         var replica = SingleReplica({
             $0.memberships = [ScheduledMembership(firstSlot: 1, membership: .of([1]))]
@@ -132,7 +133,7 @@ import Testing
     }
 
     @Test(
-        "a leader proposes from its own copy what the only voter of a later slot has lost",
+        "a leader proposes its own copy of a value that the sole voter of a later slot has lost",
         arguments: [1, 2] as [UInt64])
     func lostByNextVoter(round: UInt64) {
         var replica = SingleReplica({
@@ -147,7 +148,7 @@ import Testing
         #expect(replica.effects.acceptedValues == [.noOp] + (round == 2 ? [.named("A")] : []))
     }
 
-    @Test("a slot that cannot be meant is not taken for chosen")
+    @Test("an implausible slot number is not treated as chosen")
     func implausibleStanding() {
         var replica = SingleReplica()
         replica.idle(through: 500)

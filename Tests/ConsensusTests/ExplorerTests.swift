@@ -1,7 +1,7 @@
 import Testing
 
-/// All interleavings of small clusters. `EXPLORE=n` in the environment explores the large scopes too, up to n states each;
-/// that is meant for optimised builds.
+/// Explores all interleavings of small clusters. Set `EXPLORE=n` in the environment to include the large scopes, with
+/// up to n states each. Those are meant for optimized builds.
 @Suite struct ExplorerTests {
     @discardableResult
     private func explore(_ name: String, _ change: (inout ExplorerScope) -> Void) -> Explorer {
@@ -59,7 +59,7 @@ import Testing
         #expect(explorer.violation != nil)
     }
 
-    @Test("random walks of a wider cluster find nothing")
+    @Test("random walks of a larger scope find no violation")
     func walksAreSafe() {
         var scope = ExplorerScope()
         scope.campaigns = [1, 2, 3, 1]

@@ -2,10 +2,10 @@ import Consensus
 import CoreTypes
 import Testing
 
-/// Who lacks much of what is chosen does not lead while somebody else can, and nobody answers reads without knowing all of
-/// it.
+/// A replica that lags far behind does not lead while another can, and no leader answers reads until it knows every
+/// chosen slot.
 @Suite struct FarBehindTests {
-    /// A replica that knows more slots to be chosen than replicas in step with each other ever differ by.
+    /// A replica whose chosen prefix is further ahead than up-to-date replicas ever differ.
     private func ahead() -> SingleReplica {
         SingleReplica(
             {
@@ -24,7 +24,7 @@ import Testing
         }
     }
 
-    @Test("a replica far behind is not elected while one that is not can lead, and is when that one does not")
+    @Test("a lagging replica wins a pre-vote only after an up-to-date one has had time to lead")
     func preVote() {
         var replica = ahead()
         replica.step(.tick(Tick(rawValue: 500)))
@@ -34,7 +34,7 @@ import Testing
         #expect(isGranted(replica.receive(.preVote(ballot: .of(3, 2), chosenThrough: 50), from: 2)))
     }
 
-    @Test("a replica far behind does not take the lead when it is handed over")
+    @Test("a lagging replica declines a leadership transfer")
     func handOver() {
         for (announced, isTaken) in [(108, true), (109, false)] as [(Slot, Bool)] {
             var replica = ahead()
@@ -44,7 +44,7 @@ import Testing
         }
     }
 
-    @Test("a replica without room for values neither asks for the lead nor takes it, unless nobody else leads")
+    @Test("a replica without log space neither campaigns nor takes over, unless no other replica leads")
     func withoutRoom() {
         var replica = SingleReplica()
         replica.core.hasRoom = false
@@ -63,7 +63,7 @@ import Testing
         #expect((asked.first ?? 0) >= 2_000)
     }
 
-    @Test("the lead goes to who has accepted the last slots, and then to the other one if that one lets it pass")
+    @Test("leadership goes to the most up-to-date voter, and to the next one if that transfer fails")
     func choiceOfSuccessor() {
         var leader = SingleReplica()
         let ballot = leader.lead()
@@ -85,10 +85,10 @@ import Testing
         #expect(successor() == [ReplicaID(rawValue: 2)])
     }
 
-    /// Replica 3 lost its directory and was readmitted in slot 1, and its old directory came back. A leader that was
-    /// elected by the old one must not answer reads from what the old membership chose: replica 2 and the new 3 may have
-    /// chosen more.
-    @Test("a leader answers no read before a quorum of the membership in force has promised")
+    /// Replica 3 lost its data directory and rejoined as a voter in slot 1, and then its old directory reappeared. A
+    /// leader elected with the old incarnation's vote must not answer reads from the old membership's slots alone,
+    /// because replica 2 and the new replica 3 may have chosen more.
+    @Test("a leader answers no read before a quorum of the active membership has promised")
     func readsUnderNewMembership() throws {
         let readmission = ValueDescriptor.readmission(of: identity(3, life: 2))
         var leader = SingleReplica(
@@ -116,7 +116,7 @@ import Testing
         leader.step(.applied(through: 8))
         #expect(leader.core.isServing)
 
-        /// Asks for a slot to read at, and lets replica 2 answer heartbeats.
+        /// Requests a read index, and lets replica 2 answer the heartbeats.
         func read(_ token: UInt64) -> [Slot?] {
             leader.step(.readIndex(ReadToken(rawValue: token)))
             leader.step(.flush)

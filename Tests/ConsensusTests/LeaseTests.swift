@@ -4,10 +4,10 @@ import Testing
 
 /// How long writes wait for leases.
 @Suite struct LeaseTests {
-    /// A lease of 120 ms is waited out for a quarter more, and two.
+    /// The leader's wait for a lease of 120 ms: 25% more, plus 2 ms.
     private let wait: UInt64 = 152
 
-    /// The third replica has just got a lease.
+    /// A cluster in which the third replica has just received a lease.
     private func leased(voters: [UInt8] = [1, 2, 3]) -> TimedCluster {
         var cluster = TimedCluster(voters: voters, lease: 120)
         cluster.pass(250)
@@ -31,7 +31,7 @@ import Testing
         }
     }
 
-    @Test("a dead holder is waited for once, for what is left of its lease", arguments: [0, 39, 151] as [UInt64])
+    @Test("a crashed holder delays writes once, for the rest of its lease", arguments: [0, 39, 151] as [UInt64])
     func deadHolder(age: UInt64) {
         var cluster = leased()
         cluster.nodes[2].crash()
@@ -40,7 +40,7 @@ import Testing
         #expect(cluster.write() == 0)
     }
 
-    @Test("who asks and never acknowledges gets one renewal, and then no lease for 25 times as long")
+    @Test("a holder that never acknowledges gets one renewal, and then no lease for 25 lease durations")
     func muteHolder() {
         var cluster = leased()
         cluster.reader = 2
@@ -53,7 +53,7 @@ import Testing
         #expect(cluster.hasLease(2))
     }
 
-    @Test("if that renewal comes at the last moment, a write waits nearly twice")
+    @Test("a last-moment renewal by a holder that never acknowledges nearly doubles a write's wait")
     func muteHolderAtWorst() {
         var cluster = leased()
         cluster.isLost = isVoteOfHolder
@@ -67,7 +67,7 @@ import Testing
         #expect(cluster.nodes[0].applied.count == 1)
     }
 
-    @Test("a new leader waits once, whether the old one died or handed over", arguments: [false, true])
+    @Test("a new leader waits once, after a crash or a leadership transfer", arguments: [false, true])
     func newLeader(isHandedOver: Bool) {
         var cluster = leased()
         if isHandedOver {
@@ -80,13 +80,13 @@ import Testing
         #expect(cluster.write(at: 1) == 0)
     }
 
-    @Test("a replica that is alone asks for the ticks that end its wait")
+    @Test("a standalone replica schedules the ticks that end its lease wait")
     func alone() {
         var cluster = TimedCluster(voters: [1], count: 1, lease: 120)
         #expect(cluster.write() == wait)
     }
 
-    @Test("a new leader does not take its wait for long leases for a sign that slots are forgotten")
+    @Test("a new leader does not mistake a long lease wait for a stalled catch-up")
     func longLease() {
         var replica = SingleReplica(voters: [1: [1, 2, 3]], lease: 1_000)
         replica.receive(SingleReplica.accept(1, .of(1, 3), "A"), from: 3)
@@ -99,7 +99,7 @@ import Testing
         #expect(replica.core.chosenThrough == 1)
     }
 
-    @Test("a holder without a vote acknowledges the end of a full window as soon as it has applied enough")
+    @Test("an observer with a lease acknowledges the end of a full window once it has applied enough")
     func observerAtFullWindow() {
         var cluster = leased(voters: [1, 2])
         cluster.nodes[2].applyLimit = Slot.none
@@ -111,7 +111,7 @@ import Testing
         #expect(cluster.nodes[0].applied.count == 5)
     }
 
-    @Test("no write waits for a holder that is about to get a vote")
+    @Test("no write waits for a holder that is about to become a voter")
     func holderGetsVote() {
         var cluster = leased(voters: [1, 2])
         #expect(cluster.write([.members(.of([1, 2, 3], lease: 120))]) == 0)
@@ -119,7 +119,7 @@ import Testing
         #expect(cluster.write() == 0)
     }
 
-    @Test("who is too far behind to use a lease asks for none")
+    @Test("a replica that lags too far to use a lease does not request one")
     func farBehind() {
         var replica = SingleReplica(voters: [1: [1, 2, 3]], lease: 120)
         replica.receive(.chosen(ballot: .of(1, 2), through: 1), from: 2)

@@ -67,7 +67,7 @@ import Testing
     }
 
     @Test(
-        "a leader that gets no bytes from the first who has them asks all who do: that one may have lost its directory")
+        "a leader asks every holder for a value when the first holder does not send it")
     func asksOthers() {
         var leader = SingleReplica()
         leader.receive(.prepare(ballot: .of(1, 3), firstSlot: 1), from: 3)
@@ -143,7 +143,7 @@ import Testing
         var replica = SingleReplica({ $0.promised = .of(7, 1) })
         let effects = replica.step(.campaign)
         #expect(effects.persist == [.promise(.of(8, 1))])
-        #expect(effects.send.isEmpty, "nothing leaves before the number is in stable storage")
+        #expect(effects.send.isEmpty, "no message is sent before the ballot is in stable storage")
         #expect(effects.sendAfterPersist.map(\.after) == [effects.persistThrough, effects.persistThrough])
     }
 
@@ -213,7 +213,7 @@ import Testing
         replica.step(.applied(through: 1))
         replica.step(.flush)
         replica.persistAll()
-        // Slots 2 and 3, no-ops, are still the old membership's: the new incarnation has no vote there.
+        // Slots 2 and 3 are no-ops that still belong to the old membership, where the new incarnation has no vote.
         let early = Message.accepted(ballot: ballot, first: 2, last: 3)
         #expect(replica.step(.message(early, from: identity(3, life: 2))).chosenThrough == nil)
         #expect(replica.receive(early, from: 2).chosenThrough == Slot(rawValue: 3))

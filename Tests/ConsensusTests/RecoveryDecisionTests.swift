@@ -3,16 +3,17 @@ import Testing
 
 @testable import Consensus
 
-/// The decision of a new leader about one slot, over all answers of three acceptors.
+/// Tests a new leader's decision for one slot, over all combinations of three acceptors' answers.
 @Suite struct RecoveryDecisionTests {
-    /// What one acceptor can have to say.
+    /// The possible answers of one acceptor.
     private enum Answer: CaseIterable {
         case silent, no, unknown, oldWhole, oldFaulty, newWhole, newFaulty, unknownWithOld
-        /// It has something old, and may have accepted something new that is lost.
+        /// The acceptor has an old value, and may have accepted a newer one that is lost.
         case newLostWithOld
         case knowsChosen
 
-        /// The ballots that it reports, falling, and whether it has the bytes: 1 for old, 2 for new.
+        /// The reported rounds in descending order (1 is old, 2 is new), and whether the acceptor has each value's
+        /// bytes.
         var reports: [(round: UInt64, hasBytes: Bool)] {
             switch self {
             case .oldWhole, .unknownWithOld: [(1, true)]
@@ -26,7 +27,7 @@ import Testing
 
         var isInformative: Bool { !reports.isEmpty && self != .unknownWithOld || self == .no }
 
-        /// - Parameter isForgetful: whoever lost the bytes does not know their checksum any more.
+        /// - Parameter isForgetful: whether an acceptor that lost the bytes has also lost their checksum.
         func reply(_ number: UInt8, isForgetful: Bool) -> PromiseReply? {
             guard self != .silent else { return nil }
             var promise = Promise(ballot: .of(9, 1), chosenThrough: .none, entries: [], unknown: [])
@@ -41,20 +42,21 @@ import Testing
         }
     }
 
-    /// The rule, said in another way: by trying every past that the answers allow.
+    /// An independent statement of the rule, which considers every history that is consistent with the answers.
     private func expected(_ answers: [Answer]) -> String {
         guard answers.filter(\.isInformative).count >= 2 else { return "wait" }
         let rounds = Set(answers.flatMap { $0.reports.map(\.round) }).sorted(by: >)
         for round in rounds {
             if answers.contains(where: { $0.reports.contains { $0 == (round, true) } }) { return "propose \(round)" }
-            // Who may have voted in this round: who says so or reports a later vote, and who gave no full answer.
+            // An acceptor may have voted in this round if it reports this round or a later one, or if its answer is not
+            // informative.
             let possible = answers.filter { ($0.reports.first?.round ?? 0) >= round || !$0.isInformative }.count
             if possible >= 2 { return "wait" }
         }
         return "free"
     }
 
-    @Test("all 1000 answers of three acceptors are decided by the rule", arguments: [false, true])
+    @Test("all 1000 combinations of three acceptors' answers follow the rule", arguments: [false, true])
     func allAnswers(isForgetful: Bool) throws {
         let membership = try #require(Membership.voters(3))
         var counts: [String: Int] = [:]
@@ -93,7 +95,7 @@ import Testing
         #expect(try decide(.no, .unknown, .unknown, .silent) == .wait)
     }
 
-    @Test("who says that it has the bytes and gives none counts as one that lost them")
+    @Test("an unresponsive holder counts as having lost the bytes")
     func silentHolder() throws {
         let membership = try #require(Membership.voters(3))
         for (first, lost) in [(Answer.newWhole, Answer.newFaulty), (.oldWhole, .oldFaulty)] {
@@ -110,7 +112,7 @@ import Testing
         }
     }
 
-    @Test("an answer under another incarnation, or of an observer, counts for nothing")
+    @Test("an answer from another incarnation or from an observer is not counted")
     func strangers() throws {
         let membership = try #require(Membership.voters(3))
         let none = Promise(ballot: .of(9, 1), chosenThrough: .none, entries: [], unknown: [])

@@ -3,9 +3,9 @@ import Testing
 
 @testable import Consensus
 
-/// What comes from outside must never stop the process, and what goes out must keep its bounds.
+/// No input from a peer may crash the process, and output must stay within its limits.
 @Suite struct RobustnessTests {
-    /// A message whose numbers are drawn from the interesting ones.
+    /// A random message whose numbers are drawn from boundary values.
     private func anyMessage(_ generator: inout SplitMix64) -> Message {
         let numbers: [UInt64] = [0, 1, 2, 3, 5, 8, 9, 200, 1 << 40, 1 << 62, (1 << 62) + 1, .max - 1, .max]
         func number() -> UInt64 { numbers[Int(generator.next() % UInt64(numbers.count))] }
@@ -45,7 +45,7 @@ import Testing
         }
     }
 
-    @Test("no sequence of messages stops the process or breaks an invariant", arguments: 1...40)
+    @Test("no sequence of messages crashes the process or breaks an invariant", arguments: 1...40)
     func nonsense(_ seed: UInt64) {
         var generator = SplitMix64(seed: seed)
         var replica = SingleReplica(configure: {
@@ -70,7 +70,7 @@ import Testing
                 replica.receive(anyMessage(&generator), from: sender)
             }
             let broken = replica.core.brokenInvariant() ?? replica.core.brokenInvariant(since: before)
-            // Peers that lie about what is chosen can make chosen values differ; nothing else may break.
+            // Peers that lie about chosen slots can make chosen values differ. No other invariant may break.
             #expect(broken == nil || broken?.contains("chosen") == true, "seed \(seed)")
         }
     }
@@ -95,7 +95,7 @@ import Testing
         #expect(slots == [3])
     }
 
-    @Test("a value larger than every bound goes through alone")
+    @Test("a value that exceeds the byte limits is sent when it is the only one in flight")
     func largeValue() {
         var replica = SingleReplica(configure: {
             $0.peerByteCountMax = 25
@@ -106,7 +106,7 @@ import Testing
         #expect(replica.step(.propose(.number(2, byteCount: 1))).persist.isEmpty)
     }
 
-    @Test("lost accepts are sent again to a peer that lives")
+    @Test("lost accepts are resent to a live peer")
     func resends() {
         var replica = SingleReplica()
         let ballot = replica.lead()
@@ -125,7 +125,7 @@ import Testing
         #expect(resent == 1)
     }
 
-    @Test("reads beyond the bound fail at once")
+    @Test("reads beyond the limit fail immediately")
     func readsAreBounded() {
         var replica = SingleReplica(configure: { $0.pendingReadCountMax = 2 })
         replica.lead()
@@ -133,7 +133,7 @@ import Testing
         #expect(replica.effects.readAnswers == [ReadAnswer(token: ReadToken(rawValue: 3), slot: nil)])
     }
 
-    @Test("a replica knows until when a quorum stood behind its leader, by its own clock")
+    @Test("a replica learns, on its own clock, when a quorum last confirmed its leader")
     func confirmedTick() {
         var leader = SingleReplica()
         let ballot = leader.lead()
@@ -151,13 +151,13 @@ import Testing
         #expect(told == [Tick(rawValue: 7_000)], "what replica 2's clock said before the confirmed round began")
     }
 
-    @Test("a new leader vouches for nobody's state before it knows all that was chosen")
+    @Test("a new leader confirms no replica as up to date before it knows every chosen slot")
     func noConfirmationBeforeServing() {
         var leader = SingleReplica()
         leader.step(.campaign)
         leader.persistAll()
         let ballot = leader.core.leadership.ballot
-        // Somebody knows more to be chosen than it does.
+        // Replica 2 reports a longer chosen prefix than the leader has.
         leader.receive(.promise(Promise(ballot: ballot, chosenThrough: 3, entries: [], unknown: [])), from: 2)
         #expect(leader.core.isLeader && !leader.core.isServing)
         let round = leader.core.leadership.round

@@ -2,12 +2,12 @@ import Consensus
 import CoreTypes
 import Testing
 
-/// Whole clusters under a seed. `SEEDS=n` and `FIRST_SEED=n` in the environment widen the run, and `KIND=leasing`
-/// keeps it to one kind.
+/// Seeded simulations of whole clusters. In the environment, `SEEDS=n` sets the number of seeds, `FIRST_SEED=n` sets
+/// the first seed, and `KIND=leasing` selects one kind of run.
 @Suite struct SimulationTests {
     static let kinds = SimulationKind.allCases.filter { kind in environment("KIND").map { $0 == "\(kind)" } ?? true }
 
-    @Test("no fault breaks safety, and when the faults end the cluster goes on", arguments: kinds)
+    @Test("no fault breaks safety, and the cluster converges once the faults stop", arguments: kinds)
     func safetyThenLiveness(kind: SimulationKind) {
         let first = environment("FIRST_SEED").flatMap { UInt64($0) } ?? 1
         let count = environment("SEEDS").flatMap { UInt64($0) } ?? (kind == .fixed ? 12 : 5)
@@ -32,8 +32,9 @@ import Testing
         #expect(first.nodes == second.nodes)
     }
 
-    /// The seed at which each bug was found. When the protocol or the simulator changes, runs change; then
-    /// `MUTANT_SEEDS=1000` searches from `FIRST_SEED` on and prints what to write here; `MUTANT=name` for one.
+    /// A seed that exposes each mutant. Changes to the protocol or the simulator change the runs. In that case, set
+    /// `MUTANT_SEEDS=1000` to search from `FIRST_SEED` and print new seeds, and `MUTANT=name` to search for one mutant
+    /// only.
     static let findings: [(mutant: Mutant, seed: UInt64)] = [
         (.answerBeforePersist, 2), (.ownVoteBeforePersist, 2), (.forgetPromise, 26), (.forgetAccepted, 6),
         (.resurrectOldValue, 15), (.faultyAsNo, 370), (.unknownAsNo, 860), (.promiseWithoutReport, 2),
@@ -53,7 +54,7 @@ import Testing
         for seed in seeds {
             var simulation = Simulation(seed: seed, mutant: finding.mutant, kind: finding.mutant.kind)
             if let violation = simulation.run() {
-                // These are to be caught doing harm, not merely standing still.
+                // These mutants must be caught by a safety violation, not merely by a lack of progress.
                 if finding.mutant.kind != .fixed, violation.hasPrefix("no convergence") { continue }
                 if searched != nil { print("mutant \(finding.mutant.rawValue): seed \(seed): \(violation)") }
                 return

@@ -1,7 +1,8 @@
 import Testing
 
-/// Transcripts: `command`, `----`, what is to be seen, an empty line. Lines before the first command that begin with `#`
-/// say what the file shows. `REWRITE=1` in the environment writes the files anew; read the difference.
+/// Replays the transcripts in `testdata`. Each step is a command, a line `----`, the expected output and an empty line.
+/// Leading lines that start with `#` describe the scenario. Set `REWRITE=1` in the environment to regenerate the files,
+/// and review the diff.
 @Suite struct TranscriptTests {
     static let names = [
         "alone", "normal-operation", "holes-and-highest-ballot", "zab-figure-1", "learned-value-survives-restart",
@@ -10,7 +11,7 @@ import Testing
         "hand-over-before-serving",
     ]
 
-    @Test("the transcript is what happens", arguments: names)
+    @Test("the cluster's output matches the transcript", arguments: names)
     func replay(_ name: String) throws {
         let path = "\(#filePath)".replacingLastComponent(by: "testdata/\(name).txt")
         let text = try #require(readFile(path), "cannot read \(path)")
@@ -20,11 +21,11 @@ import Testing
         } else {
             for failure in failures { Issue.record("\(name).txt: \(failure)") }
         }
-        #expect(text.hasPrefix("#"), "a transcript opens with what it shows")
+        #expect(text.hasPrefix("#"), "a transcript must start with a comment that describes it")
         #expect(!actual.contains("VIOLATION"))
     }
 
-    /// The text with every output as it really is, and the commands whose output differs.
+    /// Runs a transcript. Returns its text with the actual output, and a failure for each command whose output differs.
     private static func run(_ text: String) -> (text: String, failures: [String]) {
         var cluster = TranscriptCluster()
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)[...]
@@ -52,7 +53,7 @@ import Testing
 }
 
 extension String {
-    /// The path of something beside the file at this path.
+    /// Replaces the last component of this path with `name`.
     fileprivate func replacingLastComponent(by name: String) -> String {
         split(separator: "/", omittingEmptySubsequences: false).dropLast().joined(separator: "/") + "/" + name
     }

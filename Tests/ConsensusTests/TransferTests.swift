@@ -2,7 +2,7 @@ import Consensus
 import CoreTypes
 import Testing
 
-/// What takes long on its way must neither be taken for silence nor be sent twice.
+/// A slow transfer must not be mistaken for silence, or be sent twice.
 @Suite struct TransferTests {
     private static let leader = Ballot.of(3, 2)
 
@@ -23,7 +23,7 @@ import Testing
     }
 
     @Test(
-        "a follower that receives bytes of its leader asks for no election, and grants none; others' bytes do not count"
+        "bytes from the leader, and only those, keep a follower from requesting or granting a pre-vote"
     )
     func signOfLife() {
         for (replica, direction, isAlive) in [
@@ -39,13 +39,13 @@ import Testing
             guard isAlive else { continue }
             let answer = follower.receive(.preVote(ballot: .of(9, 3), chosenThrough: .none), from: 3)
             #expect(answer.messages == [.preVoteReply(ballot: .of(9, 3), isGranted: false, promised: Self.leader)])
-            // When it falls silent, it is missed as ever.
+            // Once the bytes stop, the follower times out as usual.
             let later = follower.step(.tick(Tick(rawValue: 3_700)))
             #expect(asksForElection(later))
         }
     }
 
-    @Test("a connection that broke ends the leader's time, whatever still comes")
+    @Test("a follower starts an election after its leader disconnects, even if more bytes arrive")
     func brokenConnection() {
         var follower = makeFollower()
         follower.step(.peerDisconnected(ReplicaID(rawValue: 2)))
@@ -58,7 +58,7 @@ import Testing
         #expect(hasAsked)
     }
 
-    @Test("a leader that receives bytes of a follower counts it as heard, if that one had answered in this ballot")
+    @Test("a leader counts bytes from a follower as contact, if the follower has replied in this ballot")
     func quorum() {
         for hasAnswered in [true, false] {
             var leader = SingleReplica()
@@ -75,7 +75,7 @@ import Testing
     }
 
     @Test(
-        "a value that was lost is sent again when a later one is acknowledged, however busy the link is",
+        "a lost value is resent when a later one is acknowledged, however busy the connection is",
         arguments: ["ab", "abc"])
     func lostBeforeOthers(names: String) {
         var leader = SingleReplica()
@@ -94,11 +94,11 @@ import Testing
                 leader.receive(.heartbeatReply(ballot: ballot, round: 1, tick: Tick(rawValue: time)), from: peer)
             }
         }
-        // Once to each: from then on it may be on its way.
+        // The slot is resent once to each peer, because it may be in transit after that.
         #expect(slots.count { $0 == 1 } == 2)
     }
 
-    @Test("a value on its way to a follower that answers heartbeats is not sent again")
+    @Test("a value in transit to a follower that answers heartbeats is not resent")
     func noRepetition() {
         for isOnItsWay in [true, false] {
             var leader = SingleReplica()
@@ -118,18 +118,18 @@ import Testing
         }
     }
 
-    @Test("what overtakes a value on its way does not make a follower ask for that value, but only until it is there")
+    @Test("an announcement that overtakes a value triggers no fetch until that value has arrived")
     func noQuestion() {
         var follower = makeFollower()
         follower.step(.transferGotOn(.incoming, with: ReplicaID(rawValue: 2)))
         let early = follower.receive(heartbeat(chosenThrough: 2), from: 2)
         #expect(!early.messages.contains { $0.isFetch })
-        // Slot 1 never comes, and 2 was not all that was missing.
+        // Slot 2 arrives, but slot 1 is still missing.
         let late = follower.receive(SingleReplica.accept(2, Self.leader, "b", chosenThrough: 2), from: 2)
         #expect(late.messages.contains(.fetch(first: 1, last: 1)))
     }
 
-    @Test("an answer that is arriving is waited for, though not for ever")
+    @Test("arriving bytes postpone the retry of a fetch, up to a limit")
     func patience() {
         var follower = makeFollower()
         let asked = follower.receive(heartbeat(chosenThrough: 1), from: 2)

@@ -1,46 +1,51 @@
 internal import CoreTypes
 
-/// What one replica is told at its start. Nothing in here is replicated.
+/// The local settings of one replica, fixed at startup. None of them is replicated.
 package struct Configuration: Hashable, Sendable {
     package var identity: ReplicaIdentity
-    /// Of the generator that spreads election time-outs. Two replicas with one seed still differ by their number.
+    /// Seeds the generator that randomizes election timeouts. The replica ID is mixed in, so replicas may share a seed.
     package var seed: UInt64
 
-    /// Whether others may come, though there are none now: then a start does not take all that was accepted for chosen.
+    /// Whether other replicas may join later, even if there are none now. If so, a restart does not assume that every
+    /// accepted slot is chosen.
     package var mayHaveCompany = false
-    /// How keen this replica is to lead, 0 to 7: each step below 7 adds `priorityStepMilliseconds` to its time-outs.
+    /// Election priority, 0 to 7. Each step below 7 adds `priorityStepMilliseconds` to this replica's election timeout.
     package var priority: UInt8 = 7
     package var priorityStepMilliseconds: UInt64 = 20
 
-    /// A leader that has nothing else to say says so this often.
+    /// The interval between the leader's heartbeats.
     package var heartbeatMilliseconds: UInt64 = 40
-    /// Silence of the leader after which a follower asks for an election; also the silence of a quorum after which a
-    /// leader steps down.
+    /// A follower starts an election after this long without contact with the leader. A leader steps down after this
+    /// long without contact with a quorum.
     package var electionTimeoutMilliseconds: UInt64 = 400
-    /// Random addition to each time-out, so that followers do not ask together.
+    /// The maximum random addition to each election timeout, so that followers do not start elections simultaneously.
     package var electionJitterMilliseconds: UInt64 = 200
-    /// Random wait before asking for an election when the leader's connection broke rather than fell silent.
+    /// The maximum random delay before an election after the connection to the leader breaks. It replaces the election
+    /// timeout in that case.
     package var disconnectJitterMilliseconds: UInt64 = 20
     /// An unanswered message is sent again after this long.
     package var retransmitMilliseconds: UInt64 = 120
-    /// A read-index request that got no answer is given up after this long.
+    /// An unanswered read-index request fails after this long.
     package var readTimeoutMilliseconds: UInt64 = 1_000
 
-    /// Slots proposed and not applied. `propose` answers nil beyond.
+    /// The maximum number of slots that are proposed but not applied. `propose` returns nil at the limit.
     ///
     /// Invariant: at most `membershipDelaySlotCount`.
     package var windowSlotCountMax = Limits.windowSlotCountMax
-    /// Bytes proposed and not chosen. `propose` answers nil beyond, except that one proposal always fits.
+    /// The maximum number of bytes that are proposed but not chosen. `propose` returns nil at the limit, but a single
+    /// proposal always fits.
     package var windowByteCountMax = Limits.windowByteCountMax
-    /// A membership chosen in slot s is in force from slot s + this. The same on every replica, for ever.
+    /// A membership chosen in slot s becomes active in slot s plus this delay. It must be the same on every replica,
+    /// and must never change.
     package var membershipDelaySlotCount = Limits.windowSlotCountMax
-    /// Slots sent to one peer and not acknowledged. Beyond, the peer must fetch what it missed.
+    /// The maximum number of unacknowledged slots in flight to one peer. The peer must fetch any slot that is chosen
+    /// before it could be sent.
     package var peerSlotCountMax = Limits.windowSlotCountMax
-    /// Bytes sent to one peer and not acknowledged, except that one proposal always fits.
+    /// The maximum number of unacknowledged bytes in flight to one peer. A single proposal always fits.
     package var peerByteCountMax = 16 * 1_048_576
-    /// Slots asked for in one fetch.
+    /// The maximum number of slots requested in one fetch.
     package var fetchSlotCountMax = 256
-    /// Reads waiting for confirmation. Further ones fail at once.
+    /// The maximum number of reads that wait for confirmation. Further reads fail immediately.
     package var pendingReadCountMax = 4_096
 
     package init(identity: ReplicaIdentity, seed: UInt64) {

@@ -1,11 +1,11 @@
 internal import CoreTypes
 
-/// The acceptor: promises and acceptances, each durable before it is spoken of.
+/// The acceptor. It reports a promise or an acceptance only after the record is durable.
 extension ConsensusReplica {
-    /// Phase 1a arrived: promises the ballot for every slot, and reports what was accepted.
+    /// Handles phase 1a: promises the ballot for every slot, and reports the accepted values.
     ///
-    /// Whatever the report says is in records handed over before the promise's, so waiting for the last record makes
-    /// promise and report durable together.
+    /// The records of all reported values were issued before the promise record. Waiting for the last issued record
+    /// therefore makes both the promise and the report durable.
     mutating func receivePrepare(
         _ ballot: Ballot, firstSlot: Slot, from sender: ReplicaIdentity, into effects: inout Effects
     ) {
@@ -19,9 +19,10 @@ extension ConsensusReplica {
             DeferredEnvelope(after: issued, Envelope(to: sender.replica, .promise(promise))))
     }
 
-    /// All that was accepted from `firstSlot` on, above the chosen prefix.
+    /// Builds a promise that reports every value accepted from `firstSlot` on, above the chosen prefix.
     func makePromise(_ ballot: Ballot, firstSlot: Slot) -> Promise {
-        // What it knows to be chosen and cannot send is no help to anyone: it does not claim that prefix.
+        // The reported chosen prefix ends before the first corrupt slot, because this replica could not send that
+        // value.
         let damaged = catchUp.damaged.first { $0.last >= firstSlot }
         let readable = damaged.map { max($0.first, firstSlot).previous } ?? chosenThrough
         var promise = Promise(ballot: ballot, chosenThrough: readable, entries: [], unknown: [])
@@ -41,7 +42,7 @@ extension ConsensusReplica {
             case .unknown:
                 uncertain = uncertain.drop { $0.slot < slot }
                 if let found = uncertain.first, found.slot == slot, let newest = found.newerBallotMax {
-                    // What is lost first, then what is left.
+                    // Report the lost record first, then the older value that survives.
                     let lost = found.isNewerTorn ? .torn : ValueDescriptor(byteCount: 0, checksum: 0, commandCount: 0)
                     promise.entries.append(PromiseEntry(slot: slot, ballot: newest, value: lost, isWhole: false))
                     promise.entries.append(
@@ -63,21 +64,22 @@ extension ConsensusReplica {
         return promise
     }
 
-    /// Writes a ballot down before the first record that stands under it: so the promise records alone tell the
-    /// highest ballot in any record, also when the log no longer holds the others.
+    /// Records a ballot before the first record that uses it. The promise records alone then give the highest ballot of
+    /// any record, even after the other records have left the log.
     mutating func recordBallot(_ ballot: Ballot, into effects: inout Effects) {
         guard ballot > recordedBallot else { return }
         recordedBallot = ballot
         _ = issue(.promise(ballot), into: &effects)
     }
 
-    /// Phase 2a arrived.
+    /// Handles phase 2a.
     mutating func receiveAccept(_ accept: Accept, from sender: ReplicaIdentity, into effects: inout Effects) {
         guard accept.ballot.replica == sender.replica, !isFenced else { return }
         guard accept.ballot >= promised else { return reject(to: sender.replica, into: &effects) }
         follow(accept.ballot, into: &effects)
         if accept.slot <= chosenThrough {
-            // It votes without writing, unless the value is damaged here: the article *Consensus* has the argument.
+            // Vote without writing a record, unless the local copy is corrupt. The article *Consensus* proves that this
+            // is safe.
             repair(accept.slot, accept.value, source: accept.ballot, into: &effects)
             acknowledge(accept.slot, accept.ballot, into: &effects)
         } else if accept.slot <= lastAcceptableSlot, window.contains(accept.slot) {
@@ -86,7 +88,7 @@ extension ConsensusReplica {
         noteChosen(accept.ballot, through: accept.chosenThrough, from: sender.replica, into: &effects)
     }
 
-    /// Accepts a value above the chosen prefix, unless it was accepted before; acknowledges it when it is durable.
+    /// Accepts a value above the chosen prefix, unless it is already accepted. Acknowledges it once it is durable.
     private mutating func record(_ accept: Accept, into effects: inout Effects) {
         let entry = window[accept.slot]
         if entry.isChosen, entry.value != accept.value {
@@ -108,10 +110,10 @@ extension ConsensusReplica {
         acknowledge(accept.slot, accept.ballot, into: &effects)
     }
 
-    /// Tells the leader that a slot is accepted, once that is durable. Neighbouring slots share a message.
+    /// Acknowledges a slot to the leader once its record is durable. Consecutive slots share one message.
     ///
-    /// It waits for the last record of all, also when its own was an earlier one: so the tokens of deferred messages
-    /// never fall, and the shell can keep them in a queue.
+    /// The message waits for the last issued record, even if the slot's own record is earlier. The tokens of deferred
+    /// messages therefore never decrease, and the engine can keep the messages in a queue.
     private mutating func acknowledge(_ slot: Slot, _ ballot: Ballot, into effects: inout Effects) {
         guard mayVote || isObserver(of: slot) else { return }
         let last = effects.sendAfterPersist.count - 1
@@ -128,17 +130,20 @@ extension ConsensusReplica {
                 after: issued, Envelope(to: ballot.replica, .accepted(ballot: ballot, first: slot, last: slot))))
     }
 
-    /// An observer acknowledges too, for the sake of flow control; nobody counts it. It must know that it has no vote there: one
-    /// that was counted could be forgotten by a restart to before the slot that gave it.
+    /// Whether this replica may acknowledge a slot as an observer. Such an acknowledgement serves flow control and is
+    /// not counted as a vote.
     ///
-    /// Who waits for a vote is silent, unless writes may wait for its lease.
+    /// The replica must be certain that it has no vote in the slot. Otherwise the leader could count a vote that the
+    /// replica forgets when a restart takes it back to before the slot that made it a voter.
+    ///
+    /// A replica that is waiting for its vote does not acknowledge, unless writes may be waiting because of its lease.
     private func isObserver(of slot: Slot) -> Bool {
         guard !isFenced, slot <= lastGovernedSlot, votesFrom.map({ slot < $0 }) ?? true else { return false }
         return leaseQuestion != nil || !isVoterSomewhere(configuration.identity.replica)
     }
 
-    /// This replica has a vote from now on: what it holds of the leader it follows counts, and so does its promise, for which all
-    /// writes may wait.
+    /// Called when this replica becomes a voter. Sends the current leader a promise, which all writes may be waiting
+    /// for, and acknowledges the values already accepted from that leader.
     mutating func beginVoting(into effects: inout Effects) {
         guard role == .follower, leader != .none, leader == promised.replica else { return }
         recordBallot(promised, into: &effects)
@@ -147,7 +152,8 @@ extension ConsensusReplica {
         acknowledgeHeld(after: chosenThrough, through: window.lastUsed, into: &effects)
     }
 
-    /// Acknowledges what was accepted from the present leader while this replica had to be silent about it.
+    /// Acknowledges the values that this replica accepted from the current leader while it was not allowed to
+    /// acknowledge them.
     mutating func acknowledgeHeld(after first: Slot, through last: Slot, into effects: inout Effects) {
         guard role == .follower, leader != .none else { return }
         var slot = max(first, chosenThrough).next
@@ -160,7 +166,8 @@ extension ConsensusReplica {
         }
     }
 
-    /// Says that a ballot is too low. Nothing durable is claimed: the sender merely learns of a higher ballot.
+    /// Rejects a ballot as too low. The reply need not wait for the disk, because it only informs the sender of a
+    /// higher ballot.
     mutating func reject(to replica: ReplicaID, into effects: inout Effects) {
         effects.send.append(Envelope(to: replica, .reject(promised: promised)))
     }

@@ -1,16 +1,20 @@
 package import CoreTypes
 
-/// Fetching chosen values from whoever has them, and serving them.
+/// Fetching chosen values from peers, and serving such fetches.
 extension ConsensusReplica {
-    /// The highest slot that a leader has said to be chosen, whether its value is here or not.
+    /// The highest slot that a leader has announced as chosen, whether or not this replica has its value.
     package var announcedThrough: Slot { max(chosenThrough, catchUp.target) }
 
-    /// A peer has every slot through `slot`. Where a leader is heard, it says so too. But those who chose the last slots of a
-    /// membership may have no vote in the next one, whose voters elect nobody before they know of it.
+    /// Handles a peer's report that it has every slot through `slot`.
+    ///
+    /// The report is redundant while a leader is in contact. It matters after a reconfiguration: the voters that chose
+    /// the last slots of the old membership may have no vote in the new one, and the new voters elect no leader until
+    /// they learn of it.
     package mutating func heardOfChosen(through slot: Slot, from replica: ReplicaID, into effects: inout Effects) {
         guard Message.isPlausible(slot) else { return }
         if role == .leader, slot > leadership.promisedThrough, slot >= leadership.nextSlot {
-            // The voters whose promises it waits for went on without it. They may have no vote by now, and never promise.
+            // The voters whose promises this leader awaits have chosen slots without it. They may have lost their votes
+            // since, and would then never promise.
             leaveRole(following: .none, ballot: promised, into: &effects)
             restartElectionWait()
         }
@@ -20,7 +24,7 @@ extension ConsensusReplica {
         requestMissing(preferring: replica, into: &effects)
     }
 
-    /// Asks for the first values that are missing, unless some are under way.
+    /// Requests the first missing values, unless a fetch is already in flight.
     mutating func requestMissing(preferring peer: ReplicaID = .none, into effects: inout Effects) {
         guard catchUp.asked == nil, !isFenced, let slots = missingSlots else { return }
         let receiver = peer != .none && peer != configuration.identity.replica ? peer : nextDonor
@@ -39,7 +43,7 @@ extension ConsensusReplica {
         requestMissing(preferring: catchUp.askedPeer, into: &effects)
     }
 
-    /// The first run of slots that are chosen and not here, damaged ones first.
+    /// The first range of chosen slots whose values are missing locally. Corrupt slots take precedence.
     private var missingSlots: SlotRange? {
         let limit = UInt64(configuration.fetchSlotCountMax) - 1
         if let damaged = catchUp.damaged.first {
@@ -54,7 +58,7 @@ extension ConsensusReplica {
         return SlotRange(first: first, last: last)
     }
 
-    /// The replica after the one that was asked last.
+    /// The next peer to fetch from, in round-robin order.
     private var nextDonor: ReplicaID {
         let start = peerIndex(of: catchUp.askedPeer) ?? 0
         for distance in 1...max(1, peers.count) {
@@ -64,7 +68,7 @@ extension ConsensusReplica {
         return .none
     }
 
-    /// Asks someone else when an answer is overdue.
+    /// Fetches from another peer when a response is overdue.
     mutating func catchUpTick(into effects: inout Effects) {
         if catchUp.asked != nil, now < catchUp.deadline { return }
         if catchUp.asked != nil {
@@ -76,7 +80,8 @@ extension ConsensusReplica {
         }
     }
 
-    /// Nobody who knows damaged slots to be chosen may have their values any more. Somebody who does not may.
+    /// Requests accepted values for the corrupt slots. Every replica that knows those slots to be chosen may have lost
+    /// their values, while a replica that only accepted them may still have them.
     private mutating func requestAccepted(into effects: inout Effects) {
         guard let first = catchUp.damagedSlots.first(where: { $0.ballotMax != nil })?.slot, catchUp.asked != nil
         else { return }
@@ -85,11 +90,11 @@ extension ConsensusReplica {
         effects.send.append(Envelope(to: catchUp.askedPeer, .fetchAccepted(first: first, last: last)))
     }
 
-    /// Bytes that somebody accepted arrived for a slot that is chosen and damaged here.
+    /// Repairs a chosen, locally corrupt slot with a value that a peer accepted under `ballot`.
     ///
-    /// What was chosen in a slot was chosen in a ballot no higher than that of the own record, and from that ballot on
-    /// every proposal for the slot is of the chosen value (*Paxos Made Simple*, P2c): so is whatever was accepted under
-    /// the ballot of the own record or a higher one.
+    /// The slot's value was chosen in a ballot no higher than that of the local record. From that ballot on, every
+    /// proposal for the slot has the chosen value (*Paxos Made Simple*, P2c). So any value accepted under the local
+    /// record's ballot, or a higher one, is the chosen value.
     mutating func repair(
         _ slot: Slot, _ value: ValueDescriptor, acceptedUnder ballot: Ballot, into effects: inout Effects
     ) {
@@ -101,7 +106,7 @@ extension ConsensusReplica {
         requestMissing(into: &effects)
     }
 
-    /// A peer asks for chosen values.
+    /// Handles a peer's request for chosen values.
     mutating func receiveFetch(
         first: Slot, last: Slot, from sender: ReplicaIdentity, into effects: inout Effects
     ) {
@@ -117,8 +122,8 @@ extension ConsensusReplica {
         effects.serve.append(ServeRequest(to: sender.replica, slots: SlotRange(first: first, last: end)))
     }
 
-    /// A peer cannot send what was asked for. If its log begins later, this replica needs a snapshot; if not, the slot
-    /// is damaged there too, and someone else is asked.
+    /// Handles a peer's reply that it cannot serve a fetch. If the peer's log starts after the requested slot, this
+    /// replica needs a snapshot. Otherwise the slot is corrupt at the peer, and the retry goes to another peer.
     mutating func receiveUnavailable(_ firstSlot: Slot, from sender: ReplicaIdentity, into effects: inout Effects) {
         guard let asked = catchUp.asked, catchUp.askedPeer == sender.replica else { return }
         catchUp.asked = nil
@@ -133,13 +138,14 @@ extension ConsensusReplica {
         }
     }
 
-    /// The log holds no value of a slot before `slot` any more.
+    /// Called when the log no longer holds the values of slots before `slot`.
     package mutating func retained(from slot: Slot) { firstRetainedSlot = max(firstRetainedSlot, slot) }
 
-    /// The value of a chosen slot is damaged here, or may be another one than the log holds.
+    /// Whether the local value of a chosen slot is corrupt, or may differ from the value that was chosen.
     package func isDamaged(_ slot: Slot) -> Bool { catchUp.damaged.contains { $0.contains(slot) } }
 
-    /// Chosen values turned out to be damaged here: they are fetched again, and not served until they are.
+    /// Marks chosen slots as locally corrupt. The replica fetches them again, and does not serve them until they are
+    /// repaired.
     package mutating func damaged(_ slots: SlotRange, into effects: inout Effects) {
         guard slots.first <= chosenThrough,
             !catchUp.damaged.contains(where: { $0.first <= slots.first && slots.last <= $0.last })
@@ -150,25 +156,26 @@ extension ConsensusReplica {
     }
 }
 
-/// What a learner knows to be missing, and whom it asked.
+/// Tracks the chosen values that this replica is missing, and the fetch in flight.
 struct CatchUp: Hashable, Sendable {
-    /// The claim of the highest ballot that made one: every slot through `announcedThrough` is chosen, and what was
-    /// accepted under `announcedBallot` among them is the chosen value.
+    /// The announcement of the highest ballot so far. Every slot through `announcedThrough` is chosen. In those slots,
+    /// a value accepted under `announcedBallot` is the chosen value.
     var announcedBallot = Ballot.none
     var announcedThrough = Slot.none
-    /// The highest slot that anyone claimed to be chosen.
+    /// The highest slot that any replica has reported as chosen.
     var target = Slot.none
-    /// Slots of the chosen prefix whose bytes are lost here, by rising slot.
+    /// The slots of the chosen prefix whose bytes are lost locally, in ascending order.
     var damaged: [SlotRange] = []
-    /// What is known of them; see `RecoveredState.damagedSlots`.
+    /// Details of the slots in `damaged`; see `RecoveredState.damagedSlots`.
     var damagedSlots: [DamagedSlot] = []
 
-    /// The fetch under way.
+    /// The slots of the fetch in flight.
     var asked: SlotRange?
     var askedPeer = ReplicaID.none
     var deadline = Tick(rawValue: 0)
-    /// How often `deadline` may still be put off because something arrives from `askedPeer`. Bounded, since that need not
-    /// be the answer; enough for all that can stand in a queue before it (`Limits.peerQueueByteCountMax`, in parts).
+    /// How many more times data arriving from `askedPeer` may extend `deadline`. The count is bounded, because that
+    /// data need not be the response. The bound covers everything that can be queued ahead of the response
+    /// (`Limits.peerQueueByteCountMax`, sent in parts).
     var patience = 0
 
     static let patienceMax = 1_024

@@ -1,8 +1,8 @@
 package import CoreTypes
 
-/// Who leads: missing the leader, pre-vote, phase 1, leaving a role.
+/// Leader election: failure detection, pre-vote, phase 1 and role changes.
 extension ConsensusReplica {
-    /// The first input, once. Alone in its cluster a replica asks for the lead at once.
+    /// Starts the replica. Call it once, before any other input. A sole voter campaigns immediately.
     package mutating func start(at tick: Tick, into effects: inout Effects) {
         now = tick
         leaderTick = tick
@@ -10,8 +10,8 @@ extension ConsensusReplica {
         if isSoleVoter, knowsNextMembership { campaign(into: &effects) }
     }
 
-    /// True when this replica's vote is a quorum for the next slot to be chosen. If others vote on later ones, they need that
-    /// one first.
+    /// Whether this replica's vote alone is a quorum for the next slot to be chosen. Other replicas may vote on later
+    /// slots, but they need this slot first.
     var isSoleVoter: Bool {
         let membership = memberships[ruleIndex(at: chosenThrough.next)].membership
         return mayVote && membership.quorumCount == 1 && membership.voterIndex(of: configuration.identity) != nil
@@ -19,7 +19,7 @@ extension ConsensusReplica {
 
     // MARK: Waiting
 
-    /// Waits anew for a leader, with a new random time-out.
+    /// Restarts the election timer with a new random timeout.
     mutating func restartElectionWait() {
         lastContact = now
         electionWaitMilliseconds =
@@ -27,13 +27,14 @@ extension ConsensusReplica {
             + jitter(below: configuration.electionJitterMilliseconds)
     }
 
-    /// Waits only as long as it takes for two replicas not to ask together.
+    /// Restarts the election timer with a delay just long enough to keep two replicas from starting elections
+    /// simultaneously.
     private mutating func shortenElectionWait() {
         lastContact = now
         electionWaitMilliseconds = 1 + handicapMilliseconds + jitter(below: configuration.disconnectJitterMilliseconds)
     }
 
-    /// What a replica that is less keen to lead waits longer.
+    /// The extra election delay of a replica with a lower priority.
     private var handicapMilliseconds: UInt64 {
         UInt64(7 - min(7, configuration.priority)) * configuration.priorityStepMilliseconds
     }
@@ -42,7 +43,8 @@ extension ConsensusReplica {
         bound == 0 ? 0 : generator.next() % bound
     }
 
-    /// The leader's connection broke: no need to wait for silence.
+    /// Called when the connection to a peer breaks. If the peer is the leader, an election starts without the full
+    /// timeout.
     package mutating func peerDisconnected(_ replica: ReplicaID, into effects: inout Effects) {
         connected.removeAll { $0 == replica }
         arrangePeers()
@@ -51,19 +53,20 @@ extension ConsensusReplica {
         shortenElectionWait()
     }
 
-    /// The time-out of a follower or candidate.
+    /// Starts a pre-vote when the election timer of a follower or candidate expires.
     mutating func electionTick(into effects: inout Effects) {
         guard mayLead, now.rawValue >= lastContact.rawValue + electionWaitMilliseconds else { return }
         if !hasRoom, mayOthersLead { return restartElectionWait() }
         askForPreVotes(into: &effects)
     }
 
-    /// False once there was no leader for as long as it takes several elections to succeed: then nobody else is there.
+    /// Whether another replica may still win an election. False after five election timeouts without a leader.
     private var mayOthersLead: Bool {
         now.rawValue < leaderTick.rawValue + 5 * electionTimeoutMilliseconds
     }
 
-    /// Leaves the lead to others, to whom it cannot be handed over: this replica lacks values and has no room for them.
+    /// Steps down without a leadership transfer. A transfer is impossible when this replica is missing values and has
+    /// no space for them.
     package mutating func resign(into effects: inout Effects) {
         guard role == .leader, peers.count > 1 else { return }
         leaveRole(following: .none, ballot: promised, into: &effects)
@@ -73,7 +76,7 @@ extension ConsensusReplica {
 
     // MARK: Pre-vote
 
-    /// Asks whether an election would succeed, without disturbing anyone (Ongaro, §9.6).
+    /// Asks the peers whether an election would succeed, without changing their state (Ongaro, §9.6).
     private mutating func askForPreVotes(into effects: inout Effects) {
         if isSoleVoter { return campaign(into: &effects) }
         let ballot = nextBallot
@@ -90,12 +93,12 @@ extension ConsensusReplica {
         }
     }
 
-    /// True when there is more between two chosen prefixes than replicas in step with each other ever differ by.
+    /// Whether the chosen prefix `slot` lags `other` by more than up-to-date replicas ever do.
     func isFar(_ slot: Slot, behind other: Slot) -> Bool {
         slot.rawValue + UInt64(configuration.membershipDelaySlotCount) < other.rawValue
     }
 
-    /// The lowest ballot of this replica above everything that it heard of.
+    /// This replica's ballot in the round after the highest one seen.
     private var nextBallot: Ballot { Ballot(round: seen.round + 1, replica: configuration.identity.replica) }
 
     /// The most that one message can raise the highest known round.
@@ -112,20 +115,23 @@ extension ConsensusReplica {
         return false
     }
 
-    /// A pre-vote is granted by who would promise, misses the leader too, and can send what the asker lacks.
+    /// Handles a pre-vote request. A replica grants it if it would promise the ballot, has also lost contact with the
+    /// leader, and can send the slots that the requester is missing.
     ///
-    /// All writes wait until a new leader has fetched what it lacks. So one that lags far behind is refused by who could
-    /// lead instead, as long as somebody may.
+    /// All writes wait while a new leader fetches its missing slots. So a replica that could lead instead refuses a
+    /// requester that lags far behind, as long as `mayOthersLead` holds.
     mutating func receivePreVote(
         _ ballot: Ballot, chosenThrough slot: Slot, from sender: ReplicaIdentity, into effects: inout Effects
     ) {
         guard ballot.replica == sender.replica else { return }
-        // Who has no vote before it has applied what the asker knows must learn of that though nobody leads.
+        // This replica may get its vote only by applying slots that the requester knows, so it must fetch them even
+        // without a leader.
         if !mayVote, slot > announcedThrough {
             catchUp.target = slot
             requestMissing(preferring: sender.replica, into: &effects)
         }
-        // Who is about to get a vote answers too: it gets it when a leader has filled the slots before.
+        // A replica that is about to become a voter also replies. It gets its vote once a leader has filled the
+        // preceding slots.
         guard !isFenced else { return }
         let isLeaderAlive =
             role == .leader
@@ -145,7 +151,7 @@ extension ConsensusReplica {
         seen = max(seen, promised)
         guard role == .preCandidate, ballot == preVoteBallot, let index = peerIndex(of: sender.replica) else { return }
         guard isGranted else {
-            // A higher ballot stands in the way: ask again above it. This ends, because ballots rise.
+            // The peer has promised a higher ballot, so retry above it. This terminates because ballots increase.
             if promised >= ballot { askForPreVotes(into: &effects) }
             return
         }
@@ -156,8 +162,9 @@ extension ConsensusReplica {
 
     // MARK: Phase 1
 
-    /// Promises itself a ballot higher than any heard of, and asks the others to promise it too, once that is durable:
-    /// after a restart this ballot is known as taken, so that no ballot is led in two lives.
+    /// Starts phase 1 with a ballot higher than any seen. The replica promises the ballot itself, and sends `prepare`
+    /// only after that promise is durable. After a restart it therefore knows that the ballot is taken, and no ballot
+    /// is led in two process runs.
     package mutating func campaign(into effects: inout Effects) {
         guard mayVote else { return }
         let ballot = nextBallot
@@ -174,7 +181,8 @@ extension ConsensusReplica {
         sendPrepare(into: &effects)
     }
 
-    /// Asks every voter that has not answered for its promise; not before the own one is durable.
+    /// Sends `prepare` to every voter that has not promised. The messages wait until this replica's own promise is
+    /// durable.
     mutating func sendPrepare(into effects: inout Effects) {
         leadership.prepareDeadline = now.adding(milliseconds: configuration.retransmitMilliseconds)
         let prepare = Message.prepare(ballot: leadership.ballot, firstSlot: chosenThrough.next)
@@ -188,7 +196,7 @@ extension ConsensusReplica {
         }
     }
 
-    /// Phase 1b arrived.
+    /// Handles phase 1b.
     mutating func receivePromise(
         _ promise: Promise, from sender: ReplicaIdentity, into effects: inout Effects
     ) {
@@ -198,7 +206,8 @@ extension ConsensusReplica {
         let isDecided = isServing && leadership.nextSlot > leadership.inheritedThrough
         if isDecided, known != nil || leadership.promisedThrough.rawValue == .max { return }
         if let known {
-            // Having promised, it can have accepted nothing older since; it may have lost something, or learned.
+            // Replace the earlier promise. The sender cannot have accepted a lower ballot since, but it may have lost
+            // or learned values.
             leadership.replies[known].promise = promise
         } else {
             leadership.replies.append(PromiseReply(identity: sender, promise: promise))
@@ -212,15 +221,16 @@ extension ConsensusReplica {
         }
     }
 
-    /// A higher ballot is about.
+    /// Handles a rejection: a peer has promised a higher ballot.
     mutating func receiveReject(_ promised: Ballot, into effects: inout Effects) {
         seen = max(seen, promised)
         guard role == .candidate || role == .leader, promised > leadership.ballot else { return }
         let wasLeader = role == .leader
         leaveRole(following: .none, ballot: self.promised, into: &effects)
         if wasLeader {
-            // A replica came back that had promised itself a higher ballot and never led it, or another leads by now.
-            // In the first case nobody leads, and everybody still follows: no need to wait for silence.
+            // Either another replica leads now, or a replica has returned that promised itself a higher ballot and
+            // never led it. In the second case there is no leader, although the peers still follow this replica, so
+            // skip the full election timeout.
             isLeaderLost = true
             shortenElectionWait()
         } else {
@@ -230,7 +240,7 @@ extension ConsensusReplica {
 
     // MARK: Roles
 
-    /// Follows the leader of a ballot that is not below the promise.
+    /// Follows the leader of `ballot`, which must be at least `promised`.
     mutating func follow(_ ballot: Ballot, into effects: inout Effects) {
         if role != .follower || leader != ballot.replica || ballot > promised {
             leaveRole(following: ballot.replica, ballot: ballot, into: &effects)
@@ -243,7 +253,8 @@ extension ConsensusReplica {
         if !(electionTimeoutMilliseconds...longest).contains(electionWaitMilliseconds) { restartElectionWait() }
     }
 
-    /// Becomes a follower. What was proposed and not chosen stays accepted, and may yet be chosen by another leader.
+    /// Becomes a follower. Values that were proposed but not chosen stay accepted, and another leader may still choose
+    /// them.
     mutating func leaveRole(following leader: ReplicaID, ballot: Ballot, into effects: inout Effects) {
         promised = max(promised, ballot)
         seen = max(seen, promised)
@@ -255,10 +266,11 @@ extension ConsensusReplica {
         effects.role = roleState
     }
 
-    /// The place of a replica among the peers.
+    /// The index of a replica in `peers`.
     func peerIndex(of replica: ReplicaID) -> Int? { peers.firstIndex { $0.replica == replica } }
 
-    /// Notes who speaks; nil for a stranger.
+    /// Records the incarnation of a message's sender, and returns its index in `peers`. Returns nil for an unknown
+    /// sender.
     mutating func heard(from sender: ReplicaIdentity) -> Int? {
         guard let index = peerIndex(of: sender.replica), index != ownIndex else { return nil }
         if peers[index].incarnation != sender.incarnation {

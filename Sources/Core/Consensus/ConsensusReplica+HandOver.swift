@@ -1,10 +1,10 @@
 package import CoreTypes
 
-/// Giving up the lead: on request, and when the own disk fails.
+/// Giving up leadership, on request or after a local disk failure.
 extension ConsensusReplica {
-    /// Hands the lead to a replica, or to the most advanced one if `none`: nothing more is proposed, everything
-    /// proposed is chosen, then the other one is told to ask (Ongaro, §3.10). If it does not lead within an election
-    /// time-out, this replica goes on.
+    /// Transfers leadership to `target`, or to the most up-to-date voter if `target` is `none` (Ongaro, §3.10). The
+    /// leader stops proposing, waits until all its proposals are chosen, and then tells the target to campaign. If the
+    /// target does not take over within an election timeout, this leader resumes.
     package mutating func transferLeadership(to target: ReplicaID, into effects: inout Effects) {
         guard role == .leader, let replica = target == .none ? mostAdvancedPeer : target,
             replica != configuration.identity.replica, isVoter(replica)
@@ -15,8 +15,9 @@ extension ConsensusReplica {
         transferTick(into: &effects)
     }
 
-    /// Tells the target to ask for the lead once everything proposed is chosen; gives up after a while. Who does not serve yet
-    /// has proposed nothing that anyone waits for, and may never come to an end with what it inherited.
+    /// Tells the transfer target to campaign once all proposals are chosen, or abandons the transfer at its deadline. A
+    /// leader that is not serving yet does not wait: no client awaits its proposals, and it may never finish recovering
+    /// the inherited slots.
     mutating func transferTick(into effects: inout Effects) {
         guard role == .leader, leadership.transferTarget != .none else { return }
         if now >= leadership.transferDeadline {
@@ -29,8 +30,8 @@ extension ConsensusReplica {
         }
     }
 
-    /// The leader hands over. Who lags far behind or has no room does not take the lead: all writes would wait for it. Who
-    /// is shunned takes it only from a leader without a vote.
+    /// Handles the leader's request to take over. A replica that lags far behind or has no log space declines, because
+    /// all writes would wait for it. A replica in `shunned` accepts only if the leader has no vote.
     mutating func receiveLead(_ ballot: Ballot, from sender: ReplicaIdentity, into effects: inout Effects) {
         guard ballot == promised, ballot.replica == sender.replica, role == .follower, hasRoom,
             mayLead || mayVote && !hasVote(sender), !isFar(chosenThrough, behind: catchUp.target)
@@ -38,8 +39,8 @@ extension ConsensusReplica {
         campaign(into: &effects)
     }
 
-    /// The own log failed for good: this replica leads, promises and accepts nothing any more in this life. Its leader
-    /// role goes to a peer without waiting for a time-out.
+    /// Called when the local log fails permanently. The replica does not lead, promise or accept again in this process
+    /// run. A leader tells a peer to take over, so that the cluster need not wait for an election timeout.
     package mutating func storageFailed(into effects: inout Effects) {
         guard !isFenced else { return }
         isFenced = true
@@ -53,7 +54,8 @@ extension ConsensusReplica {
         memberships.last?.membership.members.contains { $0.identity.replica == replica && $0.isVoter } ?? false
     }
 
-    /// In the incarnation last heard: one whose directory is new may acknowledge, and cannot lead.
+    /// Whether a peer votes in its last known incarnation. A peer with a new data directory may acknowledge slots, but
+    /// cannot lead.
     private func hasVote(_ peer: Peer) -> Bool {
         guard let incarnation = peer.incarnation else { return isVoter(peer.replica) }
         return hasVote(ReplicaIdentity(replica: peer.replica, incarnation: incarnation))
@@ -63,10 +65,12 @@ extension ConsensusReplica {
         memberships.last?.membership.voterIndex(of: identity) != nil
     }
 
-    /// The voter heard lately that has acknowledged most, and has not just let a hand-over pass.
+    /// The best target for a leadership transfer: the voter in recent contact that has acknowledged the most. The
+    /// target of the last failed transfer ranks last.
     ///
-    /// A leader without a vote turns to the shunned if there is nobody else, or one of the others has let it pass: only a voter
-    /// changes the membership, and it is a change that gives others a vote.
+    /// A leader without a vote falls back to the voters in `shunned` if there is no other voter, or if a transfer to
+    /// another voter has failed. Only a voter can change the membership, and only such a change gives other replicas a
+    /// vote.
     private var mostAdvancedPeer: ReplicaID? {
         let since = now.rawValue - min(now.rawValue, electionTimeoutMilliseconds)
         let heard = peers.indices.filter {

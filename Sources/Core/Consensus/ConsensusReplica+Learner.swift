@@ -1,8 +1,8 @@
 package import CoreTypes
 
-/// Learning what is chosen, and applying it.
+/// Learning which values are chosen, and tracking the applied prefix.
 extension ConsensusReplica {
-    /// A leader says what is chosen.
+    /// Handles a leader's announcement of its chosen prefix.
     mutating func receiveChosen(
         _ ballot: Ballot, through slot: Slot, from sender: ReplicaIdentity, into effects: inout Effects
     ) {
@@ -12,8 +12,8 @@ extension ConsensusReplica {
         noteChosen(ballot, through: slot, from: sender.replica, into: &effects)
     }
 
-    /// Takes note that the leader of `ballot`, who is not below the promise, knows every slot through `slot` to be
-    /// chosen.
+    /// Records that the leader of `ballot` knows every slot through `slot` to be chosen. `ballot` must be at least
+    /// `promised`.
     mutating func noteChosen(
         _ ballot: Ballot, through slot: Slot, from sender: ReplicaID, into effects: inout Effects
     ) {
@@ -29,14 +29,15 @@ extension ConsensusReplica {
         requestMissing(preferring: sender, into: &effects)
     }
 
-    /// True when an entry holds the chosen value: it was learned, or accepted under the very ballot whose leader
-    /// announced it. What was accepted under another ballot may be another value (and a lost one at that).
+    /// Whether an entry holds the chosen value. It does if it is marked as chosen, or if it was accepted under the same
+    /// ballot whose leader announced the slot. A value accepted under another ballot may be a different one that was
+    /// never chosen.
     func isLearned(_ entry: SlotEntry, _ slot: Slot) -> Bool {
         entry.isChosen
             || entry.state == .accepted && slot <= catchUp.announcedThrough && entry.ballot == catchUp.announcedBallot
     }
 
-    /// Moves the chosen prefix over what was announced and accepted under the announcing ballot.
+    /// Advances the chosen prefix over the announced slots that were accepted under the announcing leader's ballot.
     mutating func learnAnnounced(into effects: inout Effects) {
         var slot = chosenThrough.next
         while slot <= window.lastUsed, isLearned(window[slot], slot) {
@@ -46,7 +47,7 @@ extension ConsensusReplica {
         advanceChosen(into: &effects)
     }
 
-    /// A chosen value arrived.
+    /// Handles a chosen value that a peer sent in response to a fetch.
     mutating func receiveLearn(_ learn: ChosenValue, from sender: ReplicaIdentity, into effects: inout Effects) {
         guard !isFenced else { return }
         if learn.slot <= chosenThrough {
@@ -67,11 +68,12 @@ extension ConsensusReplica {
         }
     }
 
-    /// Records a chosen value above the prefix.
+    /// Records a chosen value above the chosen prefix.
     ///
-    /// The record takes the ballot under which the sender holds it, which is at least one in which it was chosen, and
-    /// nothing below is accepted any more: so recovery by the highest ballot finds it, whatever was accepted here
-    /// before, and it cannot be outlived by a lost value.
+    /// The record uses the ballot under which the sender holds the value, which is at least a ballot in which the value
+    /// was chosen. This replica accepts no lower ballot afterwards. Recovery picks the record with the highest ballot,
+    /// so it finds this value whatever was accepted here before, and a value that was not chosen can never supersede
+    /// it.
     private mutating func learnValue(_ learn: ChosenValue, into effects: inout Effects) {
         if learn.ballot > promised { leaveRole(following: .none, ballot: learn.ballot, into: &effects) }
         let entry = window[learn.slot]
@@ -83,7 +85,7 @@ extension ConsensusReplica {
             window[learn.slot].isChosen = true
             return
         }
-        // A damaged record may stand under any ballot up to the promise, and the whole one must win over it.
+        // A corrupt record may have any ballot up to `promised`, and the intact record must supersede it.
         let ballot = entry.state == .faulty || entry.state == .unknown ? promised : learn.ballot
         recordBallot(ballot, into: &effects)
         let token = issue(
@@ -93,7 +95,7 @@ extension ConsensusReplica {
             ballot: ballot, value: learn.value, token: token, votes: 0, state: .accepted, isChosen: true)
     }
 
-    /// Records the bytes of a damaged slot of the prefix again, under a ballot that wins over the damaged record.
+    /// Rewrites a corrupt slot of the chosen prefix, under a ballot that supersedes the corrupt record.
     mutating func repair(
         _ slot: Slot, _ value: ValueDescriptor, source: Ballot, into effects: inout Effects
     ) {
@@ -107,15 +109,15 @@ extension ConsensusReplica {
         if range.first < slot { catchUp.damaged.insert(SlotRange(first: range.first, last: slot.previous), at: index) }
     }
 
-    /// The state machine has every slot through `slot`.
+    /// Called when the state machine has applied every slot through `slot`.
     package mutating func applied(through slot: Slot, into effects: inout Effects) {
-        invariant(slot <= chosenThrough, "a slot is applied that is not chosen")
+        invariant(slot <= chosenThrough, "a slot was applied before it was chosen")
         guard slot > appliedThrough else { return }
         let (couldVote, governed) = (mayVote, lastGovernedSlot)
         appliedThrough = slot
         dropOldMemberships()
-        // Every vote is sent behind this record: a restart must not take this replica back to before its first vote,
-        // where it could not help to elect the leader that it would have to learn from.
+        // Every vote is sent after this record is durable. A restart must not take this replica back to before its
+        // first vote: it could then not help to elect the leader from which it would have to learn that it is a voter.
         if !couldVote, mayVote {
             recordChosen(into: &effects)
             beginVoting(into: &effects)
@@ -127,8 +129,8 @@ extension ConsensusReplica {
         }
     }
 
-    /// A snapshot was installed in place of every slot through `slot`: it is durable, the state machine has them, and
-    /// `installed` stands.
+    /// Called after a snapshot has replaced every slot through `slot`. The snapshot is durable, the state machine
+    /// includes those slots, and `installed` holds the snapshot's memberships.
     package mutating func installed(
         through slot: Slot, _ installed: [ScheduledMembership], into effects: inout Effects
     ) {

@@ -1,11 +1,12 @@
 package import CoreTypes
 internal import DequeModule
 
-/// A lease, at the replica that holds it. It is of the ballot that is followed or led, and ends with that.
+/// The holder's record of a lease. The lease belongs to the ballot that the holder follows or leads, and ends with that
+/// ballot.
 struct HeldLease: Hashable, Sendable {
-    /// The last slot that the leader had proposed in.
+    /// The last slot that the leader had proposed when it granted the lease.
     var floor: Slot
-    /// A tick before the question left: the lease runs from there.
+    /// A tick from before the request was sent. The lease is timed from this tick.
     var since: Tick
 }
 
@@ -14,37 +15,40 @@ struct LeaseQuestion: Hashable, Sendable {
     var tick: Tick
 }
 
-/// A lease, at the leader that gave it.
+/// The leader's record of a lease that it granted.
 struct GivenLease: Hashable, Sendable {
     var holder: ReplicaIdentity
     /// The holder's reads wait for every slot through this one.
     var heardThrough: Slot
-    /// Of the last renewal.
+    /// The last slot that the leader had proposed at the latest renewal.
     var floor: Slot
-    /// The first tick after the last renewal; nil until then. The one before it may be arbitrarily old.
+    /// The first tick after the last renewal, or nil until that tick. The tick before the renewal is unusable, because
+    /// it may be arbitrarily old.
     var since: Tick?
-    /// A renewal was refused, since the holder did not keep up.
+    /// Whether the leader refused a renewal because the holder was lagging.
     var isLagging = false
 }
 
-/// Linearizable reads without a question to the leader. The article *0013* has the argument.
+/// Leases allow linearizable reads without a round trip to the leader. The article *0013* has the safety argument.
 ///
-/// Invariant: while `leasedSlot` names a slot, nobody's chosen prefix reaches beyond it. So the leader that gave a lease passes
-/// no slot that the holder has not heard of, and the leader of a higher ballot passes none at all, until the lease has run out.
+/// Invariant: while `leasedSlot` returns a slot, no replica's chosen prefix extends beyond that slot. To keep it, the
+/// leader that granted a lease commits no slot that the holder has not received, and the leader of a higher ballot
+/// commits no slot at all, until the lease has expired.
 ///
-/// Assumption: no replica's clock runs faster than another's by more than a quarter.
+/// Assumption: no replica's clock runs more than 25% faster than another's.
 extension ConsensusReplica {
-    /// A holder whose lease ran out because it did not keep up gets none for so many times as long.
+    /// A holder whose lease expired because it lagged gets no new lease for this many lease durations.
     private static let banFactor: UInt64 = 20
 
     // MARK: The holder
 
-    /// How long a lease lasts; 0 where there are none, and while the membership changes.
+    /// The duration of a lease. It is 0 if leases are disabled, and during a membership change.
     package var leaseMilliseconds: UInt64 { rules.count == 1 ? UInt64(rules[0].leaseMilliseconds) : 0 }
 
-    /// What a read must see; nil without a lease. The slot may never be chosen if the leader changes: ask again then.
+    /// The slot that must be applied before a read is answered, or nil without a valid lease. If the leader changes,
+    /// the slot may never be chosen, and the caller must ask again.
     ///
-    /// - Parameter tick: read from the clock after the read came.
+    /// - Parameter tick: a clock reading taken after the read arrived.
     package func leasedSlot(at tick: Tick) -> Slot? {
         guard let lease, !isFenced, max(tick, now) < lease.since.adding(milliseconds: leaseMilliseconds) else {
             return nil
@@ -55,19 +59,21 @@ extension ConsensusReplica {
             while last > slot, window[last].ballot != promised { last = last.previous }
             slot = max(slot, last)
         }
-        // Those who vote on the next slot must be those who confirmed the leader.
+        // The voters of the next slot must be the voters that confirmed the leader.
         return slot < lastGovernedSlot && rules[0].firstSlot <= lease.floor.next ? slot : nil
     }
 
-    /// Whether `renewLease` would ask: three times in the time of a lease.
+    /// Whether `renewLease` would send a request now. It does so three times per lease duration.
     package var isLeaseDue: Bool {
         guard leaseMilliseconds > 0, leader != .none, !isFenced else { return false }
-        // Who is far behind has no use for one, and could not acknowledge what would wait for it.
+        // A replica that lags far behind cannot use a lease, and could not acknowledge the slots that its lease would
+        // delay.
         guard announcedThrough < lastGovernedSlot else { return false }
         return leaseQuestion.map { now >= $0.tick.adding(milliseconds: leaseMilliseconds / 3) } ?? true
     }
 
-    /// Asks for a lease, if that is due. Only replicas at which somebody reads hold one, and are waited for.
+    /// Requests a lease if a renewal is due. Only replicas that serve reads hold leases, so writes wait only for those
+    /// replicas.
     package mutating func renewLease(_ token: ReadToken, into effects: inout Effects) {
         guard isLeaseDue else { return }
         leaseQuestion = LeaseQuestion(token: token, tick: now)
@@ -88,7 +94,7 @@ extension ConsensusReplica {
 
     // MARK: The leader
 
-    /// A quorum has just confirmed this leader, after the question left.
+    /// Grants a lease. Call it only after a quorum has confirmed this leader since the request was sent.
     mutating func giveLease(_ token: ReadToken, to holder: ReplicaIdentity, into effects: inout Effects) {
         guard leaseMilliseconds > 0, knowsWhatWasChosen, leadership.nextSlot <= lastGovernedSlot else { return }
         guard holder != configuration.identity else {
@@ -101,9 +107,9 @@ extension ConsensusReplica {
             if hasRunOut(since: former.since, leaseMilliseconds) {
                 if former.isLagging, !hasRunOut(since: former.since, Self.banFactor * leaseMilliseconds) { return }
             } else {
-                // Who asks and acknowledges nothing would keep all writes waiting for ever.
+                // A holder that kept renewing without acknowledging slots would block all writes forever.
                 guard former.heardThrough >= former.floor else { return leadership.leases[index].isLagging = true }
-                // The answer may be lost, and the former lease go on with its floor.
+                // The response may be lost. The previous lease would then continue with its older floor.
                 given.heardThrough = former.heardThrough
             }
             leadership.leases.remove(at: index)
@@ -112,14 +118,16 @@ extension ConsensusReplica {
         effects.send.append(Envelope(to: holder.replica, .lease(token: token, ballot: leadership.ballot, floor: floor)))
     }
 
-    /// An acknowledgement says, beside its vote, that the sender's reads wait for that slot.
+    /// Records that a lease holder has received `slot`. Besides being a vote, an acknowledgement says that the sender's
+    /// reads now wait for that slot.
     mutating func noteHeard(through slot: Slot, by sender: ReplicaIdentity) {
         for index in leadership.leases.indices where leadership.leases[index].holder == sender {
             leadership.leases[index].heardThrough = max(leadership.leases[index].heardThrough, slot)
         }
     }
 
-    /// Starts the clock for what happened since the last tick, and passes the slots that waited for it.
+    /// Starts the timers of the promises and renewals received since the last tick, and commits the slots whose wait
+    /// has ended.
     mutating func leaseTick(into effects: inout Effects) {
         if leadership.promisesTick == nil { leadership.promisesTick = now }
         guard hasLeases else { return }
@@ -129,7 +137,8 @@ extension ConsensusReplica {
         advanceChosen(into: &effects)
     }
 
-    /// When `leaseTick` has something to do: at once where a clock is to be started, else when a wait of the next slot ends.
+    /// When `leaseTick` must run next: immediately if a timer needs starting, otherwise when a wait that blocks the
+    /// next slot ends.
     var leaseDeadline: Tick {
         guard let promisesTick = leadership.promisesTick else { return now }
         let (slot, never) = (firstOpenSlot, Tick(rawValue: .max))
@@ -140,8 +149,8 @@ extension ConsensusReplica {
         return leadership.leases.reduce(deadline(since: promisesTick)) { min($0, $1.since.map(deadline) ?? now) }
     }
 
-    /// Takes slots for chosen, in order, that a quorum has voted for and that no lease holds back. One that is held back is not
-    /// marked: a leader that steps down would pass it.
+    /// Marks slots as chosen, in order, if they have a quorum of votes and no lease blocks them. A blocked slot must
+    /// stay unmarked, because a leader that steps down would advance its chosen prefix over it.
     mutating func chooseLeased() {
         guard hasLeases else { return }
         var slot = firstOpenSlot
@@ -168,8 +177,8 @@ extension ConsensusReplica {
         since.map { now >= end(since: $0, milliseconds) } ?? false
     }
 
-    /// When a lease that began before a tick is over by every clock. Each of two clocks may be just before its next
-    /// millisecond.
+    /// The tick at which a lease that began before `since` has expired on every replica's clock. It allows 25% for
+    /// clock drift, and one millisecond of rounding for each of the two clocks.
     private func end(since: Tick, _ milliseconds: UInt64) -> Tick {
         since.adding(milliseconds: milliseconds + (milliseconds + 3) / 4 + 2)
     }

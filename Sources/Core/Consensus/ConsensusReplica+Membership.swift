@@ -1,13 +1,13 @@
 package import CoreTypes
 
-/// Who votes on what.
+/// Reconfiguration: which replicas vote on which slots.
 ///
-/// A membership chosen in slot s is in force from slot s + `membershipDelaySlotCount`, and nobody proposes in a slot
-/// that lies further ahead of its own applied prefix than that, so whoever proposes in a slot knows its membership
+/// A membership chosen in slot s becomes active in slot s + `membershipDelaySlotCount`. No leader proposes further
+/// ahead of its applied prefix than that delay, so a leader knows the membership of every slot that it proposes
 /// (Lamport, *Paxos Made Simple*, §3, where the delay is called alpha).
 extension ConsensusReplica {
-    /// Slots the window must have places for: what an acceptor accepts ahead of the prefix, and what it may find on
-    /// its disk, where the recorded prefix lies behind by up to a delay.
+    /// The capacity that the window needs. It must hold the slots that an acceptor accepts ahead of the chosen prefix,
+    /// and the slots recovered from disk, where the recorded prefix lags by up to one membership delay.
     static func windowSlotCount(configuration: Configuration, recovered: RecoveredState) -> Int {
         let regular = 4 * configuration.membershipDelaySlotCount
         let last = recovered.accepted.last?.slot ?? recovered.chosenThrough
@@ -15,7 +15,7 @@ extension ConsensusReplica {
         return max(regular, found)
     }
 
-    /// The last slot that this acceptor accepts anything in.
+    /// The last slot in which this acceptor accepts a value.
     var lastAcceptableSlot: Slot {
         Slot(rawValue: chosenThrough.rawValue + 3 * UInt64(configuration.membershipDelaySlotCount))
     }
@@ -25,7 +25,7 @@ extension ConsensusReplica {
         Slot(rawValue: appliedThrough.rawValue + UInt64(configuration.membershipDelaySlotCount))
     }
 
-    /// Puts what the disk said into the window.
+    /// Fills the window with the entries recovered from disk.
     mutating func restoreWindow(_ recovered: RecoveredState) {
         for found in recovered.accepted where window.contains(found.slot) {
             window[found.slot] = SlotEntry(
@@ -45,7 +45,7 @@ extension ConsensusReplica {
         }
     }
 
-    /// Recomputes what follows from `memberships`.
+    /// Recomputes the state that is derived from `memberships`.
     mutating func membershipsDidChange() {
         let own = configuration.identity
         rules = memberships.map { scheduled in
@@ -61,9 +61,11 @@ extension ConsensusReplica {
         updatePromisedThrough()
     }
 
-    /// A replica that no membership known here names is told everything as long as it is connected, and counted nowhere: it
-    /// may be about to become a member, or to learn that it is none any more. And it is listened to: others may have become
-    /// members while this replica was away.
+    /// Rebuilds `peers` from the members and the connected replicas.
+    ///
+    /// A connected non-member receives all messages but counts towards no quorum. It may be about to become a member,
+    /// or may need to learn that it was removed. Its messages are processed too, because it may have become a member
+    /// while this replica was offline.
     mutating func arrangePeers() {
         let own = configuration.identity.replica
         var replicas: [ReplicaID] = []
@@ -73,11 +75,11 @@ extension ConsensusReplica {
         guard replicas != known.map(\.replica) else { return }
         peers = replicas.map { replica in known.first { $0.replica == replica } ?? Peer(replica: replica) }
         ownIndex = peerIndex(of: own) ?? 0
-        // They were counted by place.
+        // The pre-votes were recorded by index in `peers`, and the indices have changed.
         preVotes = 0
     }
 
-    /// The membership in force for a slot.
+    /// The index in `rules` and `memberships` of the membership that is active in a slot.
     @inline(__always)
     func ruleIndex(at slot: Slot) -> Int {
         var index = rules.count - 1
@@ -85,7 +87,7 @@ extension ConsensusReplica {
         return index
     }
 
-    /// The replica at `chosenIn` changes the membership; see `Input.membershipChanged`.
+    /// Schedules the membership that was chosen in `slot`; see `Input.membershipChanged`.
     package mutating func membershipChanged(
         _ membership: Membership, chosenIn slot: Slot, into effects: inout Effects
     ) {
@@ -95,15 +97,15 @@ extension ConsensusReplica {
         membershipsDidChange()
     }
 
-    /// Forgets memberships that no open slot is governed by.
+    /// Drops the memberships that are active only in applied slots.
     mutating func dropOldMemberships() {
         let before = memberships.count
         while memberships.count > 1, memberships[1].firstSlot <= appliedThrough.next { memberships.removeFirst() }
         if memberships.count < before { membershipsDidChange() }
     }
 
-    /// True when this replica's promises and acceptances count somewhere, and it knows enough to make them: a
-    /// readmitted one must have applied everything before its first vote.
+    /// Whether this replica may promise and vote. It must be a voter in some membership. A replica that joins or
+    /// rejoins as a voter must also have applied every slot before its first vote.
     package var mayVote: Bool {
         guard !isFenced, let first = votesFrom else { return false }
         return first == .none || appliedThrough.next >= first
@@ -117,10 +119,10 @@ extension ConsensusReplica {
 
     var knowsNextMembership: Bool { chosenThrough < lastGovernedSlot }
 
-    /// True when this replica and the peers for which `isIn` holds, each in the incarnation last heard, are a quorum in every
-    /// membership that may be in force.
+    /// Whether this replica and the peers selected by `isIn` form a quorum in every membership that may be active. Each
+    /// peer counts in its last known incarnation.
     ///
-    /// - Parameter isIn: asked by place among `peers`, never of this replica.
+    /// - Parameter isIn: takes an index in `peers`. It is never called for this replica.
     func isQuorumEverywhere(_ isIn: (Int) -> Bool) -> Bool {
         let own = configuration.identity
         for scheduled in memberships {
@@ -131,7 +133,7 @@ extension ConsensusReplica {
                     if identity == own { set |= 1 << UInt64(place) }
                     continue
                 }
-                // Most of the time there is one membership, and the places are the same.
+                // Fast path: usually there is one membership, and its indices match those of `peers`.
                 let isSamePlace = place < peers.count && peers[place].replica == identity.replica
                 guard let index = isSamePlace ? place : peerIndex(of: identity.replica), isIn(index),
                     peers[index].incarnation == identity.incarnation
@@ -143,7 +145,7 @@ extension ConsensusReplica {
         return true
     }
 
-    /// Whether somebody votes on a slot that is open yet, in whatever incarnation.
+    /// Whether any incarnation of a replica votes in a current or scheduled membership.
     func isVoterSomewhere(_ replica: ReplicaID) -> Bool {
         memberships.contains { scheduled in
             scheduled.membership.members.contains { $0.isVoter && $0.identity.replica == replica }

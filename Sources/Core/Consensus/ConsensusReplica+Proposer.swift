@@ -1,11 +1,11 @@
 package import CoreTypes
 
-/// Phase 2 of the leader: proposing, counting, choosing.
+/// The leader's side of phase 2: proposing values, counting votes and choosing slots.
 extension ConsensusReplica {
-    /// Proposes a value in the next slot. The caller keeps the bytes under (that slot, the ballot led).
+    /// Proposes a value in the next slot. The caller keeps the bytes, keyed by that slot and the leader's ballot.
     ///
-    /// Nil: this replica does not lead, does not serve yet, hands over, or its window is full (of slots not applied or
-    /// bytes not chosen).
+    /// Returns nil if this replica is not the leader, is not serving yet, or is transferring leadership. Also returns
+    /// nil if the window is full of unapplied slots or unchosen bytes.
     ///
     /// - Complexity: O(peers).
     package mutating func propose(_ value: ValueDescriptor, into effects: inout Effects) -> Slot? {
@@ -17,7 +17,8 @@ extension ConsensusReplica {
         else { return nil }
         let byteCount = leadership.byteCount + Int(value.byteCount)
         guard byteCount <= configuration.windowByteCountMax || leadership.byteCount == 0 else { return nil }
-        // Phase 1 would have found it: a replica did not keep its promise, and nobody can tell whose state is right.
+        // Phase 1 should have found this value. Some replica broke its promise, and there is no way to tell whose state
+        // is correct.
         guard !window[slot].isChosen else {
             effects.divergences.append(slot)
             return nil
@@ -26,9 +27,9 @@ extension ConsensusReplica {
         return slot
     }
 
-    /// Accepts a value in the next slot of the own ballot, here and, by message, at the peers.
+    /// Accepts a value locally in the next slot of the leader's ballot, and sends it to the peers.
     ///
-    /// The own record and the messages go out together: the leader's disk is one acceptor's disk, no more.
+    /// The local write and the messages proceed in parallel, because the leader's disk counts as just one acceptor.
     mutating func place(_ value: ValueDescriptor, source: Ballot, into effects: inout Effects) {
         let slot = leadership.nextSlot
         let ballot = leadership.ballot
@@ -43,7 +44,7 @@ extension ConsensusReplica {
         if peers.count > 1 { sendAccepts(into: &effects) }
     }
 
-    /// Hands a record to the log.
+    /// Queues a record for the log, and returns its token.
     mutating func issue(_ record: PersistRecord, into effects: inout Effects) -> PersistToken {
         issued = PersistToken(rawValue: issued.rawValue + 1)
         effects.persist.append(record)
@@ -51,9 +52,9 @@ extension ConsensusReplica {
         return issued
     }
 
-    /// Every record through `token` is durable.
+    /// Called when every record through `token` is durable.
     package mutating func persisted(through token: PersistToken, into effects: inout Effects) {
-        invariant(token <= issued, "a record is durable that was never issued")
+        invariant(token <= issued, "a record that was never issued is reported as durable")
         guard token > durable else { return }
         durable = token
         switch role {
@@ -65,7 +66,7 @@ extension ConsensusReplica {
         }
     }
 
-    /// Counts the own acceptance of every slot whose record became durable.
+    /// Counts the leader's own vote for every slot whose record has become durable.
     private mutating func countOwnVotes() {
         var slot = max(leadership.ownDurable, chosenThrough).next
         while slot < leadership.nextSlot, window[slot].token <= durable {
@@ -82,13 +83,13 @@ extension ConsensusReplica {
         let rule = rules[ruleIndex(at: slot)]
         let votes = window[slot].votes | bit
         window[slot].votes = votes
-        // Where there are leases, `chooseLeased` has the last word.
+        // With leases, `chooseLeased` decides when the slot is chosen.
         if (votes & rule.voterMask).nonzeroBitCount >= rule.quorumCount, rule.leaseMilliseconds == 0 {
             window[slot].isChosen = true
         }
     }
 
-    /// Phase 2b arrived.
+    /// Handles phase 2b.
     mutating func receiveAccepted(
         _ ballot: Ballot, first: Slot, last: Slot, from sender: ReplicaIdentity, index: Int,
         into effects: inout Effects
@@ -108,13 +109,14 @@ extension ConsensusReplica {
         sendAccepts(to: index, into: &effects)
     }
 
-    /// Moves the chosen prefix over every slot known to be chosen, and tells the shell.
+    /// Advances the chosen prefix over the slots known to be chosen, and reports it to the engine.
     mutating func advanceChosen(into effects: inout Effects) {
         let before = chosenThrough
         if role == .leader { chooseLeased() }
         while window.lastUsed > chosenThrough, window[chosenThrough.next].isChosen {
             if role == .leader, chosenThrough.next >= leadership.firstSlot {
-                // A leader does not pass a slot that it has not proposed in: it would leave a gap in its ballot.
+                // A leader does not advance past a slot that it has not proposed, because that would leave a gap in its
+                // ballot.
                 guard chosenThrough.next < leadership.nextSlot else { break }
                 leadership.byteCount -= Int(window[chosenThrough.next].value.byteCount)
             }
@@ -125,13 +127,13 @@ extension ConsensusReplica {
 
     // MARK: Flow control
 
-    /// Sends every peer what it has room for.
+    /// Sends every peer as many accepts as flow control allows.
     mutating func sendAccepts(into effects: inout Effects) {
         for index in peers.indices where index != ownIndex { sendAccepts(to: index, into: &effects) }
     }
 
-    /// Sends one peer what it has room for: slots of this ballot in order. What got chosen before its turn came is
-    /// left for the peer to fetch.
+    /// Sends one peer this ballot's slots in order, as far as flow control allows. The peer must fetch any slot that
+    /// was chosen before it could be sent.
     mutating func sendAccepts(to index: Int, into effects: inout Effects) {
         guard role == .leader else { return }
         if peers[index].nextSlot < firstOpenSlot { peers[index].nextSlot = firstOpenSlot }
@@ -155,7 +157,7 @@ extension ConsensusReplica {
         }
     }
 
-    /// Tells every peer that was not told by an accept what is chosen.
+    /// Announces the chosen prefix to every peer that has not already received it with an accept.
     mutating func announceChosen(into effects: inout Effects) {
         for index in peers.indices where index != ownIndex && peers[index].announcedThrough < chosenThrough {
             peers[index].announcedThrough = chosenThrough
@@ -164,8 +166,8 @@ extension ConsensusReplica {
         }
     }
 
-    /// Writes the chosen prefix down when the last such record is half a window old. Alone, everything accepted is
-    /// chosen, and there is nothing to write.
+    /// Records the chosen prefix if the last such record lags by more than half a window. A standalone replica needs no
+    /// record, because every slot that it accepts is chosen.
     mutating func recordChosenIfDue(into effects: inout Effects) {
         guard peers.count > 1 || configuration.mayHaveCompany,
             chosenThrough.rawValue - recordedChosen.rawValue > UInt64(configuration.membershipDelaySlotCount / 2)
@@ -173,7 +175,7 @@ extension ConsensusReplica {
         recordChosen(into: &effects)
     }
 
-    /// Writes the chosen prefix down.
+    /// Records the chosen prefix in the log.
     mutating func recordChosen(into effects: inout Effects) {
         guard peers.count > 1 || configuration.mayHaveCompany, chosenThrough > recordedChosen else { return }
         recordedChosen = chosenThrough

@@ -4,32 +4,36 @@ internal import DequeModule
 /// A read-index request at the leader.
 struct PendingRead: Hashable, Sendable {
     var token: ReadToken
-    /// `none` when it was made here.
+    /// The replica that made the request, or `none` for a local request.
     var requester: ReplicaID
     /// The heartbeat round that must be confirmed; 0 until one starts.
     var round: UInt64
-    /// What was chosen when the round started.
+    /// The end of the chosen prefix when the round started.
     var slot: Slot
     var deadline: Tick
-    /// Who wants a lease, and no slot.
+    /// The requester's identity if it wants a lease; nil if it wants a read index.
     var holder: ReplicaIdentity?
 }
 
-/// A read-index request that was passed on to the leader of a ballot.
+/// A read-index request that was forwarded to the leader of `ballot`.
 struct ForwardedRead: Hashable, Sendable {
     var token: ReadToken
     var ballot: Ballot
     var deadline: Tick
 }
 
-/// Linearizable reads by read index (Ongaro, §6.4): the slot chosen at the start of a heartbeat round is an answer once
-/// a quorum has answered that round, which began after the request came. One round serves all requests that wait. An
-/// index is never used for another request, nor after a change of leader: then the request fails.
+/// Linearizable reads by read index (Ongaro, §6.4).
 ///
-/// A follower that asks has not promised a higher ballot by then. If it and the leader are a quorum, that is as good as a
-/// round: whatever was chosen under a higher one before the question left needed a promise of one of the two.
+/// The leader starts a heartbeat round after a request arrives. Once a quorum has answered that round, the read index
+/// is the end of the chosen prefix at the start of the round. One round serves all waiting requests. An index is never
+/// reused for a later request. A change of leader fails the waiting requests.
+///
+/// A follower's request shows that the follower had promised no higher ballot when it sent the request. If the follower
+/// and the leader form a quorum, no round is needed: any value chosen under a higher ballot before the request was sent
+/// would have required a promise from one of the two.
 extension ConsensusReplica {
-    /// A read of this replica wants to know which slot it must have seen. Exactly one answer follows, in time.
+    /// Requests the slot that must be applied before a local read is answered. Exactly one `ReadAnswer` follows, within
+    /// the read timeout.
     package mutating func readIndex(_ token: ReadToken, into effects: inout Effects) {
         let deadline = now.adding(milliseconds: configuration.readTimeoutMilliseconds)
         guard reads.count + forwardedReads.count < configuration.pendingReadCountMax else {
@@ -47,7 +51,7 @@ extension ConsensusReplica {
         }
     }
 
-    /// A follower passes a request on, or asks for a lease, which is confirmed in the same way.
+    /// Handles a follower's request for a read index or a lease. Both are confirmed in the same way.
     mutating func receiveReadIndex(
         _ token: ReadToken, ballot: Ballot, isForLease: Bool = false, from sender: ReplicaIdentity,
         into effects: inout Effects
@@ -75,21 +79,22 @@ extension ConsensusReplica {
         effects.readAnswers.append(ReadAnswer(token: token, slot: slot))
     }
 
-    /// True when nothing was chosen before this moment, in a ballot below the own one, that this leader does not know.
+    /// Whether this leader knows every value that has been chosen under a lower ballot.
     ///
-    /// A quorum that answers heartbeats says only that nobody leads a higher ballot. A membership that came into force
-    /// while this replica slept may have chosen more under a lower one, unheard of by the quorum that elected it: until
-    /// a quorum of the new membership has promised, and what it reports is chosen here too, no read may rely on this
-    /// leader.
+    /// A quorum of heartbeat replies shows only that no higher ballot has a leader. A membership that became active
+    /// while this replica was offline may have chosen more slots under a lower ballot, unknown to the quorum that
+    /// elected this leader. So no read may rely on this leader until a quorum of the new membership has promised, and
+    /// the slots that it reports are chosen here too.
     var knowsWhatWasChosen: Bool {
         leadership.isServing && leadership.promisedThrough.rawValue == .max
             && leadership.nextSlot > leadership.inheritedThrough && chosenThrough >= leadership.inheritedThrough
     }
 
-    /// Whether this leader knows who votes on the next slot. Others may vote there, and have chosen it without this one.
+    /// Whether this leader may confirm reads. It must also know the voters of the next slot, because unknown voters
+    /// could have chosen that slot without it.
     private var mayConfirmReads: Bool { knowsWhatWasChosen && knowsNextMembership }
 
-    /// Starts a round for the requests that have none, unless one is under way.
+    /// Starts a heartbeat round for the requests that have none, unless a round for reads is in flight.
     mutating func startReadRound(into effects: inout Effects) {
         guard role == .leader, mayConfirmReads, let last = reads.last, last.round == 0 else { return }
         guard leadership.readRound <= leadership.confirmedRound || now >= leadership.readRoundDeadline else { return }
@@ -103,11 +108,12 @@ extension ConsensusReplica {
         confirmRounds(into: &effects)
     }
 
-    /// Answers every request whose round is confirmed. Rounds rise along the queue.
+    /// Answers every request whose round is confirmed. The queue is ordered by round.
     mutating func answerReads(into effects: inout Effects) {
         while let read = reads.first, read.round > 0, read.round <= leadership.confirmedRound {
             reads.removeFirst()
-            // Voters whose slots have all been applied since were not asked, and may have had another leader by then.
+            // If the membership of `read.slot` has been dropped since, its voters were not part of the confirmation.
+            // They may have had another leader when the round started.
             let isOfSameVoters = rules[0].firstSlot <= read.slot.next
             answer(read, slot: isOfSameVoters ? read.slot : mayConfirmReads ? chosenThrough : nil, into: &effects)
         }
@@ -125,7 +131,7 @@ extension ConsensusReplica {
         }
     }
 
-    /// Fails every request: the leader that could have confirmed them is none any more.
+    /// Fails all pending requests, because the leader that could have confirmed them no longer leads.
     mutating func failReads(into effects: inout Effects) {
         while let read = reads.popFirst() { answer(read, slot: nil, into: &effects) }
         while let read = forwardedReads.popFirst() {
@@ -133,7 +139,7 @@ extension ConsensusReplica {
         }
     }
 
-    /// Fails requests that waited too long. Deadlines rise along the queues.
+    /// Fails the requests that have timed out. The queues are ordered by deadline.
     mutating func readTick(into effects: inout Effects) {
         while let read = reads.first, read.deadline <= now {
             reads.removeFirst()

@@ -1,8 +1,8 @@
 internal import CoreTypes
 
-/// From a quorum of promises to a leader that serves: finding out what may be chosen, and choosing it again.
+/// Recovery by a new leader: it finds the values that may have been chosen, and proposes them again before it serves.
 extension ConsensusReplica {
-    /// Leads, if the own promise is durable and a quorum has promised.
+    /// Becomes the leader if this replica's own promise is durable and a quorum has promised.
     mutating func leadIfPromised(into effects: inout Effects) {
         guard role == .candidate, durable >= leadership.promiseToken else { return }
         let first = max(chosenThrough, leadership.replies.map(\.promise.chosenThrough).max() ?? .none).next
@@ -12,7 +12,8 @@ extension ConsensusReplica {
         lead(from: first, into: &effects)
     }
 
-    /// True when the replies and this replica, if it votes there, are a quorum of a membership.
+    /// Whether the promises received, together with this replica's own vote if it has one, form a quorum of
+    /// `membership`.
     private func hasPromiseQuorum(_ membership: Membership) -> Bool {
         var set: UInt64 = 0
         for reply in leadership.replies {
@@ -22,8 +23,9 @@ extension ConsensusReplica {
         return membership.isQuorum(set)
     }
 
-    /// Begins to lead. Every slot below `first` is known to be chosen by someone who promised, and is fetched like
-    /// any other; from there on, every slot in which anything was found is proposed again.
+    /// Becomes the leader. Every slot below `first` is known to be chosen by a replica that promised, and is fetched
+    /// like any missing slot. From `first` on, the leader proposes again every slot for which a promise reported a
+    /// value.
     private mutating func lead(from first: Slot, into effects: inout Effects) {
         role = .leader
         leader = configuration.identity.replica
@@ -45,7 +47,7 @@ extension ConsensusReplica {
         requestMissing(preferring: donor?.identity.replica ?? .none, into: &effects)
     }
 
-    /// Works out through which slot a quorum of the membership in force has promised.
+    /// Computes the last slot through which every active membership has a quorum of promises.
     mutating func updatePromisedThrough() {
         guard role == .leader else { return }
         var through = Slot(rawValue: .max)
@@ -57,9 +59,10 @@ extension ConsensusReplica {
         leadership.promisedThrough = through
     }
 
-    /// Proposes what was found, in slot order, as far as the window reaches and as it is decided.
+    /// Proposes the inherited slots in order. Stops at the end of the window, or at the first slot that cannot be
+    /// decided yet.
     ///
-    /// - Parameter held: bytes that the shell has at hand during this step only.
+    /// - Parameter held: a value whose bytes the engine holds during this step only.
     mutating func recover(held: HeldValue? = nil, into effects: inout Effects) {
         guard role == .leader else { return }
         while leadership.nextSlot <= leadership.inheritedThrough {
@@ -116,7 +119,7 @@ extension ConsensusReplica {
         if peers.count == membership.voterMask.nonzeroBitCount { return true }
         guard slot <= leadership.nonVotersAskedThrough, !peers.contains(where: { isValueArriving(from: $0.replica) })
         else { return false }
-        // A value that arrived before its slot's turn was dropped, and must be requested again.
+        // A value that arrived before recovery reached its slot was dropped, and must be requested again.
         let mayBeHeld = slot <= leadership.highestHeldSlot
         guard !mayBeHeld || leadership.heldSlot == slot else { return false }
         let since = mayBeHeld ? leadership.heldSince : leadership.nonVotersAskedSince
@@ -135,15 +138,19 @@ extension ConsensusReplica {
         guard case .propose(_, let holder) = decision, leadership.silentHolders.contains(holder) else {
             return decision
         }
-        // All writes would wait for a single replica, though a quorum may say that its value was never chosen.
+        // The holder is unresponsive. Rather than block all writes on it, check whether a quorum shows that its value
+        // was never chosen.
         let other = RecoveryDecision.make(
             slot: slot, replies: replies, membership: membership, silent: leadership.silentHolders)
         return other == .wait ? decision : other
     }
 
-    /// Asks a holder for the bytes of a slot and of the ones after it, which are likely to be missing too, and so
-    /// everyone who could not tell; and whoever knows the slot to be chosen for its value. Where that gave nothing, it asks
-    /// everyone who said that it has the bytes: the first one may have lost its directory since.
+    /// Requests the bytes of a slot, and of the following slots, which are probably missing too.
+    ///
+    /// The request goes to the holder and to every voter that answered "unknown". If there is no holder, it also goes
+    /// to the non-voters. If a replica knows the slot to be chosen, the leader fetches the chosen value from it. A
+    /// repeated request goes to every voter that reported the bytes, because the holder may have lost its data
+    /// directory since.
     private mutating func askForHeld(_ slot: Slot, holder: ReplicaIdentity?, into effects: inout Effects) {
         let asked = holder?.replica ?? .none
         noteSilence(of: holder, about: slot)
@@ -178,8 +185,8 @@ extension ConsensusReplica {
         }
     }
 
-    /// Whoever gives nothing for as long as a leader may be silent, with nothing of it on its way, is not waited for any more
-    /// where others can decide.
+    /// Marks a holder as unresponsive if it has sent nothing for an election timeout and no value is arriving from it.
+    /// The leader stops waiting for such a holder when the other promises can decide the slot.
     private mutating func noteSilence(of holder: ReplicaIdentity?, about slot: Slot) {
         if leadership.heldSlot != slot {
             leadership.heldSlot = slot
@@ -192,7 +199,8 @@ extension ConsensusReplica {
         leadership.heldSince = now
     }
 
-    /// A new leader asks for bytes. What is accepted is sent under its ballot; what is chosen, as chosen.
+    /// Handles a request for accepted values. Sends accepted values with their ballots, and chosen values as for a
+    /// fetch.
     mutating func receiveFetchAccepted(
         first: Slot, last: Slot, from sender: ReplicaIdentity, into effects: inout Effects
     ) {
@@ -217,15 +225,16 @@ extension ConsensusReplica {
             slot = slot.next
         }
         if isDamaged, promised.replica == sender.replica, mayVote {
-            // It was whole when it was promised: the leader must decide again.
+            // The value was intact when this replica promised. Send an updated promise, so that the leader decides the
+            // slot again.
             let promise = makePromise(promised, firstSlot: first)
             effects.sendAfterPersist.append(
                 DeferredEnvelope(after: issued, Envelope(to: sender.replica, .promise(promise))))
         }
     }
 
-    /// Bytes that were asked for arrived: for a damaged slot, or for a new leader, to whom they matter only if they are
-    /// those of the slot that is next.
+    /// Handles a response to `fetchAccepted`. The value may repair a corrupt slot. A new leader uses it only if it
+    /// belongs to the next slot to propose.
     mutating func receiveHeld(_ slot: Slot, ballot: Ballot, value: ValueDescriptor, into effects: inout Effects) {
         repair(slot, value, acceptedUnder: ballot, into: &effects)
         leadership.highestHeldSlot = max(leadership.highestHeldSlot, slot)
@@ -233,20 +242,23 @@ extension ConsensusReplica {
         recover(held: HeldValue(slot: slot, ballot: ballot, value: value), into: &effects)
     }
 
-    /// A promise that came after the lead began: it may settle what had to wait, and a new membership may need it.
+    /// Handles a promise that arrived after this replica became the leader. It may decide a waiting slot, or complete
+    /// the quorum of a new membership.
     mutating func takeLatePromise(_ promise: Promise, into effects: inout Effects) {
         updatePromisedThrough()
         leadership.inheritedThrough = max(leadership.inheritedThrough, promise.lastSlot)
         recover(into: &effects)
     }
 
-    /// True when this leader lacks slots that somebody knew to be chosen when it promised, and learns nothing of them.
+    /// Whether this leader is making no progress in fetching slots that a promise reported as chosen.
     ///
-    /// That a slot is chosen is not durable at once. Whoever said so in its promise and restarted knows the value as
-    /// accepted only, or is gone; then nobody answers a fetch, and nobody ever will. But a quorum accepted the value: a
-    /// new phase 1 finds it. If somebody does know the slots and is merely slow, the new ballot changes nothing for it.
+    /// The knowledge that a slot is chosen does not become durable immediately. The replica that reported it may be
+    /// gone, or may have restarted and now know the value only as accepted. No replica will then ever answer the fetch.
+    /// But a quorum accepted the value, so a new phase 1 finds it. If a replica does know the slots and is merely slow,
+    /// the new ballot does no harm.
     mutating func missesForgotten() -> Bool {
-        // One that serves inherits again when new voters promise. And what is proposed and waits for a lease is not missed.
+        // A serving leader inherits more slots when new voters promise. A proposed slot that waits for a lease is not
+        // missing.
         let isInheriting = !leadership.isServing || leadership.nextSlot <= leadership.inheritedThrough
         let isHeldBack = hasLeases && firstOpenSlot == chosenThrough.next && firstOpenSlot < leadership.nextSlot
         if leadership.learnedThrough != chosenThrough || !isInheriting || isHeldBack {
@@ -257,13 +269,14 @@ extension ConsensusReplica {
             && leadership.replies.contains { $0.promise.chosenThrough > chosenThrough }
     }
 
-    /// Serves once everything inherited is chosen under the own ballot and applied.
+    /// Starts serving once every inherited slot is chosen under this leader's ballot and applied.
     mutating func updateServing(into effects: inout Effects) {
         guard role == .leader, !leadership.isServing, leadership.nextSlot > leadership.inheritedThrough,
             appliedThrough >= leadership.inheritedThrough
         else { return }
         leadership.isServing = true
-        // Beyond what was inherited the replies say "no", and so they do without their entries.
+        // The entries are no longer needed. After the inherited slots the promises report nothing, with or without
+        // them.
         for index in leadership.replies.indices {
             leadership.replies[index].promise.entries = []
             leadership.replies[index].promise.unknown = []

@@ -1,8 +1,8 @@
 package import CoreTypes
 
-/// The clock: heartbeats, check-quorum, sending again, and the end of a turn.
+/// Timers: heartbeats, check-quorum, retransmission, and the flush at the end of an event-loop iteration.
 extension ConsensusReplica {
-    /// The clock moved. Time never goes back: an earlier tick is taken as the last one.
+    /// Advances the clock and runs the timers. Time never goes backwards: an earlier tick counts as the latest one.
     package mutating func tick(_ tick: Tick, into effects: inout Effects) {
         now = max(now, tick)
         switch role {
@@ -20,7 +20,7 @@ extension ConsensusReplica {
         }
     }
 
-    /// When `tick` must be called at the latest, if nothing else happens.
+    /// The time by which `tick` must be called, if no other input arrives.
     package var nextDeadline: Tick {
         var deadline = Tick(rawValue: .max)
         if peers.count > 1 { deadline = recordDeadline }
@@ -39,7 +39,7 @@ extension ConsensusReplica {
     private mutating func leaderTick(into effects: inout Effects) {
         leaseTick(into: &effects)
         guard peers.count > 1 else {
-            // It is its own quorum.
+            // A replica without peers is its own quorum.
             if knowsWhatWasChosen { confirmedTick = now }
             return
         }
@@ -47,7 +47,8 @@ extension ConsensusReplica {
         if now.rawValue >= leadership.beginning.rawValue + electionTimeoutMilliseconds {
             let known = peers
             if !isQuorumEverywhere({ (known[$0].lastHeard?.rawValue ?? 0) > since }) {
-                // Check-quorum (Ongaro, §6.2): who cannot reach a quorum must not keep clients waiting.
+                // Check-quorum (Ongaro, §6.2): a leader that cannot reach a quorum steps down, so that clients do not
+                // wait for it.
                 leaveRole(following: .none, ballot: promised, into: &effects)
                 return restartElectionWait()
             }
@@ -69,8 +70,8 @@ extension ConsensusReplica {
         startReadRound(into: &effects)
     }
 
-    /// Sends again to every peer that answers heartbeats and has acknowledged nothing for long, or has not
-    /// acknowledged the slot that holds up all others: messages were lost.
+    /// Retransmits accepts that were presumably lost. This applies to a peer that answers heartbeats, but has
+    /// acknowledged nothing for a long time or has not acknowledged the slot that blocks all others.
     private mutating func resend(into effects: inout Effects) {
         let wait = 4 * configuration.retransmitMilliseconds
         if leadership.stalledSlot != firstOpenSlot {
@@ -85,7 +86,8 @@ extension ConsensusReplica {
         for index in peers.indices where index != ownIndex {
             let isSilent =
                 !peers[index].sent.isEmpty && now.rawValue >= peers[index].progressTick.rawValue + wait
-            // What is lacking may be on its way, unless the last that was sent is acknowledged: then it was lost, or not taken.
+            // The missing slots may still be in transit. But if the peer has acknowledged the last slot sent, they were
+            // lost or not accepted.
             let isSending =
                 !peers[index].sent.isEmpty
                 && peers[index].sendingTick.map { $0.rawValue + wait > now.rawValue } ?? false
@@ -101,8 +103,9 @@ extension ConsensusReplica {
         }
     }
 
-    /// Sends a peer the open slots that it skipped. A link keeps the order, so they are not on it, and it may be busy with later
-    /// ones for long. Once only: from then on they may be on their way.
+    /// Sends a peer the unchosen slots that it skipped. A connection preserves order, so those slots are no longer in
+    /// transit, and the connection may be busy with later slots for a long time. Each slot is resent only once, because
+    /// it may be in transit after that.
     private mutating func fillHoles(of index: Int, into effects: inout Effects) {
         guard let end = peers[index].sent.first?.slot else { return }
         var slot = max(firstOpenSlot, peers[index].filledThrough.next)
@@ -118,10 +121,11 @@ extension ConsensusReplica {
         }
     }
 
-    /// The first slot of the own ballot that is not chosen.
+    /// The first unchosen slot of this leader's ballot.
     var firstOpenSlot: Slot { max(chosenThrough.next, leadership.firstSlot) }
 
-    /// The connection to a peer stands anew: what was under way is lost, and so may its clock be.
+    /// Called when a peer connects or reconnects. Messages in flight on the previous connection are lost, and the
+    /// peer's clock may have restarted.
     package mutating func peerConnected(_ replica: ReplicaID, into effects: inout Effects) {
         if !connected.contains(replica) { connected = (connected + [replica]).sorted() }
         arrangePeers()
@@ -138,7 +142,8 @@ extension ConsensusReplica {
         }
     }
 
-    /// This replica did not listen since the last tick, for so long. That it heard nobody then says nothing of them.
+    /// Extends the failure-detection timers after this replica has not read messages for `milliseconds` since the last
+    /// tick. Silence during that time says nothing about the peers.
     package mutating func heardNothing(milliseconds: UInt64) {
         lastContact = lastContact.adding(milliseconds: milliseconds)
         leaderTick = leaderTick.adding(milliseconds: milliseconds)
@@ -149,14 +154,14 @@ extension ConsensusReplica {
 
     // MARK: Heartbeats
 
-    /// A leader is busy, and has not come to its next tick: heartbeats leave that are due.
+    /// Sends the heartbeats that are due while the leader is too busy to reach its next tick.
     package mutating func keepInTouch(at tick: Tick, into effects: inout Effects) {
         guard role == .leader, peers.count > 1, tick >= leadership.heartbeatDeadline else { return }
         sendHeartbeats(into: &effects)
         leadership.heartbeatDeadline = tick.adding(milliseconds: configuration.heartbeatMilliseconds)
     }
 
-    /// Starts a round: a heartbeat to every peer.
+    /// Starts a new round by sending a heartbeat to every peer.
     mutating func sendHeartbeats(into effects: inout Effects) {
         leadership.round += 1
         leadership.heartbeatDeadline = now.adding(milliseconds: configuration.heartbeatMilliseconds)
@@ -175,7 +180,8 @@ extension ConsensusReplica {
 
     private mutating func sendHeartbeat(to index: Int, into effects: inout Effects) {
         peers[index].announcedThrough = chosenThrough
-        // Before it knows all that was chosen, somebody else may have been told more: then nobody's state is new.
+        // Until this leader knows every chosen value, a client may have seen newer state elsewhere. So it confirms no
+        // peer as up to date.
         let heartbeat = Heartbeat(
             ballot: leadership.ballot, round: leadership.round, chosenThrough: chosenThrough,
             confirmedTick: knowsWhatWasChosen ? peers[index].confirmedTick : Tick(rawValue: 0))
@@ -207,10 +213,10 @@ extension ConsensusReplica {
         confirmRounds(into: &effects)
     }
 
-    /// Works out which round a quorum has answered, and answers the reads that waited for it.
+    /// Finds the highest round that a quorum has answered, and answers the reads that waited for it.
     ///
-    /// Whoever answered a round had not promised a higher ballot by then; so when the round began, no higher ballot had
-    /// been promised by a quorum, and nothing that this leader does not know of was chosen.
+    /// A replica that answered a round had promised no higher ballot at that time. So when the round began, no quorum
+    /// had promised a higher ballot, and no value had been chosen that this leader does not know.
     mutating func confirmRounds(into effects: inout Effects) {
         let known = peers
         var confirmed = leadership.confirmedRound
@@ -229,9 +235,10 @@ extension ConsensusReplica {
         answerReads(into: &effects)
     }
 
-    // MARK: The end of a turn
+    // MARK: Flushing
 
-    /// Nothing more is to come before the effects are carried out: says now what no other message carries.
+    /// Called after the last input before the engine executes the effects. Sends the information that no other message
+    /// has carried.
     package mutating func flush(into effects: inout Effects) {
         guard role == .leader else { return }
         fillToMembership(into: &effects)
@@ -241,8 +248,8 @@ extension ConsensusReplica {
         announceChosen(into: &effects)
     }
 
-    /// Proposes no-ops up to the slot from which a chosen membership is in force, so that it does not wait for
-    /// traffic.
+    /// Proposes no-ops up to the first slot of a scheduled membership, so that it becomes active without waiting for
+    /// client writes.
     private mutating func fillToMembership(into effects: inout Effects) {
         guard memberships.count > 1, let scheduled = memberships.last else { return }
         while leadership.nextSlot < scheduled.firstSlot, propose(.noOp, into: &effects) != nil {}

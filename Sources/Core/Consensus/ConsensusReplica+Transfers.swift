@@ -1,19 +1,20 @@
 package import CoreTypes
 
-/// Messages that take long on their way, because they are large or the network is slow.
+/// Progress of messages that take a long time to transmit, because they are large or the network is slow.
 extension ConsensusReplica {
-    /// Part of something large passed between this replica and another one.
+    /// Called when part of a large message has been received from a peer or sent to it.
     ///
-    /// What comes in is a sign of life, as a whole message is: it must not take the end of a large value to learn that its
-    /// sender was there all the time. And whatever this replica waits for, or sent, may be on its way: to ask again, or to
-    /// send again, would only put more into the same queue.
+    /// Incoming bytes count as contact, like a complete message, so that the sender is not presumed dead during a long
+    /// transfer. Progress also postpones retries. The awaited message may be the one in transit, and a retry would only
+    /// add to the same queue.
     package mutating func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
         guard let index = peerIndex(of: replica), index != ownIndex else { return }
         switch direction {
         case .outgoing: peers[index].sendingTick = now
         case .incoming:
             peers[index].arrivingTick = now
-            // In this ballot it must have been heard before: bytes do not say whom they follow.
+            // Count the bytes only after a complete message in this ballot, because they do not show which leader the
+            // peer follows.
             if peers[index].lastHeard != nil { peers[index].lastHeard = now }
             if role == .follower, leader == replica, !isLeaderLost { lastContact = now }
             if catchUp.asked != nil, catchUp.askedPeer == replica, catchUp.patience > 0 {
@@ -23,8 +24,8 @@ extension ConsensusReplica {
         }
     }
 
-    /// Whether a value is arriving from a peer. What seems to be missing may be that value, since news of what is chosen
-    /// overtakes it.
+    /// Whether a value is arriving from a peer. A slot that seems to be missing may be that value, because the
+    /// announcement that a slot is chosen can overtake its value.
     func isValueArriving(from replica: ReplicaID) -> Bool {
         guard let index = peerIndex(of: replica), let tick = peers[index].arrivingTick else { return false }
         return now.rawValue < tick.rawValue + configuration.retransmitMilliseconds
@@ -32,7 +33,7 @@ extension ConsensusReplica {
 }
 
 extension Message {
-    /// Whether the bytes of a value travel with it.
+    /// Whether the message carries the bytes of a value.
     var carriesValue: Bool {
         switch self {
         case .accept, .learn, .held: true
@@ -43,7 +44,7 @@ extension Message {
     }
 }
 
-/// Which way something goes between this replica and another one.
+/// The direction of a transfer between this replica and a peer.
 package enum TransferDirection: Hashable, Sendable {
     case incoming
     case outgoing

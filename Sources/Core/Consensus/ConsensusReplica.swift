@@ -1,53 +1,56 @@
 package import CoreTypes
 internal import DequeModule
 
-/// One replica of Multi-Paxos: acceptor, learner, sometimes leader.
+/// One replica of Multi-Paxos. It is an acceptor and a learner, and at times the leader.
 ///
-/// A pure value: no I/O, no clock, no thread, no randomness but its seed. Equal states and equal inputs give equal
-/// effects. The shell gives inputs, carries out `Effects`, and owns every byte of every value.
+/// The type is a pure state machine. It uses no I/O, clock or thread, and no randomness other than its seed. Equal
+/// states and equal inputs produce equal effects. The engine supplies the inputs, executes the `Effects`, and owns the
+/// bytes of all values.
 ///
-/// The protocol, in steps, and where each stands:
-/// 1. A replica that misses its leader asks whether an election would be welcome (`+Election`).
-/// 2. It makes its own promise of a higher ballot durable, then asks the others to promise, once for all slots from
-///    the first that it does not know to be chosen (`+Election`, `+Acceptor`).
-/// 3. With a quorum of promises it leads: in each slot in which anything was found it proposes the value of the
-///    highest ballot, in holes no-ops (`+Recovery`, `RecoveryDecision`).
-/// 4. It proposes new values, many slots at a time (`+Proposer`); a slot is chosen when a quorum has it durable.
-/// 5. Everyone learns what is chosen from what the leader says next (`+Learner`), or asks (`+CatchUp`).
+/// The steps of the protocol, and the files that implement them:
+/// 1. A replica that loses contact with its leader holds a pre-vote (`+Election`).
+/// 2. It makes its own promise of a higher ballot durable, then asks the others to promise. One promise covers all
+///    slots from the first that it does not know to be chosen (`+Election`, `+Acceptor`).
+/// 3. With a quorum of promises it becomes the leader. In each slot with a reported value it proposes the value of the
+///    highest ballot, and it fills gaps with no-ops (`+Recovery`, `RecoveryDecision`).
+/// 4. It proposes new values, many slots at a time (`+Proposer`). A slot is chosen when it is durable at a quorum.
+/// 5. Replicas learn which slots are chosen from the leader's next message (`+Learner`), or fetch them (`+CatchUp`).
 ///
 /// Sources: Lamport, *Paxos Made Simple* (2001); van Renesse and Altinbuken, *Paxos Made Moderately Complex* (2015);
 /// Chandra, Griesemer and Redstone, *Paxos Made Live* (2007); Ongaro, *Consensus: Bridging Theory and Practice* (2014),
-/// for pre-vote, check-quorum, hand-over and read index; Alagappan et al., *Protocol-Aware Recovery* (FAST 2018), for
-/// faulty answers.
+/// for pre-vote, check-quorum, leadership transfer and read index; Alagappan et al., *Protocol-Aware Recovery* (FAST
+/// 2018), for the handling of corrupt records.
 package struct ConsensusReplica: Hashable, Sendable {
-    /// What a replica does in elections.
+    /// A replica's role in leader election.
     enum Role: UInt8, Hashable, Sendable { case follower, preCandidate, candidate, leader }
 
     package let configuration: Configuration
     var generator: SplitMix64
     var now = Tick(rawValue: 0)
-    /// The own log failed: nothing is promised, accepted or led any more.
+    /// Whether the local log has failed. A fenced replica no longer promises, accepts or leads.
     package internal(set) var isFenced = false
 
     // MARK: Acceptor
 
-    /// The highest ballot promised or followed. Invariant: never falls; no value is accepted below it. It may be ahead
-    /// of the disk, and then nothing was said that would need it there.
+    /// The highest ballot promised or followed. It may be ahead of the disk, as long as no message that depends on its
+    /// durability has been sent.
+    ///
+    /// Invariant: it never decreases, and no value is accepted under a lower ballot.
     package internal(set) var promised: Ballot
-    /// The highest ballot in any record handed over.
+    /// The highest ballot in any record issued to the log.
     var recordedBallot: Ballot
-    /// The highest ballot heard of. Invariant: at least `promised`.
+    /// The highest ballot seen. Invariant: at least `promised`.
     var seen: Ballot
     /// The slots above the chosen prefix. Invariant: `window.base == chosenThrough`.
     var window: SlotWindow
-    /// The last record handed over.
+    /// The token of the last record issued to the log.
     package internal(set) var issued = PersistToken.none
     /// The last record known to be durable. Invariant: at most `issued`.
     package internal(set) var durable = PersistToken.none
 
     // MARK: Learner
 
-    /// Every slot through this one is chosen. Invariant: never falls.
+    /// Every slot through this one is chosen. Invariant: never decreases.
     package var chosenThrough: Slot { window.base }
     /// The highest slot that was accepted here or is known to be chosen.
     package var lastAcceptedSlot: Slot { max(window.lastUsed, chosenThrough) }
@@ -57,57 +60,59 @@ package struct ConsensusReplica: Hashable, Sendable {
     var recordedChosen: Slot
     /// The first slot whose value this replica can send to others.
     package internal(set) var firstRetainedSlot: Slot
-    /// What was found at the start with something newer that may be lost, by rising slot. It counts for the slots that are
-    /// still in the state "unknown".
+    /// The entries recovered at startup that a lost record may have superseded, in slot order. An entry matters only
+    /// while its slot is still in the state `unknown`.
     var uncertain: [RecoveredEntry] = []
     var catchUp = CatchUp()
 
     // MARK: Membership
 
-    /// By rising first slot; the first is in force at `appliedThrough` + 1, and for every slot up to `appliedThrough` +
-    /// `membershipDelaySlotCount` the one in force is among them. Invariant: never empty.
+    /// The memberships in order of first slot. The first is active at `appliedThrough` + 1. The list includes the
+    /// active membership of every slot through `appliedThrough` + `membershipDelaySlotCount`. Invariant: never empty.
     package internal(set) var memberships: [ScheduledMembership]
-    /// The trivial parts of `memberships`.
+    /// The plain-data fields of `memberships`, cached for the hot path.
     var rules: [QuorumRule]
     /// This replica votes for no slot before this one; nil when it has no vote.
     var votesFrom: Slot?
-    /// The members of the newest membership, in its order, then whoever else is a member of one that is in force for an open
-    /// slot, then whoever else is connected. Invariant: this replica is among them.
+    /// The members of the newest membership in its order, then the remaining members of the older memberships, then any
+    /// other connected replicas. Invariant: includes this replica.
     var peers: [Peer]
-    /// Who is connected, rising.
+    /// The connected replicas, in ascending order.
     var connected: [ReplicaID] = []
-    /// Where this replica stands among `peers`.
+    /// This replica's index in `peers`.
     var ownIndex = 0
 
-    // MARK: Election and lead
+    // MARK: Election and leadership
 
     var role = Role.follower
     /// The leader that is followed; `none` while unknown.
     var leader = ReplicaID.none
-    /// When a leader was last heard of, or this life began.
+    /// The time of the last contact with any leader, or of startup.
     var leaderTick = Tick(rawValue: 0)
-    /// False while the log has no room for values. To be set before each tick.
+    /// False while the log has no space for values. The engine sets it before each tick.
     package var hasRoom = true
-    /// Starts at the configured value. The shell may raise it before a tick, on a network that delays heartbeats.
+    /// Starts at the configured value. The engine may raise it before a tick, on a network that delays heartbeats.
     package var electionTimeoutMilliseconds: UInt64
-    /// Who is not to lead: none of them asks for the lead, or is asked to take it.
+    /// The replicas that should not lead. They do not start elections, and are normally not targets of a leadership
+    /// transfer.
     package var shunned: [ReplicaID] = []
-    /// When the leader was last heard of, or the present wait began.
+    /// The time of the last contact with the leader, or of the last restart of the election timer.
     var lastContact = Tick(rawValue: 0)
     private let neverLoaded = NeverLoaded()
     /// How long after `lastContact` an election is due.
     var electionWaitMilliseconds: UInt64 = 0
-    /// The leader's connection broke and nobody else was heard of since.
+    /// Whether the leader is known to be gone, for example because its connection broke, and no other leader has
+    /// appeared since.
     var isLeaderLost = false
-    /// Pre-candidate only: who would promise, by place among `peers`.
+    /// Pre-candidate only: the peers that granted the pre-vote, as a bit mask of indices in `peers`.
     var preVotes: UInt64 = 0
-    /// Pre-candidate only: the ballot that was asked about.
+    /// Pre-candidate only: the ballot of the current pre-vote.
     var preVoteBallot = Ballot.none
     var leadership = Leadership()
-    /// A quorum confirmed the leader followed (or this one, if it leads) when or after the own clock showed this.
+    /// A time on the local clock at or after which a quorum confirmed the current leader, which may be this replica.
     package internal(set) var confirmedTick: Tick?
 
-    /// When the chosen prefix is written down next.
+    /// When the chosen prefix is next recorded in the log.
     var recordDeadline = Tick(rawValue: 0)
 
     // MARK: Reads
@@ -115,16 +120,16 @@ package struct ConsensusReplica: Hashable, Sendable {
     var reads: Deque<PendingRead> = []
     var forwardedReads: Deque<ForwardedRead> = []
     var lease: HeldLease?
-    /// The last question for a lease, and a tick before it left.
+    /// The last lease request, with a tick from before it was sent.
     var leaseQuestion: LeaseQuestion?
 
-    /// - Parameter recovered: what the disk says, all of it durable.
+    /// - Parameter recovered: the state read from disk, all of which must be durable.
     package init(configuration: Configuration, recovered: RecoveredState) {
         invariant(!recovered.memberships.isEmpty, "a replica without a membership")
         invariant(recovered.appliedThrough <= recovered.chosenThrough, "more is applied than is chosen")
         invariant(
             configuration.windowSlotCountMax <= configuration.membershipDelaySlotCount,
-            "the window is longer than the delay of a membership")
+            "the proposal window is longer than the membership delay")
         self.configuration = configuration
         electionTimeoutMilliseconds = configuration.electionTimeoutMilliseconds
         self.generator = SplitMix64(
@@ -148,7 +153,7 @@ package struct ConsensusReplica: Hashable, Sendable {
         membershipsDidChange()
     }
 
-    /// What this replica is now.
+    /// This replica's current role.
     package var roleState: RoleState {
         switch role {
         case .follower: .follower(leader: leader, ballot: promised)
@@ -165,7 +170,7 @@ package struct ConsensusReplica: Hashable, Sendable {
 
     // MARK: Steps
 
-    /// Takes one input. `propose` answers its slot; every other input answers nil.
+    /// Processes one input. Returns the slot of a successful `propose`, and nil for every other input.
     @discardableResult
     package mutating func step(_ input: Input, into effects: inout Effects) -> Slot? {
         switch input {
@@ -194,9 +199,9 @@ package struct ConsensusReplica: Hashable, Sendable {
         return nil
     }
 
-    /// Takes a message whose bytes, if it has any, match its descriptor.
+    /// Processes a message from a peer. The caller must have verified any value bytes against their descriptor.
     ///
-    /// Total: a message that makes no sense is ignored, whatever it says.
+    /// The method never traps: it ignores an invalid message.
     package mutating func receive(
         _ message: Message, from sender: ReplicaIdentity, into effects: inout Effects
     ) {

@@ -2,14 +2,14 @@ package import CoreTypes
 
 /// A record for the log.
 package enum PersistRecord: Hashable, Sendable {
-    /// Nothing below this ballot will be accepted.
+    /// This replica will accept no value under a lower ballot.
     case promise(Ballot)
-    /// `value` is accepted in `slot` under `ballot`. Its bytes are those that the shell holds for (`slot`, `source`):
-    /// `source` equals `ballot` for what was just proposed or received, and is an older ballot when a new leader
-    /// proposes again what it found.
+    /// `value` is accepted in `slot` under `ballot`. The engine holds its bytes under the key (`slot`, `source`).
+    /// `source` equals `ballot` for a value that was just proposed or received. It is an older ballot when a new leader
+    /// proposes a recovered value again.
     case accept(AcceptRecord)
-    /// Every slot up to here is chosen, each with the value of the last accept record for it. Nothing waits for this
-    /// record; it saves a restart from asking.
+    /// Every slot through this one is chosen, each with the value of its last accept record. No message waits for this
+    /// record. It saves the replica from fetching those slots after a restart.
     case chosen(through: Slot)
 }
 
@@ -39,9 +39,9 @@ package struct Envelope: Hashable, Sendable {
     }
 }
 
-/// A message that must stay until a record is durable.
+/// A message that must not be sent until a record is durable.
 package struct DeferredEnvelope: Hashable, Sendable {
-    /// The record, and with it every earlier one.
+    /// The record that must be durable first, which implies all earlier records.
     package var after: PersistToken
     package var envelope: Envelope
 
@@ -51,20 +51,20 @@ package struct DeferredEnvelope: Hashable, Sendable {
     }
 }
 
-/// What this replica is.
+/// A replica's role, as reported to the engine.
 package enum RoleState: Hashable, Sendable {
-    /// It follows; the leader is `none` while unknown.
+    /// The replica is a follower. `leader` is `none` while the leader is unknown.
     case follower(leader: ReplicaID, ballot: Ballot)
-    /// It asks for the lead.
+    /// The replica is running phase 1 to become the leader.
     case candidate(Ballot)
-    /// It leads. It may take commands and answer reads only when `isServing`: everything that it inherited is chosen
-    /// under its ballot and applied.
+    /// The replica is the leader. It may take commands and answer reads only when `isServing`, which means that every
+    /// inherited slot is chosen under its ballot and applied.
     case leader(Ballot, isServing: Bool)
 }
 
-/// A request to send chosen values to a peer: the shell reads them from its log and sends `Message.learn` for each, in
-/// order, as many as it likes but at least one, `isLast` on the last. What it cannot read it leaves out, with
-/// everything after.
+/// A request to send chosen values to a peer. The engine reads them from its log and sends one `Message.learn` for
+/// each, in order. It may stop after any value but must send at least one, and it sets `isLast` on the last. It stops
+/// before the first value that it cannot read.
 package struct ServeRequest: Hashable, Sendable {
     package var receiver: ReplicaID
     package var slots: SlotRange
@@ -78,7 +78,8 @@ package struct ServeRequest: Hashable, Sendable {
 /// The answer to a read-index request.
 package struct ReadAnswer: Hashable, Sendable {
     package var token: ReadToken
-    /// The read may be answered once this slot is applied here; nil: no leader confirmed it, ask again with a new token.
+    /// The read may be answered once this slot is applied locally. Nil if no leader confirmed the request; retry with a
+    /// new token.
     package var slot: Slot?
 
     package init(token: ReadToken, slot: Slot?) {
@@ -87,7 +88,8 @@ package struct ReadAnswer: Hashable, Sendable {
     }
 }
 
-/// This replica is too far behind for values: it needs a snapshot of `peer`, which holds values from `firstSlot` on.
+/// This replica lags too far to catch up from the log. It needs a snapshot from `peer`, whose log starts at
+/// `firstSlot`.
 package struct SnapshotNeed: Hashable, Sendable {
     package var peer: ReplicaID
     package var firstSlot: Slot
@@ -98,44 +100,47 @@ package struct SnapshotNeed: Hashable, Sendable {
     }
 }
 
-/// What the shell must do after one or several steps, in the order of the fields.
+/// The work that the engine must do after one or more steps, in the order of the fields.
 ///
-/// The buffer is passed to every step, which appends to it, and is emptied by the shell; steps may be gathered, but what
-/// they ask for must be done before the value is asked to go back in time, that is: before a later `Effects`.
+/// Every step appends to this buffer, and the engine empties it. The effects of several steps may be batched, but the
+/// engine must execute one batch before it executes a later one.
 ///
 /// - Important: no message of `sendAfterPersist` may leave this process before the record named by its `after`, and all
 ///   records before that one, are on stable storage, as reported to `persisted(through:)`. Everything else may be done
 ///   at once and in parallel with the disk.
 package struct Effects: Sendable {
-    /// Records for the log, to be made durable in this order, also across calls. The ordinals of the last ones end at
-    /// `persistThrough`.
+    /// Records for the log. They must become durable in this order, also across batches. Their tokens are consecutive
+    /// and end at `persistThrough`.
     package var persist: [PersistRecord] = []
-    /// The token of the last record handed over so far. Monotonic.
+    /// The token of the last record issued so far. It never decreases.
     package var persistThrough = PersistToken.none
-    /// Messages that depend on nothing and may leave at once, before and while the records are written.
+    /// Messages that do not depend on durability. They may be sent immediately, before or while the records are
+    /// written.
     package var send: [Envelope] = []
-    /// Messages that say or imply that something is durable here. Their tokens never fall from one to the next, so
-    /// a queue serves.
+    /// Messages that state or imply that a record is durable. Their tokens never decrease, so the engine can keep them
+    /// in a queue.
     package var sendAfterPersist: [DeferredEnvelope] = []
-    /// Not nil: every slot through this one is chosen now, to be applied in order, each with the value of the last
-    /// accept record issued for it. It may lie beyond what is durable here.
+    /// If set, every slot through this one is now chosen. The engine applies them in order, each with the value of the
+    /// last accept record issued for it. These slots need not be durable locally yet.
     package var chosenThrough: Slot?
-    /// Not nil: the role changed; the last change stands here. A leader's ballot tells a lead lost and won again apart.
+    /// If set, the role has changed, and this is the latest one. A new ballot shows that leadership was lost and won
+    /// again.
     package var role: RoleState?
     /// Values to send to peers that are behind.
     package var serve: [ServeRequest] = []
     /// Answers to read-index requests, each token once.
     package var readAnswers: [ReadAnswer] = []
-    /// Not nil: catching up by values is impossible.
+    /// If set, this replica cannot catch up from a peer's log and needs a snapshot.
     package var snapshotNeed: SnapshotNeed?
-    /// Slots in which a peer's chosen value differs from what this replica knows to be chosen. It must stop serving.
+    /// The slots in which a peer's chosen value differs from the one chosen here. If there are any, this replica must
+    /// stop serving.
     package var divergences: [Slot] = []
 
     package init() {}
 
-    /// Empties the buffer and keeps its storage. `persistThrough` stays.
+    /// Empties the buffer and keeps its capacity. `persistThrough` is unchanged.
     package mutating func removeAll() {
-        // Asking first is cheaper: most of the lists are empty most of the time.
+        // Checking first is cheaper, because most of the arrays are usually empty.
         if !persist.isEmpty { persist.removeAll(keepingCapacity: true) }
         if !send.isEmpty { send.removeAll(keepingCapacity: true) }
         if !sendAfterPersist.isEmpty { sendAfterPersist.removeAll(keepingCapacity: true) }

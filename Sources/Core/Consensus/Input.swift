@@ -1,11 +1,12 @@
 package import CoreTypes
 
-/// Everything that can happen to a replica, as a value: for recording, replaying and exploring. The methods of
-/// `ConsensusReplica` with the same names are the direct way.
+/// Every input of a replica as a value, for recording, replay and state exploration. Other callers use the
+/// `ConsensusReplica` methods of the same names.
 package enum Input: Hashable, Sendable {
-    /// The first input, once.
+    /// Starts the replica. It is the first input, and occurs once.
     case start(Tick)
-    /// The clock moved. To be given before the other inputs of a turn, and at `nextDeadline` at the latest.
+    /// The clock advanced. This must precede the other inputs of an event-loop iteration, and must occur by
+    /// `nextDeadline`.
     case tick(Tick)
     /// A message arrived, and its bytes, if it has any, match its descriptor.
     case message(Message, from: ReplicaIdentity)
@@ -14,42 +15,41 @@ package enum Input: Hashable, Sendable {
     case propose(ValueDescriptor)
     /// The state machine has every slot through this one.
     case applied(through: Slot)
-    /// The value of this applied slot changed the membership; given before `applied` for that slot.
+    /// The value of this slot changed the membership. This input must precede `applied` for that slot.
     case membershipChanged(Membership, chosenIn: Slot)
     /// A snapshot was installed; see `ConsensusReplica.installed`.
     case installed(through: Slot, [ScheduledMembership])
     /// The log no longer holds values of slots before this one.
     case retained(from: Slot)
-    /// Chosen values in these slots turned out to be damaged.
+    /// The chosen values in these slots were found to be corrupt.
     case damaged(SlotRange)
-    /// A linearizable read wants to know which slot it must have seen.
+    /// A linearizable read requests the slot that must be applied before it is answered.
     case readIndex(ReadToken)
-    /// Reads come that a lease would serve.
+    /// Requests a lease, because reads are arriving that a lease could serve.
     case renewLease(ReadToken)
     /// A peer, whatever its role, has every slot through this one.
     case heardOfChosen(through: Slot, from: ReplicaID)
-    /// Hand the lead to this replica; to the most advanced one if `none`.
+    /// Transfers leadership to this replica, or to the most up-to-date voter if `none`.
     case transferLeadership(ReplicaID)
-    /// Ask for the lead without waiting or asking whether it is welcome.
+    /// Starts phase 1 immediately, without a timeout or a pre-vote.
     case campaign
     /// The connection to this replica broke.
     case peerDisconnected(ReplicaID)
-    /// The connection to this replica stands anew: what was under way is lost.
+    /// This replica connected or reconnected. Messages in flight on the previous connection are lost.
     case peerConnected(ReplicaID)
-    /// Part of something large passed between this replica and that one.
+    /// Part of a large message was received from the given replica or sent to it.
     case transferGotOn(TransferDirection, with: ReplicaID)
-    /// This replica's log failed for good.
+    /// The local log failed permanently.
     case storageFailed
-    /// The end of a turn: nothing more will be given before the effects are carried out.
+    /// Ends an event-loop iteration: no more inputs follow before the effects are executed.
     case flush
 }
 
-/// The ordinal of a record among all that this life of the replica has handed to its log: 1, 2, 3…
+/// The sequence number of a record among those issued to the log in this process run, starting at 1.
 ///
-/// The log makes records durable in the order in which they were handed over, so "durable through token t" says
-/// everything about every record, and a completion cannot be mistaken for that of another write: records are never
-/// overwritten, and a token names one record for ever (etcd's ABA problem with completions named by index does not
-/// arise).
+/// The log makes records durable in the order of issue, so "durable through token t" determines the state of every
+/// record. Records are never overwritten and tokens are never reused, so a completion cannot be mistaken for that of
+/// another write. This avoids etcd's ABA problem with completions that are identified by log index.
 package struct PersistToken: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
 

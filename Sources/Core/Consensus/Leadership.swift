@@ -1,40 +1,40 @@
 package import CoreTypes
 
-/// What a replica knows as a candidate or leader of one ballot. Without meaning in the other roles.
+/// The state of a candidate or leader for one ballot. It is meaningless in the other roles.
 struct Leadership: Hashable, Sendable {
     var ballot = Ballot.none
-    /// The record of the own promise, which is durable before any prepare leaves.
+    /// The token of this replica's own promise record, which must be durable before any `prepare` is sent.
     var promiseToken = PersistToken.none
-    /// The promises received, one per replica; the own one is added when the lead begins.
+    /// The promises received, one per replica. This replica adds its own when it becomes the leader.
     var replies: [PromiseReply] = []
-    /// When prepare is sent again to those that have not answered.
+    /// When `prepare` is resent to the voters that have not answered.
     var prepareDeadline = Tick(rawValue: 0)
 
     // MARK: Leader only
 
-    /// The first slot of this ballot: everything below was known to be chosen by someone in the phase 1 quorum.
+    /// The first slot of this ballot. A member of the phase 1 quorum knew every earlier slot to be chosen.
     var firstSlot = Slot(rawValue: 1)
     /// The last slot in which phase 1 found anything.
     var inheritedThrough = Slot.none
     /// The next slot to propose in. Invariant: every slot from `firstSlot` to the one before holds a value under
     /// `ballot`.
     var nextSlot = Slot(rawValue: 1)
-    /// The last slot up to which a phase 1 quorum, of the membership in force there, has promised.
+    /// The last slot through which every active membership has a quorum of promises.
     var promisedThrough = Slot.none
-    /// The own accept records of all slots of this ballot through this one are durable.
+    /// The leader's own accept records of this ballot are durable through this slot.
     var ownDurable = Slot.none
-    /// The last slot that was known to be chosen when that last changed, and since when nothing has been learned.
+    /// The end of the chosen prefix when it last advanced, and the time since which it has made no progress.
     var learnedThrough = Slot.none
     var learnedTick = Tick(rawValue: 0)
     /// Bytes proposed and not chosen.
     var byteCount = 0
-    /// Everything inherited is chosen and applied. Invariant: never reset within a ballot.
+    /// Whether every inherited slot is chosen and applied. Invariant: never reset within a ballot.
     var isServing = false
-    /// Who was asked for bytes, through which slot, and when that is repeated.
+    /// The holder that was last asked for bytes, the time of the retry, and the last slot requested.
     var heldHolder = ReplicaID.none
     var heldDeadline = Tick(rawValue: 0)
     var heldAskedThrough = Slot.none
-    /// The slot whose bytes are missing, and since when they were asked for in vain.
+    /// The slot whose bytes are missing, and the time since which the leader has been waiting for them.
     var heldSlot = Slot.none
     var heldSince = Tick(rawValue: 0)
     /// The last slot that the replicas without a vote were asked about, and when they were first asked.
@@ -42,7 +42,8 @@ struct Leadership: Hashable, Sendable {
     var nonVotersAskedSince = Tick(rawValue: 0)
     /// The highest slot for which any replica has sent a value.
     var highestHeldSlot = Slot.none
-    /// Who gave no bytes for long, though it said that it has them: it is gone, or its connection is.
+    /// The holders that reported the bytes of a slot but did not send them in time. They are presumably down or
+    /// disconnected.
     var silentHolders: [ReplicaIdentity] = []
 
     // MARK: Heartbeats and reads
@@ -55,46 +56,46 @@ struct Leadership: Hashable, Sendable {
     var readRound: UInt64 = 0
     var readRoundDeadline = Tick(rawValue: 0)
     var heartbeatDeadline = Tick(rawValue: 0)
-    /// The own clock at the start of round `echoRound`, as for a peer.
+    /// The leader's clock at the start of round `echoRound`; compare `Peer.echoTick`.
     var echoTick = Tick(rawValue: 0)
     var echoRound: UInt64 = 0
-    /// The first slot that was not chosen when the clock last moved, and since when it has been the first.
+    /// The first unchosen slot at the last tick, and the time since which it has been the first.
     var stalledSlot = Slot.none
     var stalledSince = Tick(rawValue: 0)
-    /// When the lead began.
+    /// When this replica became the leader.
     var beginning = Tick(rawValue: 0)
 
     // MARK: Leases
 
-    /// The first tick after the last promise came; nil until then. No lease of a lower ballot began later.
+    /// The first tick after the last promise arrived, or nil until that tick. No lease of a lower ballot began later.
     var promisesTick: Tick?
-    /// The last lease that each directory was given in this ballot.
+    /// The last lease granted to each incarnation in this ballot.
     var leases: [GivenLease] = []
 
-    // MARK: Hand-over
+    // MARK: Leadership transfer
 
-    /// Who is to lead next; `none` when nobody is.
+    /// The target of the leadership transfer in progress, or `none`.
     var transferTarget = ReplicaID.none
     var transferDeadline = Tick(rawValue: 0)
-    /// Who was to lead last and did not: it may lag behind.
+    /// The target of the last failed transfer. It may be lagging.
     var transferRefuser = ReplicaID.none
     var isTransferSent = false
 }
 
-/// Bytes that a new leader asked for and that the shell holds during one step.
+/// A value that a new leader requested, and whose bytes the engine holds during one step.
 struct HeldValue: Hashable, Sendable {
     var slot: Slot
     var ballot: Ballot
     var value: ValueDescriptor
 }
 
-/// A promise and who made it.
+/// A promise and its sender.
 struct PromiseReply: Hashable, Sendable {
     var identity: ReplicaIdentity
     var promise: Promise
 }
 
-/// The trivial part of a scheduled membership, for the hot path.
+/// The plain-data fields of a scheduled membership, cached for the hot path.
 struct QuorumRule: Hashable, Sendable {
     var firstSlot: Slot
     var voterMask: UInt64

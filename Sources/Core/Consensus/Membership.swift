@@ -12,24 +12,24 @@ package struct Member: Hashable, Sendable {
     }
 }
 
-/// The replicas of a cluster, and thereby what a quorum is.
+/// The replicas of a cluster, which define its quorums.
 ///
-/// Invariant: sorted by replica, no replica twice, at most 64 members, at least one voter.
+/// Invariant: sorted by replica ID, without duplicates, with at most 64 members and at least one voter.
 package struct Membership: Hashable, Sendable {
     package let members: [Member]
     /// Bit i is set when `members[i]` votes.
     package let voterMask: UInt64
-    /// Voters that make a quorum: more than half of them.
+    /// The size of a quorum: a majority of the voters.
     package let quorumCount: Int
-    /// How long a lease for reads lasts; 0 where none is given. It is part of the membership because whoever proposes in a slot
-    /// must know of it, as of the voters.
+    /// The duration of a read lease, or 0 if leases are disabled. It is part of the membership because the leader that
+    /// proposes a slot must know it, just as it must know the voters.
     package var leaseMilliseconds: UInt16
 
-    /// The most members that vote sets, which are bit masks, can hold.
+    /// The maximum number of members, since sets of votes are 64-bit masks.
     package static let memberCountMax = 64
 
-    /// The members in any order. Nil when there is no voter, a replica stands there twice or has the number 0, or
-    /// there are too many.
+    /// Takes the members in any order. Returns nil if there is no voter, if a replica ID is duplicated or 0, or if
+    /// there are too many members.
     package init?(_ members: [Member], leaseMilliseconds: UInt16 = 0) {
         let sorted = members.sorted { $0.identity.replica < $1.identity.replica }
         guard sorted.count <= Membership.memberCountMax, sorted.first?.identity.replica != ReplicaID.none else {
@@ -47,15 +47,15 @@ package struct Membership: Hashable, Sendable {
         self.quorumCount = mask.nonzeroBitCount / 2 + 1
     }
 
-    /// The replicas that vote, rising.
+    /// The IDs of the voters, in ascending order.
     package var voters: [ReplicaID] { members.filter(\.isVoter).map(\.identity.replica) }
 
-    /// Where a replica stands, in whatever incarnation.
+    /// The index of a replica in `members`, regardless of its incarnation.
     package func index(of replica: ReplicaID) -> Int? {
         members.firstIndex { $0.identity.replica == replica }
     }
 
-    /// Where a voter stands under exactly this identity; nil when its vote does not count.
+    /// The index in `members` of the voter with exactly this identity, or nil if its vote does not count.
     package func voterIndex(of identity: ReplicaIdentity) -> Int? {
         members.firstIndex { $0.isVoter && $0.identity == identity }
     }
@@ -73,7 +73,7 @@ package struct Membership: Hashable, Sendable {
     }
 }
 
-/// A membership and the slot from which it is in force.
+/// A membership and the slot in which it becomes active.
 package struct ScheduledMembership: Hashable, Sendable {
     package var firstSlot: Slot
     package var membership: Membership

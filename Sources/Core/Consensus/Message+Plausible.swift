@@ -1,10 +1,10 @@
 internal import CoreTypes
 
 extension Message {
-    /// Numbers from outside above this are refused, so that no arithmetic on slots, rounds and ticks can overflow.
+    /// Larger numbers from a peer are rejected, so that arithmetic on slots, rounds and ticks cannot overflow.
     private static let numberMax: UInt64 = 1 << 62
 
-    /// False for a message whose numbers cannot be meant.
+    /// False if the message contains numbers that no correct replica would send.
     var isPlausible: Bool {
         switch self {
         case .preVote(let ballot, let slot), .prepare(let ballot, let slot), .chosen(let ballot, let slot),
@@ -50,7 +50,7 @@ extension Message {
         }
     }
 
-    /// A ballot that somebody may lead.
+    /// Whether a replica could lead this ballot.
     private static func isPlausible(_ ballot: Ballot) -> Bool {
         ballot.round <= numberMax && ballot.round > 0 && ballot.replica != .none
     }
@@ -61,7 +61,8 @@ extension Message {
         first > .none && first <= last && isPlausible(last)
     }
 
-    /// Entries in order, above the chosen prefix, none above the ballot; of one slot by falling ballot.
+    /// Checks that the entries are in slot order, above the chosen prefix, and not above the promised ballot. The
+    /// entries of one slot must be in descending ballot order.
     private static func isPlausible(_ promise: Promise) -> Bool {
         guard isPlausible(promise.ballot), isPlausible(promise.chosenThrough) else { return false }
         var (slot, ballot) = (promise.chosenThrough, Ballot.none)

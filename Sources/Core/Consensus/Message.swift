@@ -5,7 +5,8 @@ package struct PromiseEntry: Hashable, Sendable {
     package var slot: Slot
     package var ballot: Ballot
     package var value: ValueDescriptor
-    /// False: faulty. The value was accepted and its bytes are lost. This is never the same as having accepted nothing.
+    /// False if the value was accepted but its bytes are lost ("faulty"). That is never equivalent to having accepted
+    /// nothing.
     package var isWhole: Bool
 
     package init(slot: Slot, ballot: Ballot, value: ValueDescriptor, isWhole: Bool) {
@@ -16,16 +17,18 @@ package struct PromiseEntry: Hashable, Sendable {
     }
 }
 
-/// Phase 1b: the acceptor will accept nothing below `ballot`, and this is all that it has accepted.
+/// Phase 1b: the acceptor promises to accept no ballot below `ballot`, and reports every value that it has accepted.
 package struct Promise: Hashable, Sendable {
     package var ballot: Ballot
     /// The acceptor knows every slot up to here to be chosen; it reports nothing about those.
     package var chosenThrough: Slot
-    /// What it accepted above `chosenThrough` and from the slot it was asked about on, by rising slot. Two entries of one
-    /// slot say, the one of the higher ballot first, that something may have been accepted under ballots up to that one,
-    /// and is lost, and that what the other one says was accepted before it.
+    /// The values accepted above `chosenThrough`, from the requested slot on, in slot order.
+    ///
+    /// A slot may have two entries. The first has the higher ballot, and says that a record with at most that ballot
+    /// may be lost. The second reports the value that was accepted before the lost record.
     package var entries: [PromiseEntry]
-    /// Slots about which it cannot say whether it accepted anything, or anything newer than stands in `entries`.
+    /// The slots for which the acceptor cannot tell whether it accepted a value, or a newer value than `entries`
+    /// reports.
     package var unknown: [SlotRange]
 
     package init(ballot: Ballot, chosenThrough: Slot, entries: [PromiseEntry], unknown: [SlotRange]) {
@@ -36,7 +39,8 @@ package struct Promise: Hashable, Sendable {
     }
 }
 
-/// Phase 2a: the leader of `ballot` asks that `value` be accepted in `slot`. The shell attaches the value's bytes.
+/// Phase 2a: the leader of `ballot` asks the receiver to accept `value` in `slot`. The engine attaches the value's
+/// bytes.
 package struct Accept: Hashable, Sendable {
     package var ballot: Ballot
     package var slot: Slot
@@ -52,10 +56,10 @@ package struct Accept: Hashable, Sendable {
     }
 }
 
-/// The leader is there.
+/// The leader's periodic liveness message.
 package struct Heartbeat: Hashable, Sendable {
     package var ballot: Ballot
-    /// Rising from heartbeat to heartbeat of one ballot.
+    /// Increases with each round of heartbeats in a ballot.
     package var round: UInt64
     package var chosenThrough: Slot
     /// A tick of the receiver's own clock: a quorum confirmed the leader after the receiver had sent this tick.
@@ -69,13 +73,13 @@ package struct Heartbeat: Hashable, Sendable {
     }
 }
 
-/// A value that is known to be chosen. The shell attaches its bytes.
+/// A value that is known to be chosen. The engine attaches its bytes.
 package struct ChosenValue: Hashable, Sendable {
     package var slot: Slot
-    /// The ballot under which the sender holds it: at least one in which it was chosen.
+    /// The ballot under which the sender holds the value. It is at least a ballot in which the value was chosen.
     package var ballot: Ballot
     package var value: ValueDescriptor
-    /// True for the last one that answers a fetch.
+    /// True for the last value of the response to a fetch.
     package var isLast: Bool
 
     package init(slot: Slot, ballot: Ballot, value: ValueDescriptor, isLast: Bool) {
@@ -86,16 +90,18 @@ package struct ChosenValue: Hashable, Sendable {
     }
 }
 
-/// What replicas say to one another.
+/// A consensus message between replicas.
 ///
-/// The shell carries it with the sender's identity, proved when the connection was made, and attaches the bytes of
-/// values to `accept`, `held` and `learn` (a `noOp` has none). Messages may be lost, doubled, delayed and reordered.
+/// The engine delivers it with the sender's identity, which was authenticated when the connection was established. The
+/// engine also attaches the value's bytes to `accept`, `held` and `learn`; a `noOp` has none. Messages may be lost,
+/// duplicated, delayed and reordered.
 package enum Message: Hashable, Sendable {
     // MARK: Election
 
-    /// Would you promise `ballot`, were you asked? The sender knows every slot up to `chosenThrough` to be chosen.
+    /// Asks whether the receiver would promise `ballot`. The sender knows every slot through `chosenThrough` to be
+    /// chosen.
     case preVote(ballot: Ballot, chosenThrough: Slot)
-    /// The answer. `promised` is the highest ballot the sender has promised.
+    /// The response to `preVote`. `promised` is the highest ballot that the sender has promised.
     case preVoteReply(ballot: Ballot, isGranted: Bool, promised: Ballot)
     /// Phase 1a, for `firstSlot` and every later slot.
     case prepare(ballot: Ballot, firstSlot: Slot)
@@ -103,7 +109,7 @@ package enum Message: Hashable, Sendable {
     case promise(Promise)
     /// The ballot of a prepare or accept is too low: the sender has promised `promised`.
     case reject(promised: Ballot)
-    /// The leader of `ballot` hands over: ask for the lead at once.
+    /// The leader of `ballot` transfers leadership: the receiver should campaign immediately.
     case lead(ballot: Ballot)
 
     // MARK: Replication
@@ -112,23 +118,25 @@ package enum Message: Hashable, Sendable {
     case accept(Accept)
     /// Phase 2b, for every slot from `first` through `last`: accepted in `ballot` and durable.
     case accepted(ballot: Ballot, first: Slot, last: Slot)
-    /// The leader of `ballot` knows every slot through `through` to be chosen. Whoever accepted a slot among them in
-    /// this very ballot has its chosen value; what was accepted in another ballot may be another value.
+    /// The leader of `ballot` knows every slot through `through` to be chosen. A replica that accepted one of those
+    /// slots under the same ballot has its chosen value. A value accepted under another ballot may differ.
     case chosen(ballot: Ballot, through: Slot)
     case heartbeat(Heartbeat)
-    /// `tick` is the sender's own clock. It has promised no ballot above `ballot`.
+    /// `tick` is the sender's clock. The sender has promised no ballot above `ballot`.
     case heartbeatReply(ballot: Ballot, round: UInt64, tick: Tick)
 
     // MARK: Catching up and repair
 
-    /// Send me the chosen values of these slots.
+    /// Requests the chosen values of these slots.
     case fetch(first: Slot, last: Slot)
     case learn(ChosenValue)
-    /// The sender's log begins at `firstSlot`: what lies before is in its snapshot.
+    /// The sender cannot serve a fetch. Its log starts at `firstSlot`, and earlier slots are available only in a
+    /// snapshot.
     case unavailable(firstSlot: Slot)
-    /// Send me what you accepted in these slots, chosen or not. Asked by a new leader that lacks bytes.
+    /// Requests the values accepted in these slots, chosen or not. It is sent by a new leader that lacks their bytes,
+    /// or to repair corrupt slots.
     case fetchAccepted(first: Slot, last: Slot)
-    /// What the sender has accepted in `slot`, under `ballot`. The shell attaches its bytes.
+    /// The value that the sender accepted in `slot` under `ballot`. The engine attaches its bytes.
     case held(slot: Slot, ballot: Ballot, value: ValueDescriptor)
 
     // MARK: Reads
@@ -139,12 +147,12 @@ package enum Message: Hashable, Sendable {
     case readIndexReply(token: ReadToken, ballot: Ballot, slot: Slot?)
     /// A follower asks for a lease.
     case askLease(token: ReadToken, ballot: Ballot)
-    /// For the time of a lease, counted from the question, no slot above `floor` is taken for chosen that the receiver has not
-    /// heard of.
+    /// Grants a lease. For its duration, counted from the request, no slot above `floor` is committed unless the
+    /// receiver knows of it.
     case lease(token: ReadToken, ballot: Ballot, floor: Slot)
 }
 
-/// Names one read-index request of one replica. The shell never uses one twice, not even to ask again.
+/// Identifies one read-index request of one replica. The engine never reuses a token, even for a retry.
 package struct ReadToken: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
 

@@ -1,57 +1,57 @@
 internal import CoreTypes
 internal import DequeModule
 
-/// A slot on its way to a peer.
+/// A slot that is in flight to a peer.
 struct SentSlot: Hashable, Sendable {
     var slot: Slot
     var byteCount: UInt32
 }
 
-/// What a replica knows about another one; most of it is of use to a leader only.
+/// A replica's state for one of its peers. Most of it is used only by a leader.
 struct Peer: Hashable, Sendable {
     let replica: ReplicaID
-    /// As of the last message. Invariant: facts below stem from this incarnation.
+    /// The incarnation in the peer's last message. Invariant: the fields below describe this incarnation.
     var incarnation: Incarnation?
-    /// When a message of it last arrived in the present ballot.
+    /// When the last message from the peer arrived in the current ballot.
     var lastHeard: Tick?
 
-    /// When part of something large last came from it, and no whole value since.
+    /// When part of a large message last arrived from the peer. It is cleared when a complete value arrives.
     var arrivingTick: Tick?
-    /// When part of something large last left for it.
+    /// When part of a large message was last sent to the peer.
     var sendingTick: Tick?
 
     // MARK: Flow control
 
-    /// The next slot to send. Slots below are sent, or chosen and left to the peer to fetch.
+    /// The next slot to send. Earlier slots were either sent, or chosen and left for the peer to fetch.
     var nextSlot = Slot(rawValue: 1)
-    /// Sent and not acknowledged, by rising slot.
+    /// The slots that are sent but not acknowledged, in ascending order.
     var sent: Deque<SentSlot> = []
-    /// Bytes of `sent`. Invariant: their sum.
+    /// The total size of the slots in `sent`.
     var sentByteCount = 0
-    /// When `sent` last got shorter or began.
+    /// When `sent` last shrank or became non-empty.
     var progressTick = Tick(rawValue: 0)
-    /// The last slot that it accepted in the present ballot.
+    /// The last slot that the peer accepted in the current ballot.
     var acceptedThrough = Slot.none
-    /// What it lacked up to here was sent once more while the link was busy.
+    /// The slots that the peer skipped have been resent through this one; see `fillHoles`.
     var filledThrough = Slot.none
-    /// The chosen slot that the peer was last told.
+    /// The end of the chosen prefix that was last announced to the peer.
     var announcedThrough = Slot.none
 
     // MARK: Confirmation
 
-    /// The highest heartbeat round that it answered.
+    /// The highest heartbeat round that the peer has answered.
     var answeredRound: UInt64 = 0
-    /// The newest tick of its clock that it told.
+    /// The latest reading of the peer's clock that the peer has reported.
     var latestTick = Tick(rawValue: 0)
-    /// `latestTick` as of the start of round `echoRound`, to be confirmed when that round is.
+    /// `latestTick` at the start of round `echoRound`. It becomes `confirmedTick` when that round is confirmed.
     var echoTick = Tick(rawValue: 0)
     var echoRound: UInt64 = 0
-    /// A quorum confirmed the leader after the peer's clock showed this.
+    /// A time on the peer's clock after which a quorum confirmed the leader.
     var confirmedTick = Tick(rawValue: 0)
 
     init(replica: ReplicaID) { self.replica = replica }
 
-    /// Begins anew for a ballot: nothing is sent, and the first slot to send is `slot`.
+    /// Resets the state for a new ballot or connection. `slot` is the first slot to send.
     mutating func begin(at slot: Slot, now: Tick) {
         rewind(to: slot, now: now)
         acceptedThrough = .none
@@ -67,7 +67,7 @@ struct Peer: Hashable, Sendable {
         confirmedTick = latestTick
     }
 
-    /// Forgets what is under way and sends again from `slot` on.
+    /// Forgets the slots in flight, so that sending resumes at `slot`.
     mutating func rewind(to slot: Slot, now: Tick) {
         nextSlot = slot
         sent.removeAll(keepingCapacity: true)
@@ -75,7 +75,7 @@ struct Peer: Hashable, Sendable {
         progressTick = now
     }
 
-    /// Takes out what an acknowledgement through `slot` covers.
+    /// Removes the acknowledged slots from `sent`.
     mutating func acknowledge(through slot: Slot, now: Tick) {
         acceptedThrough = max(acceptedThrough, slot)
         while let first = sent.first, first.slot <= slot {

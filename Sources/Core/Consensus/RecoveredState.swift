@@ -1,13 +1,14 @@
 package import CoreTypes
 
-/// One slot of the log as it was found at the start: the record with the highest ballot.
+/// One slot of the log as recovered at startup: its record with the highest ballot.
 package struct RecoveredEntry: Hashable, Sendable {
     package var slot: Slot
     package var ballot: Ballot
     package var value: ValueDescriptor
-    /// False when the record's header is good and its bytes are damaged: what was accepted is known, the bytes are lost.
+    /// False if the record's header is intact but its bytes are corrupt. The descriptor is then known, but the value is
+    /// lost.
     package var isWhole: Bool
-    /// Something else may have been accepted later, under this ballot or a lower one, and is lost.
+    /// If set, a later record with at most this ballot may have been accepted and lost.
     package var newerBallotMax: Ballot?
     /// The later record was lost to a torn write.
     package var isNewerTorn = false
@@ -20,29 +21,32 @@ package struct RecoveredEntry: Hashable, Sendable {
     }
 }
 
-/// What a replica's disk says when it starts. All of it is durable: the shell has synced the log before reading it.
+/// The state of a replica's disk at startup. All of it is durable, because the engine syncs the log before reading it.
 package struct RecoveredState: Hashable, Sendable {
-    /// The highest ballot in any promise or accept record. A replica that cannot say must not start.
+    /// The highest ballot in any promise or accept record. A replica that cannot determine it must not start.
     package var promised: Ballot = .none
-    /// Every slot up to here is known to be chosen. Alone: the last slot accepted.
+    /// Every slot through this one is known to be chosen. For a standalone replica it is the last accepted slot.
     package var chosenThrough: Slot = .none
     /// Every slot up to here is in the state machine. At most `chosenThrough`.
     package var appliedThrough: Slot = .none
-    /// The first slot whose value the shell can still read.
+    /// The first slot whose value the engine can still read.
     package var firstRetainedSlot = Slot(rawValue: 1)
-    /// The memberships that may still matter, by rising first slot; the first one is in force at
-    /// `appliedThrough` + 1, the last one stems from a slot that is applied.
+    /// The memberships that may still matter, in order of first slot. The first is active at `appliedThrough` + 1. The
+    /// last was chosen in a slot that is applied.
     package var memberships: [ScheduledMembership]
-    /// The slots above `chosenThrough` that were accepted, by rising slot, each once.
+    /// The accepted slots above `chosenThrough`, in ascending order and without duplicates.
     package var accepted: [RecoveredEntry] = []
-    /// Slots above `chosenThrough` of which the disk cannot say whether anything was accepted in them, or anything
-    /// newer than stands in `accepted`.
+    /// The slots above `chosenThrough` for which the disk cannot show whether a value was accepted, or a newer value
+    /// than `accepted` reports.
     package var unknown: [SlotRange] = []
-    /// Slots up to `chosenThrough`, and from `firstRetainedSlot` on, whose bytes are damaged, or whose record may have
-    /// been superseded by one that is lost: they are fetched from a peer. (Records that cannot be read may have been of
-    /// any slot. A record that stands after them in the log was written later and has no lower ballot, so it is safe.)
+    /// The slots from `firstRetainedSlot` through `chosenThrough` that must be fetched from a peer, because their bytes
+    /// are corrupt or a lost record may have superseded their record.
+    ///
+    /// An unreadable record may have belonged to any slot. A record that follows it in the log is safe, because it was
+    /// written later and its ballot is not lower.
     package var damaged: [SlotRange] = []
-    /// What is known of damaged slots, by rising slot. Those that are not here may never have had a record.
+    /// Details of the slots in `damaged`, in ascending order. A slot that is missing from this list may never have had
+    /// a record.
     package var damagedSlots: [DamagedSlot] = []
 
     /// An empty disk.
@@ -51,10 +55,10 @@ package struct RecoveredState: Hashable, Sendable {
     }
 }
 
-/// Who votes: a replica in one incarnation of its directory.
+/// The identity of a voter: a replica ID and the incarnation of its data directory.
 ///
-/// Votes are counted by identity, so that a replica whose disk was lost, and with it its promises, does not speak for
-/// the one that made them.
+/// Votes are counted by identity. A replica that has lost its disk has also lost its promises, and must not vote in
+/// place of the incarnation that made them.
 package struct ReplicaIdentity: Hashable, Sendable {
     package var replica: ReplicaID
     package var incarnation: Incarnation
@@ -65,14 +69,16 @@ package struct ReplicaIdentity: Hashable, Sendable {
     }
 }
 
-/// A chosen slot whose value is lost here, or may be: how high the ballot of the lost record can have been, and what is
-/// left.
+/// A chosen slot whose value is or may be lost locally, with an upper bound on the lost record's ballot and any older
+/// value that survives.
 package struct DamagedSlot: Hashable, Sendable {
     package var slot: Slot
-    /// At least the ballot under which the value was accepted here, and so at least one in which it was chosen; nil if
-    /// that is not known, as the value may never have been accepted here but come with a snapshot.
+    /// An upper bound on the ballot under which the value was accepted locally, and therefore at least a ballot in
+    /// which it was chosen. Nil if unknown, because the value may have come with a snapshot and never been accepted
+    /// here.
     package var ballotMax: Ballot?
-    /// What was accepted under a lower ballot and can be read; something else may have been accepted, and chosen, later.
+    /// A readable value that was accepted under a lower ballot. A different value may have been accepted and chosen
+    /// later.
     package var older: RecoveredEntry?
 
     package init(_ slot: Slot, ballotMax: Ballot?, older: RecoveredEntry? = nil) {

@@ -1,12 +1,12 @@
 internal import CoreTypes
 
-/// What a new leader must propose in one slot.
+/// The decision about which value a new leader must propose in one slot.
 enum RecoveryDecision: Hashable, Sendable {
-    /// This value: it may be chosen. `holder` has its bytes.
+    /// The leader must propose this value, because it may have been chosen. `holder` has its bytes.
     case propose(ValueDescriptor, holder: ReplicaIdentity)
-    /// Nothing can have been chosen: the leader is free.
+    /// No value can have been chosen, so the leader may propose any value.
     case free
-    /// It cannot be told yet: more acceptors must answer, or the bytes must turn up.
+    /// The slot cannot be decided until more acceptors answer or the bytes are found.
     case wait
 
     /// Decides from the promises of one ballot, by the rule of *Paxos Made Simple* (§2.2, P2c), extended for acceptors
@@ -15,20 +15,22 @@ enum RecoveryDecision: Hashable, Sendable {
     /// 1. An answer is informative for a slot unless it says "unknown", or knows the slot to be chosen and therefore
     ///    reports nothing about it. Every quorum must contain an informative answer. With an even number of voters,
     ///    half of them suffice (*Flexible Paxos*, 2016), so one of two voters may lose a record.
-    /// 2. The value of the highest ballot reported is proposed if anyone has its bytes: the textbook's rule. (What
-    ///    stands beside an "unknown" was accepted too, and counts as a report; it is not a full answer.)
-    /// 3. If all who report that ballot lost the bytes, it matters whether the value can have been chosen. Everybody
-    ///    who answered informatively with less has never voted for it and, having promised, never will. Whoever did not
-    ///    answer, answered "unknown", or reports that ballot or a higher one, may have. If those make a quorum: wait.
-    ///    Else no value of that ballot, nor of any ballot between it and the next lower one reported, was ever
-    ///    chosen or will be, and the next lower ballot is looked at in the same way.
-    /// 4. With no ballot left, the leader is free.
+    /// 2. If any acceptor has the bytes of the value with the highest reported ballot, that value is proposed. This is
+    ///    the textbook rule. (An entry that accompanies an "unknown" was accepted too. It counts as a report, but not
+    ///    as an informative answer.)
+    /// 3. If all acceptors that report that ballot have lost the bytes, the question is whether the value can have been
+    ///    chosen. An acceptor whose informative answer has a lower ballot or none has never voted for the value and,
+    ///    having promised, never will. An acceptor may have voted for it if it did not answer, answered "unknown", or
+    ///    reports that ballot or a higher one. If those acceptors form a quorum, the leader waits. Otherwise no value
+    ///    of that ballot, or of any ballot between it and the next lower one reported, was or will be chosen, and the
+    ///    next lower ballot is examined in the same way.
+    /// 4. If no ballot remains, the leader may propose any value.
     /// 5. If rule 3 says to wait although every voter has answered informatively, reports of torn records are left out. A value
     ///    that was chosen is durable at a quorum, and a crash tears no durable record. So unless that whole quorum's copies are
     ///    corrupt, one voter reports the value intact, and every report of that ballot or a higher one is of the same value.
     ///
-    /// Without damage only 1, 2 and 4 occur. Rule 3 is the `dontHave` majority of *Protocol-Aware Recovery* (FAST
-    /// 2018, §3.4.3) in terms of Paxos.
+    /// Without corruption only rules 1, 2 and 4 apply. Rule 3 is the `dontHave` majority of *Protocol-Aware Recovery*
+    /// (FAST 2018, §3.4.3) in terms of Paxos.
     ///
     /// - Parameters:
     ///   - silent: voters that reported the bytes but do not send them. The bytes count as lost, which rule 3 always allows.
@@ -69,7 +71,7 @@ enum RecoveryDecision: Hashable, Sendable {
         return membership.isQuorum(~informative) ? nil : highest
     }
 
-    /// Rules 2 to 4, for reports sorted by falling ballot.
+    /// Applies rules 2 to 4 to reports that are sorted by descending ballot.
     private static func make(_ reports: [Report], _ informative: UInt64, _ membership: Membership) -> RecoveryDecision {
         for report in reports {
             if let whole = reports.first(where: { $0.hasBytes && $0.mustEqual(report) }) {
@@ -87,8 +89,8 @@ enum RecoveryDecision: Hashable, Sendable {
         var voter: UInt64
         var identity: ReplicaIdentity
         var entry: PromiseEntry
-        /// Two reports of one ballot are of one value, whether the lost one of them still knows its checksum or not; and a
-        /// value may have been proposed again under a higher ballot.
+        /// Whether two reports are of the same value. Reports of one ballot always are, even if one of them has lost
+        /// its checksum. Equal descriptors are too, because a value may have been proposed again under a higher ballot.
         func mustEqual(_ other: Report) -> Bool {
             entry.ballot == other.entry.ballot || entry.value == other.entry.value
         }
@@ -101,7 +103,7 @@ extension Promise {
     /// Whether the entries say everything that the acceptor has accepted in a slot.
     func isInformative(about slot: Slot) -> Bool { slot > chosenThrough && !unknown.contains { $0.contains(slot) } }
 
-    /// What is reported of a slot: nothing, an entry, or two.
+    /// The entries that report a slot: none, one or two.
     ///
     /// - Complexity: O(log entries).
     func entries(at slot: Slot) -> ArraySlice<PromiseEntry> {

@@ -1,54 +1,55 @@
 package import CoreTypes
 
-/// What an acceptor knows about its own record of one slot.
+/// The state of an acceptor's record for one slot.
 enum EntryState: UInt8, Hashable, Sendable {
-    /// It never accepted anything: "no".
+    /// The acceptor has never accepted a value in the slot.
     case empty
-    /// It accepted `value` under `ballot`.
+    /// The acceptor accepted `value` under `ballot`.
     case accepted
-    /// It accepted `value` under `ballot`, and the bytes are damaged.
+    /// The acceptor accepted `value` under `ballot`, but the bytes are corrupt.
     case faulty
-    /// It may have accepted anything: records that may be of the slot are lost. If `ballot` is not `none`, `value` was
-    /// accepted under it, with its bytes, and something newer may have been.
+    /// The acceptor may have accepted any value, because records that may belong to the slot are lost. If `ballot` is
+    /// not `none`, `value` was accepted under it and its bytes are intact, but a newer value may have been accepted
+    /// too.
     case unknown
 }
 
-/// One slot above the chosen prefix: what this acceptor accepted and, for a leader, who else did.
+/// One slot above the chosen prefix: the value that this acceptor accepted and, at the leader, the votes for it.
 struct SlotEntry: Hashable, Sendable {
     /// The ballot under which `value` was accepted. `none` when nothing was.
     var ballot: Ballot
     var value: ValueDescriptor
-    /// The record that makes this durable; `none` when it was found at the start.
+    /// The token of the record that makes this entry durable; `none` if the entry was recovered at startup.
     var token: PersistToken
-    /// Leader only: who has `value` durable under `ballot`; bit i stands for member i of the membership in force for
-    /// the slot.
+    /// Leader only: the voters at which `value` is durable under `ballot`. Bit i represents member i of the slot's
+    /// membership.
     var votes: UInt64
     var state: EntryState
     /// `value` is known to be chosen. Invariant: never reset; implies `state == .accepted`.
     var isChosen: Bool
 
-    /// The shell can read the bytes of `value` under (the slot, `ballot`).
+    /// Whether the engine can read the bytes of `value`, keyed by the slot and `ballot`.
     var hasBytes: Bool { state == .accepted || state == .unknown && ballot != .none }
 
     static let empty = SlotEntry(
         ballot: .none, value: .noOp, token: .none, votes: 0, state: .empty, isChosen: false)
 }
 
-/// What a value is for, as far as consensus has to know.
+/// The kinds of value that consensus distinguishes.
 package enum ValueKind: UInt8, Hashable, Sendable {
     /// Commands for the state machine.
     case commands = 0
-    /// Nothing: fills a slot. It has no bytes.
+    /// Fills a slot without any effect. It has no bytes.
     case noOp = 1
-    /// A change of the membership. The shell reports it by `membershipChanged` when it applies the slot.
+    /// A membership change. The engine calls `membershipChanged` when it applies the slot.
     case membership = 2
 }
 
-/// A value as consensus sees it: its size and its checksum. The bytes belong to the shell, keyed by (slot, ballot).
+/// Describes a value by its size and checksum. The engine owns the bytes, keyed by (slot, ballot).
 ///
 /// Two values of one slot are the same when their descriptors are equal.
 package struct ValueDescriptor: Hashable, Sendable {
-    /// Of all bytes of the value, as computed once by whoever proposed it.
+    /// The checksum of the value's bytes, computed once by its original proposer.
     package var checksum: UInt64
     package var byteCount: UInt32
     package var commandCount: UInt32

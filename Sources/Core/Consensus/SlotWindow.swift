@@ -1,9 +1,9 @@
 internal import CoreTypes
 
-/// The slots that follow the chosen prefix, in a ring of fixed size.
+/// A fixed-size ring buffer of the slots that follow the chosen prefix.
 ///
-/// Invariant: it stands for the slots from `base` + 1 through `base` + `capacity`; no slot above `lastUsed` holds
-/// anything; places of other slots are empty.
+/// Invariant: it covers the slots from `base` + 1 through `base` + `capacity`, and every entry above `lastUsed` is
+/// empty.
 struct SlotWindow: Hashable, Sendable {
     private var entries: [SlotEntry]
     private let mask: UInt64
@@ -25,7 +25,7 @@ struct SlotWindow: Hashable, Sendable {
 
     var capacity: Int { entries.count }
 
-    /// True when the ring has a place for the slot.
+    /// Whether the slot is within the window.
     @inline(__always)
     func contains(_ slot: Slot) -> Bool { slot > base && slot.rawValue - base.rawValue <= mask + 1 }
 
@@ -52,7 +52,7 @@ struct SlotWindow: Hashable, Sendable {
         if lastUsed < base { lastUsed = base }
     }
 
-    /// Drops every slot through `slot`, which may lie beyond the window.
+    /// Drops every slot through `slot`, which may be beyond the window.
     mutating func drop(through slot: Slot) {
         while base < slot && base < lastUsed { dropFirst() }
         if base < slot {

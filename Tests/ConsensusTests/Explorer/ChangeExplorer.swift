@@ -1,28 +1,28 @@
 import Consensus
 import CoreTypes
 
-/// Visits every state of a `ChangeScope`, by driving the real `ConsensusReplica`.
+/// Visits every state of a `ChangeScope` by driving the real `ConsensusReplica`.
 ///
-/// As in `Explorer`, what was sent arrives at any later time, many times or never. To reach further, disks take no time,
-/// nobody restarts, and each step from each state of one replica is worked out only once. Time passes for all, and each core
-/// hears of that by a tick of its own, at any later moment or never.
+/// As in `Explorer`, a sent message may arrive at any later time, many times or never. To make larger scopes feasible,
+/// disk writes are instantaneous, no replica restarts, and the result of each step from each replica state is cached.
+/// Time advances for all replicas together, but each learns of it through its own tick, at any later point or never.
 struct ChangeExplorer {
     let scope: ChangeScope
     private(set) var stateCount = 0
-    /// What went wrong, and the steps that led there.
+    /// The violation found, with the steps that led to it.
     private(set) var violation: String?
-    /// States in which a lease names a slot.
+    /// The number of states in which the holder has a valid lease.
     private(set) var leasedCount = 0
-    /// The last slot that a rival passed as the leader.
+    /// The highest slot that a rival committed as the leader.
     private(set) var rivalThrough = Slot.none
 
-    /// One replica, and what it may still do.
+    /// The state of one replica, and the actions that it has left.
     private struct Local: Hashable {
         var node: Node
         var mayCampaign: Bool
         var proposals: [ValueDescriptor]
         var questionCount: UInt64
-        /// All that it has ever accepted; left empty where leases are explored.
+        /// Every value that the replica has ever accepted. It stays empty in scopes with leases.
         var votes: Set<AcceptRecord> = []
     }
 
@@ -33,10 +33,10 @@ struct ChangeExplorer {
         case learn([ChosenValue], from: ReplicaIdentity)
     }
 
-    /// Replicas and steps stand here by their numbers.
+    /// A global state. Replica states and steps are represented by their numbers in `locals` and `steps`.
     private struct State: Hashable {
         var locals: [Int]
-        /// By receiver, rising.
+        /// The deliverable messages of each receiver, in ascending order.
         var deliveries: [[Int]]
         var period = 0
     }
@@ -48,21 +48,22 @@ struct ChangeExplorer {
 
     private var locals = Numbering<Local>()
     private var steps = Numbering<Step>()
-    /// By the number of a replica's state in the upper half and that of a step in the lower one.
+    /// Cached outcomes. A key has the number of a replica state in its upper 32 bits, and the number of a step in its
+    /// lower 32 bits.
     private var outcomes: [Int: Outcome] = [:]
-    /// By the number of a replica's state: the step by which others learn from it.
+    /// For each replica state, the step by which other replicas learn its chosen values.
     private var lessons: [Int: Int] = [:]
-    /// By period: what a replica may do unasked.
+    /// For each period, the steps that a replica may take spontaneously.
     private var ownSteps: [[Int]] = []
-    /// Of each state, 64 bits.
+    /// The 64-bit hashes of the visited states.
     private var seen: Set<Int> = []
-    /// By the number of a replica's state. Many states have the same votes, and these are judged once.
+    /// The hash of the votes of each replica state. Many states share the same votes, which are checked only once.
     private var voteHashes: [Int] = []
     private var judged: Set<Int> = []
 
     init(_ scope: ChangeScope) { self.scope = scope }
 
-    /// Explores until everything is seen or a violation is found.
+    /// Explores until every state is visited or a violation is found.
     mutating func run() {
         for period in 0...scope.periodCount {
             ownSteps.append([Step.campaign, .propose, .ask, .tick(period: period)].map { steps.number(of: $0) })
@@ -100,7 +101,7 @@ struct ChangeExplorer {
 
     // MARK: Steps
 
-    /// Nil if the step changes nothing.
+    /// Returns the state after a step, or nil if the step changes nothing.
     private mutating func take(_ step: Int, at index: Int, in state: State) -> State? {
         let outcome = outcomes[state.locals[index] << 32 | step] ?? workOut(step, from: state.locals[index])
         var (next, isChanged) = (state, outcome.local != state.locals[index])
@@ -158,7 +159,8 @@ struct ChangeExplorer {
             local.node.step(.renewLease(ReadToken(rawValue: local.questionCount)))
             local.questionCount -= 1
         case .tick(let period):
-            // To anybody else the time means nothing; who begins to lead has the oldest tick that it can have.
+            // Time matters only to leaders and lease holders. Skipping the others also gives a new leader the oldest
+            // possible tick.
             guard local.node.core?.isLeader == true || local.questionCount > 0 else { return }
             local.node.step(.tick(scope.clock(of: local.node.replica, period: period)))
         case .learn(let values, let sender):
@@ -187,7 +189,7 @@ struct ChangeExplorer {
         return number
     }
 
-    // MARK: Judging
+    // MARK: Checking
 
     private mutating func judge(_ state: State) -> String? {
         var history: [ValueDescriptor] = []
@@ -204,7 +206,8 @@ struct ChangeExplorer {
         return node.core?.brokenLease(at: tick, passed: Slot(rawValue: UInt64(history.count)), scope.mutant)
     }
 
-    /// A value is chosen when a quorum of its slot's voters has accepted it under one ballot, whether anyone knows or not.
+    /// Checks the votes. A value is chosen when a quorum of its slot's voters has accepted it under one ballot, even if
+    /// no replica knows that.
     private mutating func judgeVotes(_ state: State, _ history: [ValueDescriptor]) -> String? {
         guard judged.insert((state.locals.map { voteHashes[$0] } + [history.hashValue]).hashValue).inserted else {
             return nil
@@ -226,7 +229,7 @@ struct ChangeExplorer {
     }
 }
 
-/// Numbers values in the order in which they turn up.
+/// Assigns consecutive numbers to values in order of first appearance.
 private struct Numbering<Value: Hashable> {
     private(set) var values: [Value] = []
     private var numbers: [Value: Int] = [:]

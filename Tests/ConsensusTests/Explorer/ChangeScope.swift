@@ -2,20 +2,21 @@ import CoreTypes
 
 @testable import Consensus
 
-/// Bounds of an exploration with changing members or leases. Replica 1 leads at the start, and waits for nothing.
+/// The bounds of an exploration with membership changes or leases. Replica 1 starts as the leader, with its initial
+/// lease wait already over.
 struct ChangeScope {
     var replicaCount: UInt8 = 3
     var voters: [UInt8] = [1, 2, 3]
-    /// Who may ask for the lead, once each, whenever it has a vote.
+    /// The replicas that may campaign, once each, at any time when they have a vote.
     var rivals: [UInt8] = []
-    /// What each replica may propose, in this order, whenever it serves.
+    /// The values that each replica may propose, in order, whenever it is the serving leader.
     var proposals: [UInt8: [ValueDescriptor]] = [:]
-    /// Who may at any time learn what another one knows to be chosen.
+    /// The replicas that may learn another replica's chosen values at any time.
     var learners: [UInt8] = []
-    /// Who asks for leases, and how often. Its clock is the slow one.
+    /// The replica that requests leases, and the number of its requests. It has the slow clock.
     var holder: UInt8?
     var questionCount: UInt64 = 1
-    /// How often time may pass.
+    /// The number of times that the clocks may advance by one period.
     var periodCount = 0
     var mutant: Mutant?
 
@@ -23,13 +24,13 @@ struct ChangeScope {
     /// By the slow clock a lease outlasts one period by a millisecond.
     static let lease: UInt16 = 401
 
-    /// A period is 400 ms by the holder's clock and a quarter more by the others; 26 % more with the seeded bug.
+    /// A period is 400 ms on the holder's clock and 25% more on the others, or 26% more with the `fastClock` mutant.
     func clock(of replica: ReplicaID, period: Int) -> Tick {
         let rate = replica.rawValue == holder ? 400 : mutant == .fastClock ? 504 : 500
         return Tick(rawValue: UInt64(1_000 + period * rate))
     }
 
-    /// The replicas at the start. No time-out ever comes but those of leases.
+    /// The initial replicas. No timeout ever expires, except those of leases.
     var nodes: [Node] {
         let membership = Membership.of(voters, lease: holder == nil ? 0 : Self.lease)
         var nodes = (1...replicaCount).map { number in
@@ -70,7 +71,8 @@ struct ChangeScope {
         return configuration
     }
 
-    /// A message as it is explored; nil if it is always lost. Values go to those who vote on them, and to the holder.
+    /// The normalized form of a message, or nil if the exploration always drops it. Accepts go only to the slot's
+    /// voters and to the lease holder.
     func explored(_ envelope: Envelope, of core: ConsensusReplica) -> Message? {
         switch envelope.message {
         case .prepare(let ballot, _): return .prepare(ballot: ballot, firstSlot: 1)
@@ -89,8 +91,8 @@ struct ChangeScope {
 }
 
 extension ConsensusReplica {
-    /// Forgets what matters only to disks, time-outs, fetches and flow control, so that more states are equal. Every record
-    /// must be durable.
+    /// Clears the state that matters only to disks, timeouts, fetches and flow control, so that more states compare
+    /// equal. Every record must be durable.
     mutating func forgetBookkeeping() {
         let (past, never) = (Tick(rawValue: 0), Tick(rawValue: 1_000_000))
         (issued, durable, leadership.promiseToken) = (.none, .none, .none)
@@ -114,10 +116,12 @@ extension ConsensusReplica {
         }
     }
 
-    /// Further questions are lost then: each copy of one would start another round, without end.
+    /// Once this is true the explorer drops lease requests, because each duplicate would start another round, without
+    /// end.
     var hasHadReadRound: Bool { !reads.isEmpty || leadership.readRound > 0 }
 
-    /// Whether a message can change nothing here, now or later: ballots and the chosen prefix only rise.
+    /// Whether a message can never affect this replica again. That is decidable because ballots and the chosen prefix
+    /// only grow.
     func isPast(_ message: Message) -> Bool {
         switch message {
         case .prepare(let ballot, _), .askLease(_, let ballot), .lease(_, let ballot, _),

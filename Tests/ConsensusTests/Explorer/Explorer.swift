@@ -4,27 +4,29 @@ import CoreTypes
 /// Bounds of an exhaustive exploration.
 struct ExplorerScope {
     var replicaCount = 3
-    /// Replicas that may ask for the lead, each as often as it stands here.
+    /// The replicas that may campaign, once for each time that they are listed.
     var campaigns: [UInt8] = [1, 2]
-    /// Values proposed in all.
+    /// The total number of values proposed.
     var proposals = 2
-    /// Crashes with restart, by replica; what is not durable is lost.
+    /// The replicas that may crash and restart, once for each time that they are listed. Records that are not durable
+    /// are lost.
     var crashes: [UInt8] = []
-    /// False: every record is durable at once. True: the disk is one more participant whose steps interleave.
+    /// If true, disk writes are separate steps that interleave with the others. If false, every record is durable
+    /// immediately.
     var hasSlowDisk = true
-    /// Deliver fetches and learned values too, not only what phase 1, phase 2 and announcements say.
+    /// Whether to deliver fetches and their responses, in addition to phase 1, phase 2 and announcements.
     var hasCatchUp = false
-    /// Give up after so many states.
+    /// The exploration stops after this many states.
     var stateCountMax = 2_000_000
     var mutant: Mutant?
-    /// Message kinds are delivered to each receiver in any order, any number of times, or never.
     var valueCountPerLeader = 1
 }
 
-/// Visits every state that a small cluster can reach, by driving the real `ConsensusReplica`.
+/// Visits every state that a small cluster can reach by driving the real `ConsensusReplica`.
 ///
-/// The network is a set of messages, as in Lamport's specification of Paxos: what was sent can be received at any later
-/// time, in any order, many times or never. So loss, doubling, delay and reordering need no steps of their own.
+/// The network is a set of messages, as in Lamport's specification of Paxos. A sent message can be received at any
+/// later time, in any order, many times or never. Loss, duplication, delay and reordering therefore need no steps of
+/// their own.
 struct Explorer {
     let scope: ExplorerScope
     private(set) var stateCount = 0
@@ -32,7 +34,7 @@ struct Explorer {
     private(set) var violation: String?
     /// The steps that led to the violation.
     private(set) var trace: [String] = []
-    /// States in which some slot was chosen, in which two ballots were led, in which a value was inherited.
+    /// The numbers of states in which a slot was chosen, a second ballot was led, and a value was inherited.
     private(set) var chosenCount = 0
     private(set) var secondLeaderCount = 0
     private(set) var inheritedCount = 0
@@ -40,12 +42,12 @@ struct Explorer {
 
     private struct State {
         var nodes: [Node]
-        /// In the order in which they were first sent, which is no part of the state.
+        /// The sent messages. Their order is not part of the state.
         var flights: [Flight] = []
         var campaigns: [UInt8]
         var crashes: [UInt8]
         var proposals: Int
-        /// Hashes of the nodes, and of the flights whatever their order, so that a step costs one node.
+        /// The hash of each node, and an order-independent hash of the messages, so that a step rehashes only one node.
         var nodeHashes: [Int] = []
         var flightHash = 0
 
@@ -55,7 +57,7 @@ struct Explorer {
             flightHash &+= flight.hashValue
         }
 
-        /// 64 bits that stand for the state in the set of those seen.
+        /// The 64-bit hash that represents the state in the visited set.
         var fingerprint: Int {
             var hasher = Hasher()
             hasher.combine(nodeHashes)
@@ -84,7 +86,7 @@ struct Explorer {
 
     init(_ scope: ExplorerScope) { self.scope = scope }
 
-    /// Explores depth first until everything is seen, a violation is found, or the bound is reached.
+    /// Explores depth first until every state is visited, a violation is found, or the bound is reached.
     mutating func run() {
         var stack = [Frame(state: initial, steps: [], step: nil)]
         var seen: Set<Int> = [stack[0].state.fingerprint]
@@ -112,7 +114,7 @@ struct Explorer {
         isComplete = true
     }
 
-    /// Walks at random from the start, again and again: finds a bug sooner than an exhaustive search does, and proves
+    /// Takes repeated random walks from the initial state. They find bugs sooner than an exhaustive search, but prove
     /// nothing.
     mutating func walk(seed: UInt64, walkCount: Int, length: Int) {
         var generator = SplitMix64(seed: seed)
@@ -159,8 +161,8 @@ struct Explorer {
 
     // MARK: Steps
 
-    /// What can happen next. The last is tried first: what is on its way arrives before anything else goes wrong, so
-    /// that bugs which need much to have happened are found early.
+    /// The possible next steps. The last is tried first, so messages are delivered before further faults occur. That
+    /// finds bugs with long histories early.
     private func steps(from state: State) -> [Step] {
         var steps: [Step] = []
         for index in state.nodes.indices {
@@ -189,7 +191,7 @@ struct Explorer {
             state.nodes[index].persist(1)
         case .propose(let node):
             index = node
-            // Told apart by who proposes and how many are left.
+            // Make the value unique through the proposer's ID and the number of proposals left.
             let number = UInt64(state.nodes[index].replica.rawValue) * 100 + UInt64(state.proposals)
             if state.nodes[index].step(.propose(.number(number))) != nil { state.proposals -= 1 }
         case .campaign(let node):
@@ -210,8 +212,8 @@ struct Explorer {
         settle(index, in: &state)
     }
 
-    /// Lets a replica know everyone's incarnation, by a message that says nothing else: whether it knows is of no
-    /// interest and would double the states.
+    /// Tells a replica every peer's incarnation, with a message that has no other effect. Whether it knows them is
+    /// irrelevant here, and would double the number of states.
     private func introduce(_ index: Int, in state: inout State) {
         let nothing = Message.readIndexReply(
             token: ReadToken(rawValue: 0), ballot: Ballot(round: 1, replica: ReplicaID(rawValue: 1)), slot: nil)
@@ -220,7 +222,8 @@ struct Explorer {
         }
     }
 
-    /// The end of a turn; takes the messages, and drops what is no part of the state.
+    /// Ends an event-loop iteration: flushes the node, collects its messages, and clears the fields that are not part
+    /// of the state.
     private func settle(_ index: Int, in state: inout State) {
         if !scope.hasSlowDisk { state.nodes[index].persist(.max) }
         state.nodes[index].step(.flush)
@@ -245,7 +248,7 @@ struct Explorer {
         }
     }
 
-    // MARK: Judging
+    // MARK: Checking
 
     private mutating func judge(_ state: State) -> String? {
         if let text = state.nodes.lazy.compactMap(\.violation).first { return text }
@@ -287,8 +290,8 @@ struct Explorer {
         var value: ValueDescriptor
     }
 
-    /// How many replicas have each value durable under each ballot. Nothing is ever removed from a disk here, so what
-    /// was chosen once is seen in every later state.
+    /// The number of replicas at which each value is durable under each ballot. The explorer never removes a record, so
+    /// a value that was once chosen is visible in every later state.
     private func durable(_ state: State) -> [Place: Int] {
         var counts: [Place: Int] = [:]
         for node in state.nodes {

@@ -1,12 +1,12 @@
 import Consensus
 import CoreTypes
 
-/// What became of a record on the disk.
+/// The corruption of a record on disk.
 enum Damage: Hashable {
     case none
-    /// The header is good and the bytes are not.
+    /// The header is intact, but the value's bytes are corrupt.
     case bytes
-    /// Nobody can say what the record was.
+    /// The header is corrupt, so the record cannot be identified.
     case header
 }
 
@@ -16,7 +16,7 @@ struct DiskRecord: Hashable {
     var damage = Damage.none
 }
 
-/// What survives a crash of one replica: a log, and a checkpoint of the state machine.
+/// The state that survives a replica's crash: a log, and a checkpoint of the state machine.
 struct Disk: Hashable {
     var identity: ReplicaIdentity
     var records: [DiskRecord] = []
@@ -24,21 +24,21 @@ struct Disk: Hashable {
     var checkpoint: [ValueDescriptor] = []
     /// The memberships as of the checkpoint.
     var memberships: [ScheduledMembership]
-    /// Records of slots before are gone.
+    /// The first slot that the log retains.
     var firstSlot: Slot = 1
 
-    /// The record that stands for a slot.
+    /// The record that determines a slot's value.
     struct Best: Hashable {
         var ballot: Ballot
         var value: ValueDescriptor
-        /// Its bytes are good.
+        /// Whether the value's bytes are intact.
         var isWhole: Bool
-        /// No record after it is lost that may be of the same slot: what one acceptor writes rises in ballot, so an
-        /// earlier one cannot supersede it.
+        /// False if a later, unreadable record may belong to the same slot. An earlier record cannot supersede this
+        /// one, because an acceptor's ballots only increase.
         var isCertain = true
     }
 
-    /// For each slot the record with the highest ballot; of equal ones a whole one.
+    /// For each slot, the record with the highest ballot. Among equal ballots an intact record wins.
     func bestRecords(_ mutant: Mutant?) -> [Slot: Best] {
         var best: [Slot: Best] = [:]
         for entry in records {
@@ -93,7 +93,7 @@ struct Disk: Hashable {
         return state
     }
 
-    /// Slots of which a lost record may have been.
+    /// Marks as unknown the slots to which an unreadable record may have belonged.
     private func addUnknown(
         to state: inout RecoveredState, _ best: [Slot: Best], windowSlotCount: Int, _ mutant: Mutant?
     ) {
@@ -108,7 +108,7 @@ struct Disk: Hashable {
         }
     }
 
-    /// Adds a slot to the ranges, which it follows.
+    /// Appends a slot to the ranges. It must be higher than all their slots.
     private static func append(_ slot: Slot, to ranges: inout [SlotRange]) {
         if let last = ranges.last, last.last.next == slot {
             ranges[ranges.count - 1].last = slot

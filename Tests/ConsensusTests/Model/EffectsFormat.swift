@@ -1,7 +1,7 @@
 import Consensus
 import CoreTypes
 
-/// How transcripts spell things: ballots as round.replica, values by name, tokens with #.
+/// The notation of transcripts: ballots as round.replica, values by name, and tokens with #.
 extension Ballot {
     var text: String { self == .none ? "none" : "\(round).\(replica.rawValue)" }
 }
@@ -101,7 +101,7 @@ extension Message {
 }
 
 extension Effects {
-    /// One line for each effect, in the order in which the shell carries them out.
+    /// One line for each effect, in the order in which the engine executes them.
     var lines: [String] {
         var lines: [String] = []
         let first = persistThrough.rawValue + 1 - UInt64(persist.count)

@@ -1,6 +1,6 @@
 import Glibc
 
-/// A variable of the environment.
+/// The value of an environment variable.
 func environment(_ name: String) -> String? {
     guard let value = getenv(name) else { return nil }
     return String(cString: value)

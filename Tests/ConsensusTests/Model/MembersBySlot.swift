@@ -1,7 +1,7 @@
 import Consensus
 import CoreTypes
 
-/// Who votes on which slot, as the chosen values say it.
+/// The membership of each slot, derived from the chosen values.
 struct MembersBySlot {
     private(set) var memberships: [ScheduledMembership]
     private let delaySlotCount: UInt64
@@ -11,7 +11,7 @@ struct MembersBySlot {
         self.delaySlotCount = UInt64(delaySlotCount)
     }
 
-    /// Takes over what was chosen in a slot; to be called for rising slots.
+    /// Applies a slot's chosen value. Call it in slot order.
     mutating func note(_ value: ValueDescriptor, in slot: Slot) {
         guard let changed = memberships.last.flatMap({ value.changed($0.membership) }) else { return }
         let first = Slot(rawValue: slot.rawValue + delaySlotCount)

@@ -2,9 +2,9 @@ import CoreTypes
 
 @testable import Consensus
 
-/// Seeded bugs of the core itself.
+/// Mutants that seed a bug in the consensus state machine itself.
 extension Mutant {
-    /// Leaves the state after a step as a core with this bug would.
+    /// Alters the state after a step to what an implementation with this bug would have.
     func spoil(_ core: inout ConsensusReplica) {
         switch self {
         case .quorumsApart where core.isLeader && core.leadership.promisedThrough.rawValue < .max:
@@ -29,7 +29,8 @@ extension Mutant {
 }
 
 extension ConsensusReplica {
-    /// Says how a lease of this replica is wrong, if it is, when its clock shows `tick` and somebody has passed a slot.
+    /// Describes a violation if this replica's lease would allow a stale read at `tick`, given that some replica has
+    /// committed slot `passed`. Returns nil otherwise.
     func brokenLease(at tick: Tick, passed: Slot, _ mutant: Mutant?) -> String? {
         let tick = mutant == .leaseByLastTick ? Tick(rawValue: 0) : tick
         guard let slot = leasedSlot(at: tick), slot < passed else { return nil }

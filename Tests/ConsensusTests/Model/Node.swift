@@ -1,8 +1,8 @@
 import Consensus
 import CoreTypes
 
-/// A replica with a model of its shell: a log that makes records durable when told to, the bytes of values, and a state
-/// machine that is the list of the values applied.
+/// A consensus replica with a model of its engine. The model has a log that makes records durable on request, the bytes
+/// of values, and a state machine that is the list of applied values.
 struct Node: Hashable {
     var disk: Disk
     /// Nil while the process is down.
@@ -10,17 +10,17 @@ struct Node: Hashable {
     let configuration: Configuration
     let mutant: Mutant?
 
-    /// Records handed over and not durable.
+    /// The records that are issued but not durable.
     var pending: [PersistRecord] = []
     /// Messages that wait for a record.
     var deferred: [DeferredEnvelope] = []
     /// Messages to be sent now.
     var outbox: [Envelope] = []
-    /// What stands in each slot: the last accept record issued, in this life or on the disk.
+    /// The last accept record of each slot, issued in this process run or recovered from disk.
     var latest: [Slot: Disk.Best] = [:]
     /// The state machine: the values of slots 1, 2, 3…
     var applied: [ValueDescriptor] = []
-    /// Nothing beyond is applied, whatever is chosen.
+    /// If set, no later slot is applied, even if it is chosen.
     var applyLimit: Slot?
     var readAnswers: [ReadAnswer] = []
     var snapshotNeed: SnapshotNeed?
@@ -28,16 +28,16 @@ struct Node: Hashable {
     var role: RoleState?
     /// Records that became durable since the checker last looked.
     var newlyDurable: [PersistRecord] = []
-    /// Slots proposed again as a new leader, and slots of the chosen prefix repaired.
+    /// The number of slots proposed again as a new leader, and the number of chosen slots repaired.
     var inheritedCount = 0
     var repairCount = 0
-    /// Lives of the process.
+    /// The number of process starts.
     var lives = 0
-    /// What a transcript shows of each step; nil when nobody looks.
+    /// The transcript lines of each step, or nil if they are not recorded.
     var recorded: [String]?
-    /// The core after each step since somebody last looked; nil when nobody does.
+    /// The consensus state after each step since the last lease check, or nil if it is not recorded.
     var states: [ConsensusReplica]?
-    /// The first thing that went against the contract between core and shell.
+    /// The first violation of the contract between consensus and the engine.
     var violation: String?
     private var effects = HashableEffects()
 
@@ -50,7 +50,7 @@ struct Node: Hashable {
     var isUp: Bool { core != nil }
     var replica: ReplicaID { configuration.identity.replica }
 
-    // MARK: Life
+    // MARK: Life cycle
 
     /// Starts the process from the disk.
     mutating func start(at now: Tick) {
@@ -59,14 +59,14 @@ struct Node: Hashable {
         core = ConsensusReplica(configuration: configuration, recovered: recovered)
         lives += 1
         latest = disk.bestRecords(mutant)
-        // What is beyond the chosen prefix is for the core to judge.
+        // Consensus itself handles uncertain slots above the chosen prefix.
         for slot in latest.keys where slot > recovered.chosenThrough { latest[slot]?.isCertain = true }
         applied = disk.checkpoint
         step(.start(now))
         applyChosen()
     }
 
-    /// Kills the process: what is not durable is gone, except the first `surviving` records under way.
+    /// Kills the process. Pending records are lost, except for the first `surviving` ones.
     mutating func crash(surviving: Int = 0) {
         disk.records += pending.prefix(surviving).map { DiskRecord(record: $0) }
         newlyDurable += pending.prefix(surviving)
@@ -80,7 +80,7 @@ struct Node: Hashable {
         role = nil
     }
 
-    /// Makes the first records durable and says so.
+    /// Makes the first `count` pending records durable, and reports that to consensus.
     mutating func persist(_ count: Int) {
         guard let core, count > 0 else { return }
         let count = min(count, pending.count)
@@ -95,8 +95,8 @@ struct Node: Hashable {
         if token > core.durable { step(.persisted(through: token)) }
     }
 
-    /// Moves the checkpoint of the state machine to what is applied and durable, and drops the log before it but for a
-    /// tail.
+    /// Checkpoints the applied slots, and truncates the log to the last `tail` of them. Does nothing while records are
+    /// pending.
     mutating func checkpoint(tail: Int) {
         guard let core, pending.isEmpty else { return }
         disk.checkpoint = applied
@@ -112,7 +112,7 @@ struct Node: Hashable {
         step(.retained(from: first))
     }
 
-    /// Replaces everything by a donor's state.
+    /// Installs a snapshot of a peer's state.
     mutating func install(values: [ValueDescriptor], memberships: [ScheduledMembership]) {
         guard isUp, values.count > applied.count, pending.isEmpty else { return }
         applied = values
@@ -130,7 +130,7 @@ struct Node: Hashable {
 
     // MARK: Steps
 
-    /// Gives the core an input and carries out the effects.
+    /// Passes an input to consensus, and executes the effects.
     @discardableResult
     mutating func step(_ input: Input) -> Slot? {
         guard var core = core.take() else { return nil }
@@ -155,7 +155,7 @@ struct Node: Hashable {
     private var arrivals: [Arrival] = []
     private var isApplying = false
 
-    /// Bytes at hand during one step.
+    /// A value whose bytes are available during one step.
     private struct Arrival: Hashable {
         var slot: Slot
         var ballot: Ballot
@@ -201,7 +201,7 @@ struct Node: Hashable {
         }
     }
 
-    /// The shell's part of an accept record: the bytes must be at hand.
+    /// Stores the value of an accept record, and checks that the engine has its bytes.
     private mutating func keepBytes(of accept: AcceptRecord) {
         let isHeld =
             accept.value.kind == .noOp
@@ -240,7 +240,7 @@ struct Node: Hashable {
         outbox += learns.map { Envelope(to: request.receiver, .learn($0)) }
     }
 
-    /// Applies what is chosen, as far as it can be read and may be.
+    /// Applies the chosen slots, up to the first unreadable one or `applyLimit`.
     mutating func applyChosen() {
         guard !isApplying else { return }
         isApplying = true
@@ -263,7 +263,7 @@ struct Node: Hashable {
         step(.membershipChanged(membership, chosenIn: Slot(rawValue: slot.rawValue - min(early, slot.rawValue))))
     }
 
-    /// Drops what tells about the past and not about the state, and what waits to be said twice.
+    /// Clears statistics and outputs, and removes duplicate deferred messages, so that equivalent states compare equal.
     mutating func forgetHistory() {
         var waiting: [DeferredEnvelope] = []
         for envelope in deferred where !waiting.contains(where: { $0.envelope == envelope.envelope }) {
@@ -284,7 +284,7 @@ struct Node: Hashable {
     }
 }
 
-/// A buffer that is empty between steps and therefore no part of the state.
+/// A buffer that is empty between steps, and is therefore excluded from equality and hashing.
 private struct HashableEffects: Hashable {
     var value = Effects()
     static func == (left: Self, right: Self) -> Bool { true }

@@ -1,7 +1,7 @@
 import Consensus
 import CoreTypes
 
-/// One replica of three, number 1, that hears what a test says: for claims about a single acceptor or proposer.
+/// Replica 1 of three, driven directly by a test. It is for claims about a single acceptor or proposer.
 struct SingleReplica {
     var core: ConsensusReplica
     var effects = Effects()
@@ -17,7 +17,8 @@ struct SingleReplica {
         core.start(at: Tick(rawValue: 1), into: &effects)
     }
 
-    /// With other voters, by the slot from which they vote, and a window of four slots. Replicas 2 to 5 are connected.
+    /// Creates a replica with the given voters, keyed by their first slot, and a window of four slots. Replicas 2 to 5
+    /// are connected.
     init(voters: KeyValuePairs<Slot, [UInt8]>, lease: UInt16 = 0) {
         let schedule = voters.map { ScheduledMembership(firstSlot: $0.key, membership: .of($0.value, lease: lease)) }
         self.init(
@@ -29,7 +30,7 @@ struct SingleReplica {
         for number: UInt8 in 2...5 { step(.peerConnected(ReplicaID(rawValue: number))) }
     }
 
-    /// Time passes, in which everybody answers heartbeats and says nothing else.
+    /// Advances the clock to `end`. The peers answer heartbeats and send nothing else.
     mutating func idle(through end: UInt64) {
         for tick in stride(from: 10, through: end, by: 10) {
             for envelope in step(.tick(Tick(rawValue: tick))).send {
@@ -41,7 +42,7 @@ struct SingleReplica {
         }
     }
 
-    /// Gives an input and answers its effects alone.
+    /// Processes one input, and returns only its effects.
     @discardableResult
     mutating func step(_ input: Input) -> Effects {
         effects.removeAll()
@@ -57,12 +58,12 @@ struct SingleReplica {
     @discardableResult
     mutating func persistAll() -> Effects { step(.persisted(through: core.issued)) }
 
-    /// An accept of a leader for this replica.
+    /// Builds an accept message from the leader of `ballot`.
     static func accept(_ slot: Slot, _ ballot: Ballot, _ name: Character, chosenThrough: Slot = .none) -> Message {
         .accept(Accept(ballot: ballot, slot: slot, value: .named(name), chosenThrough: chosenThrough))
     }
 
-    /// Makes it lead its next ballot, with an empty promise of replica 2 or the one given.
+    /// Makes the replica the leader of its next ballot, with a promise from replica 2 that reports `entries`.
     @discardableResult
     mutating func lead(with entries: [PromiseEntry] = [], chosenThrough: Slot = .none) -> Ballot {
         step(.campaign)
@@ -82,7 +83,7 @@ extension Ballot {
 }
 
 extension Effects {
-    /// Messages of both kinds, without regard to when they may leave.
+    /// All immediate and deferred messages.
     var messages: [Message] { send.map(\.message) + sendAfterPersist.map(\.envelope.message) }
 
     /// The values in accept records, by slot.

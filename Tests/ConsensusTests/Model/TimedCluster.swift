@@ -1,17 +1,17 @@
 import Consensus
 import CoreTypes
 
-/// Replicas with leases on one clock, whose messages and disks take no time: whatever a write waits for is a lease. Each
-/// gets a tick only when it asks for one.
+/// A cluster with leases on a single clock. Messages and disk writes are instantaneous, so a write can wait only for a
+/// lease. A replica gets a tick only at the deadline that it requests.
 struct TimedCluster {
     var nodes: [Node]
     private(set) var now = Tick(rawValue: 1)
-    /// The place of the replica that asks for a lease whenever that is due.
+    /// The index of the replica that renews its lease whenever that is due.
     var reader: Int?
     var isLost: (Flight) -> Bool = { _ in false }
     private var tokenCount: UInt64 = 0
 
-    /// The first replica has just been elected.
+    /// Creates a cluster whose first replica has just been elected.
     init(voters: [UInt8] = [1, 2, 3], count: UInt8 = 3, lease: UInt16) {
         let schedule = [ScheduledMembership(firstSlot: 1, membership: .of(voters, lease: lease))]
         nodes = (1...count).map { number in
@@ -49,7 +49,7 @@ struct TimedCluster {
         }
     }
 
-    /// Milliseconds until values are proposed, as fast as the window allows, and applied; at most 3,000.
+    /// Proposes values as fast as the window allows. Returns the milliseconds until all are applied, at most 3,000.
     mutating func write(_ values: [ValueDescriptor] = [.named("A")], at index: Int = 0) -> UInt64 {
         var (values, last) = (values[...], Slot.none)
         for waited: UInt64 in 0..<3_000 {

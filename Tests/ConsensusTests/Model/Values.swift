@@ -1,7 +1,7 @@
 import Consensus
 package import CoreTypes
 
-/// The identity of a test's replica in one life of its directory.
+/// The identity of a test replica. `life` numbers its incarnations.
 func identity(_ number: UInt8, life: UInt64 = 1) -> ReplicaIdentity {
     ReplicaIdentity(
         replica: ReplicaID(rawValue: number), incarnation: Incarnation(Identifier128(high: UInt64(number), low: life)))
@@ -13,22 +13,22 @@ extension ValueDescriptor {
         ValueDescriptor(byteCount: byteCount, checksum: number, commandCount: 1)
     }
 
-    /// The readmission of a replica under a new incarnation; the model's encoding of a membership command.
+    /// The model's encoding of the membership command by which a replica rejoins under a new incarnation.
     static func readmission(of identity: ReplicaIdentity) -> ValueDescriptor {
         ValueDescriptor(
             byteCount: 20, checksum: UInt64(identity.replica.rawValue) << 32 | identity.incarnation.value.low,
             commandCount: 1, kind: .membership)
     }
 
-    /// What `readmission(of:)` put in.
+    /// The identity that `readmission(of:)` encoded.
     var readmitted: ReplicaIdentity {
         Consensus.ReplicaIdentity(
             replica: ReplicaID(rawValue: UInt8(checksum >> 32)),
             incarnation: Incarnation(Identifier128(high: checksum >> 32, low: checksum & 0xFFFF_FFFF)))
     }
 
-    /// Other members, of the replicas 1 to 7: a byte for each, with its life and, in the highest bit, whether it votes.
-    /// The time of a lease stands in the count of commands.
+    /// Encodes a new membership of the replicas 1 to 7. The checksum has one byte per replica, with its incarnation
+    /// and, in the top bit, whether it votes. The command count holds the lease duration plus one.
     static func members(_ membership: Membership) -> ValueDescriptor {
         var checksum = ValueDescriptor.membersMark
         for member in membership.members {
@@ -41,7 +41,8 @@ extension ValueDescriptor {
 
     private static let membersMark: UInt64 = 1 << 63
 
-    /// What a membership command makes of the newest membership; nil if nothing, or for another value.
+    /// Applies this membership command to `newest`. Returns nil if the command is invalid or the value is of another
+    /// kind.
     func changed(_ newest: Membership) -> Membership? {
         guard kind == .membership else { return nil }
         guard checksum & Self.membersMark != 0 else { return newest.readmitting(readmitted) }
@@ -55,12 +56,12 @@ extension ValueDescriptor {
 }
 
 extension Membership {
-    /// Voters 1 through `count`, in their first life.
+    /// Voters 1 through `count`, in their first incarnation.
     static func voters(_ count: Int) -> Membership? {
         Membership((1...count).map { Member(identity: identity(UInt8($0)), isVoter: true) })
     }
 
-    /// These voters, in their first life.
+    /// The given voters, in their first incarnation.
     static func of(_ voters: [UInt8], lease: UInt16 = 0) -> Membership {
         let members = voters.map { Member(identity: identity($0), isVoter: true) }
         guard let membership = Membership(members, leaseMilliseconds: lease) else { preconditionFailure("no voter") }
@@ -72,18 +73,18 @@ extension Slot: ExpressibleByIntegerLiteral {
     package init(integerLiteral value: UInt64) { self.init(rawValue: value) }
 }
 
-/// A message on its way, with the sender's identity as the transport proves it.
+/// A message in flight, with the sender's authenticated identity.
 struct Flight: Hashable {
     var sender: ReplicaIdentity
     var receiver: ReplicaID
     var message: Message
 }
 
-/// A seeded bug of the shell, for seeing that the checkers catch it.
+/// A seeded bug, used to verify that the checkers catch it.
 enum Mutant: String, CaseIterable {
-    /// Messages of `sendAfterPersist` leave at once.
+    /// The messages of `sendAfterPersist` are sent immediately.
     case answerBeforePersist
-    /// The own disk is reported durable at once.
+    /// Local records are reported as durable immediately.
     case ownVoteBeforePersist
     /// A restart forgets promises.
     case forgetPromise
@@ -91,50 +92,50 @@ enum Mutant: String, CaseIterable {
     case forgetAccepted
     /// A restart takes the first accept record of a slot instead of that of the highest ballot.
     case resurrectOldValue
-    /// A damaged record is answered like none.
+    /// A record with corrupt bytes is reported as an empty slot.
     case faultyAsNo
-    /// Lost headers are answered like "no".
+    /// A record with a corrupt header is reported as an empty slot.
     case unknownAsNo
     /// An acceptor's promise reports nothing.
     case promiseWithoutReport
     /// An acceptor's promise reports every slot with the lowest ballot.
     case promiseWithWrongBallots
-    /// A vote is taken for that of another replica, so that a quorum is one vote too small.
+    /// A vote is also counted for another replica, so a quorum is one vote too small.
     case countVoteTwice
     /// A wiped replica keeps its identity.
     case wipedKeepsIdentity
-    /// What the leader announces is learned whatever ballot it was accepted under.
+    /// An announced slot is learned regardless of the ballot under which its value was accepted.
     case learnAnyBallot
-    /// A read is answered with the local chosen slot, without asking anyone.
+    /// A read is answered with the local chosen slot, without confirmation from a quorum.
     case localReadIndex
-    /// A read's answer is kept and given to the next read.
+    /// A read index is reused for the next read.
     case reuseReadIndex
-    /// A message is taken as proof that the sender has everything before it too.
+    /// An acknowledgement is extended to the preceding slot.
     case acknowledgeGaps
-    /// A change of the members is in force a few slots too early.
+    /// A membership change becomes active a few slots too early.
     case changeTooEarly
-    /// A restart knows the newest membership only, while slots are open that an older one governs.
+    /// A restart keeps only the newest membership, although an older one is still active for unchosen slots.
     case forgetOlderMembers
-    /// Who has no vote is taken for one who has.
+    /// A non-voter's acknowledgement is counted as a vote.
     case learnerVotes
-    /// A replica that is removed does not hear of that, and goes on.
+    /// A removed replica ignores its removal and continues.
     case removedGoesOn
-    /// A leader takes the promises of the old voters for those of the new ones: its two quorums need not overlap.
+    /// A leader counts the old voters' promises for the new membership, so its two quorums need not overlap.
     case quorumsApart
-    /// Clocks differ by more than is assumed.
+    /// Clocks drift by more than the protocol assumes.
     case fastClock
-    /// A lease is judged by the last tick, and not by the clock.
+    /// A lease is checked against the last tick instead of the current time.
     case leaseByLastTick
-    /// A lease does not say what was proposed before it.
+    /// A lease omits its floor, the last slot proposed before it was granted.
     case leaseWithoutFloor
-    /// A leader does not wait for those whom it gave a lease.
+    /// A leader does not wait for its lease holders.
     case forgetHolders
-    /// A leader counts a lease from the tick before it gave it.
+    /// A leader times a lease from the tick before the grant.
     case leaseFromOldTick
-    /// A new leader does not wait for the leases of those before it.
+    /// A new leader does not wait for the leases of earlier leaders.
     case forgetOlderLeases
 
-    /// The simplest kind of run in which it can show.
+    /// The simplest kind of simulation that can expose this bug.
     var kind: SimulationKind {
         switch self {
         case .changeTooEarly, .forgetOlderMembers, .learnerVotes, .removedGoesOn, .quorumsApart: .changing

@@ -2,7 +2,7 @@ import CoreTypes
 
 @testable import Consensus
 
-/// Sees everything, and says what must never be.
+/// Checks the safety properties from a global view of the cluster.
 struct Checker {
     private struct Place: Hashable {
         var slot: Slot
@@ -15,17 +15,17 @@ struct Checker {
     }
 
     private var schedule: MembersBySlot
-    /// What is durable anywhere, or was.
+    /// Every value that has ever been durable at any replica.
     private var accepted: [Place: Accepted] = [:]
-    /// What a quorum has, or had, durable under one ballot: what is chosen, whether anyone knows it or not.
+    /// The chosen values: those that have been durable at a quorum under one ballot, even if no replica knows that.
     private(set) var decided: [Slot: ValueDescriptor] = [:]
-    /// The values applied by anyone: slots 1, 2, 3…
+    /// The values that any replica has applied, in slot order.
     private(set) var history: [ValueDescriptor] = []
-    /// Which life of which replica led a ballot.
+    /// For each ballot, the replica, incarnation and process run that led it.
     private var leaders: [Ballot: [Int]] = [:]
-    /// By replica, how much of its state machine was compared.
+    /// For each replica, the number of applied slots already compared with `history`.
     private var compared: [ReplicaIdentity: Int] = [:]
-    /// The first thing that must never be.
+    /// The first violation found.
     private(set) var violation: String?
 
     init(memberships: [ScheduledMembership], delaySlotCount: Int) {
@@ -36,7 +36,7 @@ struct Checker {
         if violation == nil { violation = text }
     }
 
-    /// Looks at a replica after a step.
+    /// Checks a replica after a step.
     mutating func look(at node: inout Node) {
         if let text = node.violation { fail(text) }
         for case .accept(let accept) in node.newlyDurable { noteDurable(accept, by: node.configuration.identity) }
@@ -47,7 +47,7 @@ struct Checker {
         }
     }
 
-    /// A restart may apply again from its checkpoint.
+    /// Restarts the comparison, because a restarted replica applies slots again from its checkpoint.
     mutating func restarted(_ node: Node) { compared[node.configuration.identity] = 0 }
 
     private mutating func noteDurable(_ accept: AcceptRecord, by identity: ReplicaIdentity) {
@@ -88,7 +88,8 @@ struct Checker {
         if leaders[ballot] == nil { leaders[ballot] = life }
         if leaders[ballot] != life { fail("ballot \(ballot.round) is led twice") }
         guard isServing, servingBallots.insert(ballot).inserted else { return }
-        // What later voters have chosen it finds when they promise, and it proposes nothing there before.
+        // Slots chosen by later memberships are exempt. The leader finds them when those voters promise, and does not
+        // propose in them before that.
         let last = min(core.leadership.promisedThrough, core.lastGovernedSlot)
         for (slot, _) in decided where slot > core.appliedThrough && slot <= last && isOlder(slot, than: ballot) {
             fail("a leader serves before it has applied slot \(slot.rawValue)")
@@ -97,7 +98,7 @@ struct Checker {
 
     private var servingBallots: Set<Ballot> = []
 
-    /// Chosen under a lower ballot than this one.
+    /// Whether a slot was chosen under a lower ballot than `ballot`.
     private func isOlder(_ slot: Slot, than ballot: Ballot) -> Bool {
         accepted.contains {
             $0.key.slot == slot && $0.key.ballot < ballot && schedule.isQuorum($0.value.identities, at: slot)
@@ -107,6 +108,6 @@ struct Checker {
     /// The slot that a linearizable read which starts now must have seen.
     var visibleThrough: Slot { Slot(rawValue: UInt64(history.count)) }
 
-    /// Ballots that were led and served.
+    /// The number of ballots whose leader began to serve.
     var servedBallotCount: Int { servingBallots.count }
 }

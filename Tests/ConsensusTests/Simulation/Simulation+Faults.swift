@@ -2,7 +2,7 @@ import Consensus
 import CoreTypes
 
 extension Simulation {
-    /// What may go wrong in one millisecond.
+    /// Injects the random faults of one millisecond.
     mutating func injectFaults() {
         if isTime(options.crashPeriod) { crashSomeone() }
         if isTime(options.partitionPeriod) { partition() }
@@ -18,8 +18,8 @@ extension Simulation {
         if isTime(options.strikePeriod) { strikeDuringChange() }
     }
 
-    /// A change is over so soon that other faults seldom meet it: somebody in the middle of one asks for the lead, perhaps
-    /// after a restart, or cut off from the new voters.
+    /// Targets a membership change, which is too brief for other faults to hit often. A replica in the middle of one
+    /// campaigns, possibly after a restart or while cut off from the new voters.
     private mutating func strikeDuringChange() {
         let index = anyone()
         guard let memberships = nodes[index].core?.memberships, memberships.count > 1, strikeCount < 12 else { return }
@@ -99,14 +99,14 @@ extension Simulation {
         crashLater(index)
     }
 
-    /// A replica whose disk failed is restarted in the end.
+    /// Restarts a replica whose disk failed, with a probability of 50%. The liveness phase restarts the rest.
     private mutating func crashLater(_ index: Int) {
         guard draw(2) == 0 else { return }
         crash(index, surviving: 0)
         restartLater(index, after: draw(500))
     }
 
-    /// Damages a record of the victim's disk, which it sees when it starts next.
+    /// Corrupts records on the victim's disk. The victim finds that at its next start.
     private mutating func damage() {
         let index = Int(options.victim) - 1
         let records = nodes[index].disk.records
@@ -117,7 +117,7 @@ extension Simulation {
         guard !candidates.isEmpty else { return }
         if nodes[index].isUp { crash(index, surviving: nodes[index].pending.count) }
         for _ in 0...draw(3) {
-            // Late records matter most.
+            // Prefer recent records, which matter most.
             let back = Int(draw(UInt64(draw(2) == 0 ? candidates.count : min(4, candidates.count))))
             nodes[index].disk.records[candidates[candidates.count - 1 - back]].damage =
                 draw(4) == 0 ? .header : .bytes

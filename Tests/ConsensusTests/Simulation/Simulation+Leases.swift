@@ -4,17 +4,18 @@ import CoreTypes
 /// The clock of one replica.
 struct DriftingClock {
     var microseconds: UInt64 = 1_000
-    /// Microseconds that it adds in a true millisecond.
+    /// The microseconds that this clock advances per true millisecond.
     var rate: UInt64 = 1_000
-    /// Until this true time the core gets every input but ticks.
+    /// Until this true time, the replica receives every input except ticks.
     var staleUntil = Tick(rawValue: 0)
 
     var tick: Tick { Tick(rawValue: microseconds / 1_000) }
 }
 
-/// Leases, and the clocks that they rest on.
+/// Leases, and the clocks that they depend on.
 extension Simulation {
-    /// One true millisecond. Where there are leases, most clocks are as slow or as fast as they may be.
+    /// Advances the clocks by one true millisecond. With leases, most clocks run at the slowest or fastest allowed
+    /// rate.
     mutating func moveClocks() {
         for index in clocks.indices { clocks[index].microseconds += clocks[index].rate }
         guard options.leaseMilliseconds > 0 else { return }
@@ -35,8 +36,9 @@ extension Simulation {
         nodes[index].step(.renewLease(ReadToken(rawValue: readNumber)))
     }
 
-    /// While a lease names a slot, nobody has passed a later one. Time alone only ends leases: so it is enough to look at each
-    /// state that a replica went through, and at the others whenever it is the first to pass a slot.
+    /// Checks that no replica has committed a later slot than a valid lease returns. The passage of time can only end
+    /// leases. So it suffices to check each state that a replica went through, and to check the other replicas whenever
+    /// it is the first to commit a slot.
     mutating func checkLease(_ index: Int) {
         guard let states = nodes[index].states, !states.isEmpty else { return }
         nodes[index].states = []

@@ -1,12 +1,12 @@
 import Consensus
 import CoreTypes
 
-/// Leaders that change who the members are.
+/// Membership changes in the simulation.
 extension Simulation {
-    /// A damaged or lost disk is no loss only where two others have a vote.
+    /// The minimum number of voters. A corrupt or lost disk is survivable only with at least two other voters.
     private var voterCountMin: Int { options.damagePeriod + options.wipePeriod > 0 ? 3 : 1 }
 
-    /// Somebody wants other voters.
+    /// Picks a new target set of voters, and possibly a new lease duration.
     mutating func wantOtherVoters() {
         let count = voterCountMin + Int(draw(UInt64(nodes.count - voterCountMin + 1)))
         wantedVoters = nodes.map(\.replica).shuffled(using: &generator).prefix(count).sorted()
@@ -14,7 +14,7 @@ extension Simulation {
         wantedLeaseMilliseconds = draw(4) == 0 ? 0 : UInt16(20 + draw(300))
     }
 
-    /// As the engine does: once a second each replica tells all others how far it is.
+    /// Sends each replica's progress report to all the others once a second, as the engine does.
     mutating func tellStanding() {
         let index = Int(now.rawValue % 1_000 / 100)
         guard now.rawValue % 100 == 0, index < nodes.count, let core = nodes[index].core else { return }
@@ -24,7 +24,7 @@ extension Simulation {
         }
     }
 
-    /// What a serving leader does about it.
+    /// Lets a serving leader propose the next step towards the target voters.
     mutating func changeMembers(_ index: Int) {
         guard let core = nodes[index].core, core.isServing, let present = core.memberships.last?.membership else {
             return
@@ -45,7 +45,8 @@ extension Simulation {
         counts.memberChanges += 1
     }
 
-    /// Whoever is wanted, and who is none of them may be left out.
+    /// A membership with new random voters, regardless of their progress. Each other replica is either an observer or
+    /// omitted.
     private mutating func hastyMembers() -> Membership? {
         wantOtherVoters()
         let wanted = wantedVoters
@@ -56,7 +57,8 @@ extension Simulation {
         return Membership(members, leaseMilliseconds: wantedLeaseMilliseconds)
     }
 
-    /// As the engine does: a vote for those who have what the voters have, and the leader keeps its own until another leads.
+    /// The next membership as the engine would choose it. A replica gets a vote once it has caught up, and the leader
+    /// keeps its own vote until another replica leads.
     private func nextMembers(from present: Membership, leader: Int) -> Membership? {
         let applied = nodes[leader].applied.count
         var (members, readyCount) = ([Member](), 0)
@@ -79,7 +81,7 @@ extension Simulation {
         return Membership(members, leaseMilliseconds: wantedLeaseMilliseconds)
     }
 
-    /// Whether those vote who are to, each in its present life.
+    /// Whether the voters are the target ones, each in its current incarnation.
     var areMembersSettled: Bool {
         nodes.allSatisfy { node in
             guard let newest = node.core?.memberships.last?.membership else { return false }

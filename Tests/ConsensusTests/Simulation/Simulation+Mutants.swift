@@ -1,9 +1,9 @@
 import Consensus
 import CoreTypes
 
-/// Seeded bugs that live between core and network.
+/// Mutants that seed a bug between consensus and the network.
 extension Simulation {
-    /// A message as a buggy sender sends it.
+    /// Alters a message as a buggy sender would.
     func mutated(_ message: Message) -> Message {
         switch (mutant, message) {
         case (.promiseWithoutReport, .promise(var promise)):
@@ -21,7 +21,7 @@ extension Simulation {
         }
     }
 
-    /// What a buggy receiver makes of a message.
+    /// The inputs that a buggy receiver derives from a message.
     mutating func mutated(_ flight: Flight, at index: Int) -> [Input] {
         let input = Input.message(flight.message, from: flight.sender)
         switch (mutant, flight.message) {
@@ -43,7 +43,7 @@ extension Simulation {
         }
     }
 
-    /// Takes whatever was accepted up to a slot for chosen.
+    /// Treats every accepted value through `last` as chosen.
     private func learnAll(_ last: Slot, _ ballot: Ballot, _ sender: ReplicaIdentity, _ index: Int) -> [Input] {
         guard let core = nodes[index].core, ballot >= core.promised else { return [] }
         var inputs: [Input] = []
@@ -56,7 +56,7 @@ extension Simulation {
         return inputs
     }
 
-    /// The answer that a buggy replica gives to a read by itself.
+    /// The answer that a buggy replica gives to a read without confirming it.
     func mutatedReadAnswer(_ token: ReadToken, _ index: Int) -> ReadAnswer? {
         switch mutant {
         case .localReadIndex:

@@ -1,8 +1,9 @@
 import Consensus
 import CoreTypes
 
-/// A cluster in one thread, under one seed: the real consensus value of each replica over a model of network, disk and
-/// state machine. A safety phase with faults, then a liveness phase in which everything is healthy and must converge.
+/// A single-threaded, seeded simulation of a cluster. Each replica runs the real `ConsensusReplica` over a model of the
+/// network, the disk and the state machine. A safety phase injects faults. A liveness phase then heals them, and the
+/// cluster must converge.
 struct Simulation {
     let seed: UInt64
     let options: SimulationOptions
@@ -15,11 +16,12 @@ struct Simulation {
 
     /// Messages by the millisecond in which they arrive.
     private var flights: [UInt64: [Flight]] = [:]
-    /// Who cannot hear whom: [sender][receiver].
+    /// The blocked links, indexed as [sender][receiver].
     var isBlocked: [[Bool]]
     var isLossy = true
     private var persistDeadlines: [UInt64]
-    /// Since when a leader lacks what it must apply next; or now.
+    /// For each replica, the time since which it has been a leader whose next slot to apply is corrupt. Otherwise the
+    /// current time.
     private var stuckSince: [Tick]
     private var restartDeadlines: [UInt64: [Int]] = [:]
     private var pendingSnapshots: [UInt64: [(from: Int, to: Int)]] = [:]
@@ -27,13 +29,13 @@ struct Simulation {
     var readNumber: UInt64 = 0
     private var expectedReads: [ReadToken: Slot] = [:]
     private let genesis: [ScheduledMembership]
-    /// Who is to vote, where that changes.
+    /// The target voters, in runs that change the membership.
     var wantedVoters: [ReplicaID]
     var wantedLeaseMilliseconds: UInt16
-    /// Faults that were aimed at a change.
+    /// The number of faults injected during membership changes.
     var strikeCount = 0
     var clocks: [DriftingClock]
-    /// The longest chosen prefix that anybody has had.
+    /// The end of the longest chosen prefix that any replica has had.
     var passedThrough = Slot.none
 
     init(seed: UInt64, mutant: Mutant? = nil, kind: SimulationKind = .fixed) {
@@ -84,7 +86,7 @@ struct Simulation {
 
     // MARK: Running
 
-    /// Runs both phases; answers what went wrong, nil if nothing did.
+    /// Runs both phases. Returns the violation found, or nil.
     mutating func run() -> String? {
         for index in nodes.indices { start(index) }
         for _ in 0..<options.safetyMilliseconds {
@@ -135,7 +137,7 @@ struct Simulation {
         return nil
     }
 
-    /// One millisecond.
+    /// Simulates one millisecond.
     private mutating func turn() {
         now = now.adding(milliseconds: 1)
         moveClocks()
@@ -188,8 +190,8 @@ struct Simulation {
         }
     }
 
-    /// As the engine does: who leads and cannot read a chosen value lets somebody lead who may have it, and does not know that
-    /// it is chosen.
+    /// Transfers leadership when the leader cannot read a chosen value, as the engine does. Another replica may have
+    /// the value without knowing that it is chosen.
     private mutating func yieldIfStuck(_ index: Int) {
         guard let core = nodes[index].core, core.isLeader, core.isDamaged(core.appliedThrough.next) else {
             stuckSince[index] = now
@@ -255,7 +257,7 @@ struct Simulation {
 
     // MARK: Network
 
-    /// Takes a node's messages, and looks at what it did.
+    /// Sends a node's outgoing messages, and runs the checkers on it.
     mutating func collect(_ index: Int) {
         let sender = nodes[index].configuration.identity
         let envelopes = nodes[index].outbox
@@ -283,7 +285,7 @@ struct Simulation {
         flights[now.rawValue + delay, default: []].append(flight)
     }
 
-    // MARK: Life and death
+    // MARK: Starts and crashes
 
     mutating func start(_ index: Int) {
         if options.leaseMilliseconds > 0 { nodes[index].states = [] }

@@ -1,25 +1,25 @@
 import Consensus
 import CoreTypes
 
-/// What a run has beside faults.
+/// The features that a run exercises in addition to faults.
 enum SimulationKind: CaseIterable {
-    /// The same voters all the time.
+    /// The voters never change.
     case fixed
-    /// Other replicas get votes now and then.
+    /// The voters change from time to time.
     case changing
-    /// That, and leases, clocks that drift, and ticks that come late.
+    /// Like `changing`, with leases, drifting clocks and late ticks.
     case leasing
 }
 
-/// What one run of the simulator may do; drawn from its seed, printed when it fails.
+/// The parameters of one simulation run. They are drawn from its seed, and printed if it fails.
 struct SimulationOptions {
     var replicaCount = 3
-    /// Of a thousand messages: lost, doubled.
+    /// The numbers of lost and duplicated messages per thousand.
     var lossPerMille: UInt64 = 0
     var doublePerMille: UInt64 = 0
     var delayMillisecondsMax: UInt64 = 5
     var diskMillisecondsMax: UInt64 = 5
-    /// Milliseconds between faults of a kind, on average; 0: never.
+    /// The mean milliseconds between faults of each kind, or 0 for never.
     var crashPeriod: UInt64 = 0
     var partitionPeriod: UInt64 = 0
     var isolationPeriod: UInt64 = 0
@@ -27,25 +27,26 @@ struct SimulationOptions {
     var transferPeriod: UInt64 = 0
     var checkpointPeriod: UInt64 = 0
     var diskFailurePeriod: UInt64 = 0
-    /// The one replica whose disk may be damaged or lost: what more would do is beyond repair.
+    /// The only replica whose disk may be corrupted or lost. Damage to more replicas could be unrecoverable.
     var victim: UInt8 = 1
     var damagePeriod: UInt64 = 0
     var wipePeriod: UInt64 = 0
-    /// Someone asks for the lead without being welcome.
+    /// The mean milliseconds between forced campaigns, which skip the pre-vote.
     var campaignPeriod: UInt64 = 0
     var hasObserver = false
     var safetyMilliseconds: UInt64 = 4_000
-    /// Between wishes for other voters; 0: only wiped replicas are admitted again.
+    /// The mean milliseconds between changes of the target voters. If it is 0, the membership changes only when a wiped
+    /// replica rejoins.
     var changePeriod: UInt64 = 0
-    /// Replicas that are no members at first.
+    /// The number of replicas that start as non-members.
     var strangerCount = 0
-    /// Votes are given to whoever is wanted, able or not, and whether or not the last change is in force.
+    /// Whether leaders change the voters without waiting for them to catch up, or for the last change to become active.
     var isHasty = false
-    /// Between faults while a change is under way.
+    /// The mean milliseconds between faults during a membership change.
     var strikePeriod: UInt64 = 0
-    /// Of the first membership; 0: there are no leases, then or later.
+    /// The lease duration of the first membership. If it is 0, the run never uses leases.
     var leaseMilliseconds: UInt16 = 0
-    /// Between times in which a replica goes on without ticks.
+    /// The mean milliseconds between periods in which a replica runs without ticks.
     var stalePeriod: UInt64 = 0
 
     var isChanging: Bool { changePeriod > 0 }
@@ -85,7 +86,7 @@ struct SimulationOptions {
     }
 }
 
-/// How often each thing happened, so that a run which tests nothing is seen.
+/// Event counts, which reveal a run that exercises nothing.
 struct SimulationCounts {
     var messages = 0, losses = 0, doubles = 0, crashes = 0, partitions = 0, transfers = 0, diskFailures = 0
     var damages = 0, faultyStarts = 0, unknownStarts = 0, wipes = 0, readmissions = 0, snapshots = 0, repairs = 0

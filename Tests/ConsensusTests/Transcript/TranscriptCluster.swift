@@ -1,7 +1,7 @@
 import Consensus
 import CoreTypes
 
-/// A cluster that is moved by hand: every message and every disk write waits until a command lets it go.
+/// A cluster that is driven step by step. Every message and every disk write waits until a command releases it.
 ///
 /// Commands (replicas by number, values by a letter):
 /// - `cluster N [window=W]`: N voters, started.
@@ -11,11 +11,11 @@ import CoreTypes
 /// - `deliver A B [COUNT]`, `drop A B [COUNT]`: the next messages from A to B, or all.
 /// - `settle`: deliver and persist everything until nothing is left, in order of the replicas' numbers; prints what
 ///   each replica has applied.
-/// - `quiet COMMAND`: without output. `crash R`, `restart R`, `wipe R` (a new life with an empty disk).
+/// - `quiet COMMAND`: without output. `crash R`, `restart R`, `wipe R` (a new incarnation with an empty disk).
 /// - `damage R SLOT bytes|header`: the last accept record of the slot, while R is down.
 /// - `checkpoint R TAIL`, `install R DONOR`.
-/// - `readmit R TARGET`: R proposes that TARGET's present life be admitted.
-/// - `state`: role, promise, chosen and applied slots of each; `links`: what is on its way; `disk R`.
+/// - `readmit R TARGET`: R proposes that the current incarnation of TARGET rejoin as a voter.
+/// - `state`: the role, promise, chosen and applied slots of each replica; `links`: the messages in flight; `disk R`.
 struct TranscriptCluster {
     var nodes: [Node] = []
     private var links: [[[Message]]] = []
@@ -24,7 +24,7 @@ struct TranscriptCluster {
     private var output: [String] = []
     private var isQuiet = false
 
-    /// Carries out one command and answers what is to be seen.
+    /// Executes one command, and returns its output.
     mutating func run(_ line: String) -> String {
         var words = line.split(separator: " ").map(String.init)
         isQuiet = words.first == "quiet"
@@ -68,7 +68,7 @@ struct TranscriptCluster {
         return configuration
     }
 
-    /// Commands that begin with a replica.
+    /// Executes a command whose first argument is a replica.
     private mutating func act(_ command: String, _ words: [String]) {
         let index = (Int(words[0]) ?? 1) - 1
         let number = words.count > 1 ? Int(words[1]) : nil
@@ -138,7 +138,7 @@ struct TranscriptCluster {
 
     // MARK: Messages
 
-    /// Takes what a node did and sent.
+    /// Collects a node's transcript lines and outgoing messages.
     private mutating func collect(_ index: Int) {
         for line in nodes[index].recorded ?? [] { output.append("\(index + 1): \(line)") }
         nodes[index].recorded = []
