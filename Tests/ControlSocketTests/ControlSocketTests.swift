@@ -10,14 +10,14 @@ import Testing
 struct ControlSocketTests {
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
 
-    /// Answers with what it was asked.
+    /// Starts a listener that echoes the command.
     private func echo(in directory: String) async throws -> ControlListener {
         try await ControlListener.start(in: directory, on: loop) { [loop] question in
             loop.makeSucceededFuture(ControlMessage(("heard", question["command"] ?? "nothing")))
         }
     }
 
-    @Test("a message is read as it was written, and nothing else is taken for one")
+    @Test("a message round-trips, and malformed text is refused")
     func messages() {
         let message = ControlMessage(("command", "snapshot"), ("path", "/a b/c"), ("empty", ""))
         #expect(message.text == "aviary-control 1\ncommand snapshot\npath /a b/c\nempty \n\n")
@@ -33,14 +33,14 @@ struct ControlSocketTests {
         #expect(ControlMessage(broken.text)?["command"] == nil)
     }
 
-    @Test("a question is answered, in a directory of any length, and after a process that was killed")
+    @Test("a request is answered for any directory path length, and despite a stale socket file")
     func answers() async throws {
         try await withScratchDirectory { scratch in
-            // Every length around that which an address has room for.
+            // Covers every length around the limit of a socket path.
             for length in Array(1...110) + [200] {
                 let directory = scratch + "/" + String(repeating: "d", count: length)
                 try RealFileSystem().createDirectory(FilePath(directory))
-                // Not stopped in order: the file of the socket stays.
+                // The first listener is still running, so its socket file exists, as after a crash.
                 let first = try await echo(in: directory)
                 let second = try await echo(in: directory)
                 let answer = try await ControlClient.ask(ControlMessage(("command", "hello")), in: directory)
@@ -54,7 +54,7 @@ struct ControlSocketTests {
         }
     }
 
-    @Test("what is too long ends its connection, and the next question is answered")
+    @Test("an oversized message closes its connection, and the next request is answered")
     func nonsense() async throws {
         try await withScratchDirectory { directory in
             let listener = try await echo(in: directory)

@@ -1,16 +1,17 @@
 import NIOCore
 import NIOPosix
+import SystemPackage
 
-/// Asks the server that runs on a data directory of this machine.
+/// Sends requests to the server that runs on a local data directory.
 package enum ControlClient {
-    /// Why there is no answer.
+    /// The server could not be reached, or did not respond.
     package struct NoServer: Error {
         package var reason: String
     }
 
-    /// Sends a question and waits for its answer, however long that takes.
+    /// Sends a request and waits for the response, without a timeout.
     ///
-    /// - Throws: `NoServer` if none runs there, or it ends before it has answered.
+    /// - Throws: `NoServer` if no server runs on the directory, or if it closes the connection before responding.
     package static func ask(_ question: ControlMessage, in dataDirectory: String) async throws(NoServer)
         -> ControlMessage
     {
@@ -29,17 +30,18 @@ package enum ControlClient {
             try await channel.writeAndFlush(ByteBuffer(string: question.text)).get()
         } catch {
             text.fail(error)
-            throw NoServer(reason: "\(error)")
+            let reason = (error as? IOError).map { "\(Errno(rawValue: $0.errnoCode))" }
+            throw NoServer(reason: reason ?? "\(error)")
         }
         let answer = try? await text.futureResult.get()
         guard let message = answer.flatMap({ ControlMessage($0) }) else {
-            throw NoServer(reason: "it ended before it answered")
+            throw NoServer(reason: "the server closed the connection before it responded")
         }
         return message
     }
 }
 
-/// Gathers what comes until the other side closes.
+/// Collects the response until the server closes the connection.
 private final class ControlReply: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 

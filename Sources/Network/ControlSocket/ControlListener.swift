@@ -1,9 +1,9 @@
 package import NIOCore
 import NIOPosix
 
-/// Answers questions that come over the socket of a data directory, one for each connection.
+/// Serves the control socket of a data directory. Each connection carries one request.
 ///
-/// The process that makes one has the directory locked: a socket that lies there is that of a process that is gone.
+/// The caller holds the directory's lock, so an existing socket file is stale and is replaced.
 package final class ControlListener: Sendable {
     /// Called on the event loop.
     package typealias Answer = @Sendable (ControlMessage) -> EventLoopFuture<ControlMessage>
@@ -29,11 +29,11 @@ package final class ControlListener: Sendable {
         return ControlListener(listener)
     }
 
-    /// Takes no more questions.
+    /// Stops accepting connections.
     package func stop() async { try? await listener.close().get() }
 }
 
-/// One question, its answer, and the end.
+/// Handles one request, sends the response, and closes the connection.
 private final class ControlConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -50,7 +50,13 @@ private final class ControlConnection: ChannelInboundHandler {
         if text.utf8.count > ControlMessage.byteCountMax { return context.close(promise: nil) }
         guard text.hasSuffix("\n\n") else { return }
         guard let question = ControlMessage(text) else {
-            return end(context, with: .failure("this is no question that this version knows"))
+            return end(
+                context,
+                with: .failure(
+                    """
+                    malformed request or unsupported protocol version; use the aviaryctl of the same release as the \
+                    server
+                    """))
         }
         isAnswered = true
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
@@ -63,7 +69,7 @@ private final class ControlConnection: ChannelInboundHandler {
         }
     }
 
-    /// Whoever has nothing more to say may still wait for the answer; without a question there is none.
+    /// A client may half-close and still wait for its response. Without a complete request, the connection is closed.
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent, !isAnswered { context.close(promise: nil) }
     }
@@ -73,7 +79,7 @@ private final class ControlConnection: ChannelInboundHandler {
     private func end(_ context: ChannelHandlerContext, with message: ControlMessage) {
         isAnswered = true
         let channel = context.channel
-        // Whoever asked may have gone.
+        // The client may have disconnected already.
         channel.writeAndFlush(ByteBuffer(string: message.text)).whenComplete { _ in channel.close(promise: nil) }
     }
 }

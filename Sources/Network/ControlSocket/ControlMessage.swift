@@ -1,7 +1,7 @@
 import PosixIO
 import SystemPackage
 
-/// A question to a running server, or its answer: lines of text, each a name and a value.
+/// A request to a running server, or its response: lines of text, each with a name and a value.
 ///
 /// ```
 /// aviary-control 1
@@ -10,7 +10,7 @@ import SystemPackage
 ///
 /// ```
 ///
-/// The first line names the version, an empty one ends the message. What a name means is up to the command.
+/// The first line gives the protocol version, and an empty line ends the message. Each command defines its own names.
 package struct ControlMessage: Equatable, Sendable {
     /// One line.
     package struct Field: Equatable, Sendable {
@@ -24,7 +24,7 @@ package struct ControlMessage: Equatable, Sendable {
     package static let byteCountMax = 64 * 1_024
     private static let firstLine = "aviary-control 1"
 
-    /// An answer that says why something was not done.
+    /// A response that reports a failure.
     package static func failure(_ text: String) -> ControlMessage { ControlMessage(("failure", text)) }
 
     package init(_ fields: (name: String, value: String)...) { self.init(fields) }
@@ -33,16 +33,16 @@ package struct ControlMessage: Equatable, Sendable {
         for field in fields { self.fields.append(Field(name: field.name, value: field.value)) }
     }
 
-    /// The value of the first line of a name.
+    /// The value of the first field with this name.
     package subscript(name: String) -> String? { fields.first { $0.name == name }?.value }
 
-    /// The values of all lines of a name.
+    /// The values of all fields with this name.
     package func values(_ name: String) -> [String] { fields.filter { $0.name == name }.map(\.value) }
 
-    /// Whether every value fits on its line.
+    /// Whether no value contains a newline.
     package var isWritable: Bool { fields.allSatisfy { !$0.value.utf8.contains(UInt8(ascii: "\n")) } }
 
-    /// The message's bytes. What would end a line early is a blank in it.
+    /// The encoded message. A newline in a value is replaced by a space.
     package var text: String {
         let lines = fields.map { field in
             "\(field.name) \(String(field.value.map { $0.isNewline ? " " : $0 }))\n"
@@ -50,7 +50,7 @@ package struct ControlMessage: Equatable, Sendable {
         return "\(Self.firstLine)\n\(lines.joined())\n"
     }
 
-    /// Reads what `text` gives; nil for anything else, and for other versions.
+    /// Parses the format of `text`; nil for malformed input or another protocol version.
     package init?(_ text: String) {
         guard text.hasSuffix("\n\n") else { return nil }
         let lines = text.dropLast(2).split(separator: "\n", omittingEmptySubsequences: false)
@@ -63,17 +63,18 @@ package struct ControlMessage: Equatable, Sendable {
     }
 }
 
-/// Where the socket of a data directory lies: `control/socket` in it.
+/// The address of a data directory's control socket, `control/socket`.
 ///
-/// The directory `control` is its owner's alone, whatever the data directory is, so that nobody else can connect. An address
-/// of swift-nio has 103 bytes; a longer path is reached through an open descriptor of its directory, as long as this lives.
+/// Only its owner can access the directory `control`, whatever the mode of the data directory, so other users cannot
+/// connect. SwiftNIO limits a socket path to 103 bytes. A longer path is reached through an open descriptor of the
+/// directory, which is valid while this object lives.
 final class ControlAddress: Sendable {
     let socketPath: String
     private let descriptor: FileDescriptor?
 
     private static let pathByteCountMax = 103
 
-    /// - Parameter isMade: the directory of the socket is made if it is missing.
+    /// - Parameter isMade: whether to create the socket's directory if it is missing.
     init(in dataDirectory: String, isMade: Bool) throws {
         let directory = FilePath(dataDirectory).appending("control")
         if isMade { try RealFileSystem().createDirectory(directory) }
