@@ -25,7 +25,7 @@ struct ByteBuilderTests {
         #expect(remaining == 7)
     }
 
-    @Test("growth keeps what was written, and clearing keeps the memory")
+    @Test("growing preserves the contents, and clearing keeps the memory")
     func growth() {
         let builder = ByteBuilder(capacity: 16)
         for value in 0..<10_000 { builder.append(littleEndian: UInt32(value)) }
@@ -41,7 +41,7 @@ struct ByteBuilderTests {
         #expect(builder.count == 0)
     }
 
-    @Test("reading past the end throws, says where, and reads nothing")
+    @Test("reading past the end throws with the offset and consumes nothing")
     func endOfBytes() {
         #expect(throws: ByteReader.EndOfBytes(offset: 1, wanted: 4)) {
             let three: [UInt8] = [1, 2, 3]

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("Checksums")
 struct ChecksumsTests {
-    // The macros cannot expand over spans, which cannot escape: these take arrays.
+    // The testing macros cannot capture non-escapable spans, so these helpers take arrays.
     private func checksum(_ bytes: [UInt8], continuing checksum: UInt32 = 0) -> UInt32 {
         crc32c(bytes.span.bytes, continuing: checksum)
     }
@@ -19,7 +19,7 @@ struct ChecksumsTests {
     }
 
     @Test(
-        "CRC-32C of runs that go in lanes is that of the table",
+        "the three-lane CRC-32C of long inputs matches the table-driven one",
         arguments: [1_535, 1_536, 1_537, 3_072, 4_615, 100_003])
     func lanes(count: Int) {
         let bytes = bytes(count, seed: UInt64(count))
@@ -41,7 +41,7 @@ struct ChecksumsTests {
         #expect(checksum([UInt8]()) == 0)
     }
 
-    @Test("the processor's instruction agrees with the table on every length up to 1024")
+    @Test("the CPU instruction agrees with the table for every length up to 1024")
     func instructionAgreesWithTable() {
         let all = bytes(1_024, seed: 1)
         for count in 0...1_024 {
@@ -50,7 +50,7 @@ struct ChecksumsTests {
         }
     }
 
-    @Test("a checksum can be continued at any cut")
+    @Test("a checksum can be continued from any split point")
     func continued() {
         let all = bytes(257, seed: 2)
         let whole = checksum(all)
@@ -66,7 +66,7 @@ struct ChecksumsTests {
         #expect(hash([UInt8]()) == 0x218D_9FC9_8860_1689)
         #expect(hash(Array("aviary".utf8)) == 0x4BC4_0C12_5AF2_A207)
         #expect(hash((0..<100).map { UInt8($0) }, seed: 7) == 0x5230_EFE5_A45C_F66E)
-        // Every count of bytes behind the last whole word, at several alignments.
+        // Cover every length of the tail after the last full word, at several alignments.
         let bytes = (0..<80).map { UInt8(truncatingIfNeeded: $0 * 37 + 11) }
         let chain = (0...64).reduce(UInt64(0)) { seed, count in
             hash64(bytes.span.bytes.extracting((count % 7)..<(count % 7 + count)), seed: seed)

@@ -14,7 +14,7 @@ struct CoreTypesTests {
         #expect(!(Ballot(round: 2, replica: one) < Ballot(round: 2, replica: one)))
     }
 
-    @Test("an identifier is read back from its description, and from nothing else")
+    @Test("an identifier parses from its description, and malformed text is rejected")
     func identifierText() {
         var generator = SplitMix64(seed: 5)
         for _ in 0..<100 {

@@ -9,7 +9,7 @@ struct HashTableTests {
         var generator = SplitMix64(seed: seed)
         var table = HashTable<UInt64, Int>()
         var expected: [UInt64: Int] = [:]
-        // Few hashes, so that runs of colliding elements form and are torn apart.
+        // Use few distinct hashes, so that collision chains form and removals split them.
         func hash(_ key: UInt64) -> UInt64 { mixedBits(key) & 0x1F }
         for step in 0..<4_000 {
             let key = UInt64.random(in: 0..<48, using: &generator)
@@ -35,7 +35,7 @@ struct HashTableTests {
         #expect(visited == expected.count)
     }
 
-    @Test("what is not there is not found, changed or removed")
+    @Test("an absent key is not found, updated or removed")
     func absent() {
         var table = HashTable<UInt64, Int>()
         #expect(table.isEmpty)

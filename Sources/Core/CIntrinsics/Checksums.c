@@ -24,10 +24,12 @@ uint32_t aviary_crc32c_table(uint32_t crc, const void *bytes, size_t count) {
 
 #if defined(__x86_64__)
 
-// The instruction takes three cycles, and another one can begin in each. So long runs go in three lanes of so many bytes.
+// The instruction has a latency of three cycles, but a new one can start in every cycle. Long inputs are therefore
+// processed in three interleaved lanes of this many bytes.
 #define LANE 512
 
-// What a state becomes behind a lane of zeros, by its four bytes: that is linear, and so is the checksum.
+// Maps each of a CRC state's four bytes to its contribution to the state after a lane of zeros. The mapping and the
+// checksum are both linear, so the lanes can be combined with XOR.
 static uint32_t behind_lane[4][256];
 
 __attribute__((constructor(102))) static void make_lane_table(void) {
@@ -111,7 +113,7 @@ uint32_t aviary_crc32c(uint32_t crc, const void *bytes, size_t count) {
 
 #endif
 
-// Odd constants with as many ones as zeros; written to disk through every hash, so never to be changed.
+// Odd constants with balanced ones and zeros. Hashes on disk depend on them, so they must never change.
 #define SALT_A 0x9E3779B97F4A7C15ull
 #define SALT_B 0xD1B54A32D192ED03ull
 #define SALT_C 0x8CB92BA72F3D8DD7ull
@@ -139,8 +141,8 @@ static inline uint32_t half_word_at(const uint8_t *at) {
     return word;
 }
 
-// Up to 8 bytes, and zeros. Reads that overlap, since a copy of any count is a call, and its bytes read as words would wait
-// for it.
+// Loads up to 8 bytes, padded with zeros. Overlapping loads avoid a variable-length memcpy, which costs a call and
+// stalls the word load that follows it.
 static inline uint64_t short_word_at(const uint8_t *at, size_t count) {
     if (count >= 8) return word_at(at);
     if (count >= 4) return half_word_at(at) | (uint64_t)half_word_at(at + count - 4) << 8 * (count - 4);

@@ -1,4 +1,4 @@
-/// A ballot of Multi-Paxos: (round, replica), totally ordered; a leader leads one ballot.
+/// A Multi-Paxos ballot: a totally ordered pair of round and replica. Each leadership has one ballot.
 ///
 /// Source: Lamport, *Paxos Made Simple* (2001), §2.2, where it is called the proposal number.
 @usableFromInline
@@ -12,7 +12,7 @@ package struct Ballot: Hashable, Comparable, Sendable {
         self.replica = replica
     }
 
-    /// Lower than every ballot that is ever led.
+    /// A ballot that is lower than every ballot that a leader can use.
     @inlinable
     package static var none: Ballot { Ballot(round: 0, replica: .none) }
 

@@ -1,14 +1,13 @@
-/// A growing run of bytes that is written front to back and read as one span; made to be cleared and used again.
+/// A growable, reusable byte buffer that is written front to back and read as one span.
 ///
-/// Integers are stored whole, without a bounds check for each byte, so that encoding a record costs a few
-/// nanoseconds. Not safe across threads: whoever holds it owns it.
+/// An integer is written with one capacity check instead of one per byte, so encoding a record costs a few nanoseconds.
+/// The builder is not thread-safe and must have a single owner.
 ///
 /// - Important: a span taken from `bytes` must not be used after the builder is changed.
 @usableFromInline
 @safe package final class ByteBuilder {
-    // Whoever holds a builder owns it, so that checking at run time whether two accesses overlap only costs: it was a
-    // quarter of the time of applying a command (`perf record` of the tree's micro benchmark). Code that is inlined into
-    // another module would check all the same, unless it goes through the accessors below.
+    // A builder has a single owner, so run-time exclusivity checks only cost time. Code that is inlined into another
+    // module would still perform those checks unless it uses the accessors below.
     @exclusivity(unchecked) @usableFromInline var uncheckedStorage: UnsafeMutableRawPointer
     @exclusivity(unchecked) @usableFromInline var uncheckedCapacity: Int
     @exclusivity(unchecked) @usableFromInline var uncheckedCount: Int
@@ -23,7 +22,7 @@
         set { unsafe uncheckedCapacity = newValue }
     }
 
-    /// Bytes written. Invariant: at most `capacity`.
+    /// The number of bytes written. Invariant: at most `capacity`.
     @inlinable package internal(set) var count: Int {
         get { unsafe uncheckedCount }
         set { unsafe uncheckedCount = newValue }
@@ -39,7 +38,7 @@
 
     deinit { unsafe storage.deallocate() }
 
-    /// What was written so far.
+    /// The bytes written so far.
     @inlinable
     package var bytes: RawSpan {
         @_lifetime(borrow self)
@@ -49,8 +48,8 @@
         }
     }
 
-    /// A part of what was written, bound to the life of `owner`, which must own this builder: for types that hand out
-    /// spans of a builder they keep.
+    /// Returns a range of the written bytes whose lifetime is tied to `owner`, which must own this builder. A type that
+    /// stores a builder uses this method to return spans into it.
     @_lifetime(borrow owner)
     package func bytes<Owner: AnyObject>(_ range: Range<Int>, ownedBy owner: borrowing Owner) -> RawSpan {
         invariant(range.lowerBound >= 0 && range.upperBound <= count, "bytes \(range) of \(count)")
@@ -63,11 +62,11 @@
         unsafe body(UnsafeMutableRawBufferPointer(start: storage, count: count))
     }
 
-    /// Forgets the bytes and keeps the memory.
+    /// Empties the builder and keeps its memory.
     @inlinable
     package func removeAll() { count = 0 }
 
-    /// Forgets the bytes, and gives the memory back if there is more of it than this.
+    /// Empties the builder, and frees its memory if the capacity exceeds `byteCount`.
     package func removeAll(keepingAtMost byteCount: Int) {
         count = 0
         guard capacity > byteCount else { return }
@@ -76,13 +75,13 @@
         unsafe storage = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 16)
     }
 
-    /// Forgets all bytes from `count` on.
+    /// Discards all bytes from offset `count` onwards.
     package func truncate(to count: Int) {
         invariant(count >= 0 && count <= self.count, "truncate to \(count) of \(self.count) bytes")
         self.count = count
     }
 
-    /// Makes room for `more` bytes beyond those written.
+    /// Reserves capacity for `more` additional bytes.
     @inlinable
     package func reserve(_ more: Int) {
         if capacity - count < more { grow(more) }
@@ -108,7 +107,7 @@
         count += MemoryLayout<Value>.size
     }
 
-    /// Appends an integer, least significant byte first (the order of every file).
+    /// Appends an integer, least significant byte first (the byte order of all Aviary files).
     @inlinable
     @inline(__always)
     package func append<Value: FixedWidthInteger>(littleEndian value: Value) {
@@ -132,7 +131,7 @@
         unsafe storage.storeBytes(of: value.bigEndian, toByteOffset: offset, as: Value.self)
     }
 
-    /// Appends a copy of a span, which may be one of this builder's own only if no growth is needed.
+    /// Appends a copy of a span. The span may point into this builder only if the append does not grow the buffer.
     @inlinable
     @inline(__always)
     package func append(_ span: RawSpan) {
@@ -154,7 +153,7 @@
         if isAppended == nil { for byte in text.utf8 { append(littleEndian: byte) } }
     }
 
-    /// Appends so many bytes, all of which `fill` must write: one check for a whole record.
+    /// Appends `byteCount` bytes, all of which `fill` must write. A whole record thus needs only one capacity check.
     @inlinable
     @inline(__always)
     @unsafe package func append(byteCount: Int, _ fill: (UnsafeMutableRawPointer) -> Void) {

@@ -1,6 +1,6 @@
-/// Reads little-endian integers and runs of bytes from a span, front to back, and throws where it ends too early.
+/// Reads little-endian integers and byte strings from a span, front to back. Throws if the span ends too early.
 ///
-/// For the files of the house; the wire's big-endian records are read by `JuteReader`.
+/// Aviary's own file formats use this reader. `JuteReader` reads the big-endian records of the client protocol.
 @usableFromInline
 package struct ByteReader: ~Escapable {
     @usableFromInline let span: RawSpan
@@ -19,7 +19,7 @@ package struct ByteReader: ~Escapable {
     @inlinable
     package var remaining: Int { span.byteCount &- offset }
 
-    /// The bytes ended before the value did.
+    /// The input ended in the middle of a value.
     @usableFromInline
     package struct EndOfBytes: Error, Equatable {
         @usableFromInline package var offset: Int

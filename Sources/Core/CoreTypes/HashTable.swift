@@ -1,8 +1,8 @@
-/// A hash table whose behaviour, order included, depends on nothing but what was done to it.
+/// A deterministic hash table: its behaviour, including iteration order, depends only on the operations applied to it.
 ///
-/// The standard library's tables are seeded for each process, so that their order must not reach replicated state; this
-/// one may. Open addressing with linear probing and backward-shift removal, at most three quarters full. The caller
-/// computes the hash, so that a table keyed by bytes can be asked with a span, without a copy.
+/// The standard library seeds its tables per process, so their order must not affect replicated state. This table's
+/// order may. It uses open addressing with linear probing and backward-shift removal, and is at most three quarters
+/// full. The caller computes the hash, so a table with byte-string keys can be queried with a span, without a copy.
 ///
 /// - Complexity: every access is O(1) on average, for hashes that are well mixed.
 package struct HashTable<Key, Value> {
@@ -20,7 +20,8 @@ package struct HashTable<Key, Value> {
         }
     }
 
-    /// Invariant: a power of two, or empty; an element lies at its hash's place or behind it with no gap between.
+    /// Invariant: the count is zero or a power of two. Each element is at its hash's index, or after it with no empty
+    /// slot in between.
     @usableFromInline var slots: [Slot?] = []
     @usableFromInline package internal(set) var count = 0
 
@@ -30,7 +31,7 @@ package struct HashTable<Key, Value> {
     @inlinable
     package var isEmpty: Bool { count == 0 }
 
-    /// Where the element lies that has this hash and matches; nil if there is none.
+    /// Returns the index of the element that has this hash and a matching key, or nil.
     @inlinable
     func index(hash: UInt64, matches: (Key) -> Bool) -> Int? {
         guard !slots.isEmpty else { return nil }
@@ -50,14 +51,15 @@ package struct HashTable<Key, Value> {
         return slots[index]?.value
     }
 
-    /// The key that has this hash and matches, where it says more than the hash does.
+    /// Returns the stored key that has this hash and matches. Useful when the key holds more information than the
+    /// lookup.
     @inlinable
     package func key(hash: UInt64, matches: (Key) -> Bool) -> Key? {
         guard let index = index(hash: hash, matches: matches) else { return nil }
         return slots[index]?.key
     }
 
-    /// Changes the value in place; false if there is none.
+    /// Changes the matching value in place. Returns false if no element matches.
     @inlinable
     @discardableResult
     package mutating func update(hash: UInt64, matches: (Key) -> Bool, _ change: (inout Value) -> Void) -> Bool {
@@ -68,7 +70,7 @@ package struct HashTable<Key, Value> {
         return true
     }
 
-    /// Adds an element; there must be none that matches.
+    /// Adds an element. The table must not already contain its key.
     @inlinable
     package mutating func insert(hash: UInt64, key: Key, value: Value) {
         if (count + 1) * 4 > slots.count * 3 { grow() }
@@ -76,7 +78,7 @@ package struct HashTable<Key, Value> {
         count += 1
     }
 
-    /// Takes the element out that has this hash and matches.
+    /// Removes the element that has this hash and a matching key, and returns its value.
     @inlinable
     @discardableResult
     package mutating func remove(hash: UInt64, matches: (Key) -> Bool) -> Value? {
@@ -85,7 +87,7 @@ package struct HashTable<Key, Value> {
         let mask = slots.count - 1
         slots[hole] = nil
         count -= 1
-        // Those behind the hole move up, unless that would put them before their own place.
+        // Shift the following elements back into the hole, unless that would move one before its home index.
         var index = (hole + 1) & mask
         while let slot = slots[index] {
             let home = Int(truncatingIfNeeded: slot.hash) & mask
@@ -99,7 +101,7 @@ package struct HashTable<Key, Value> {
         return removed
     }
 
-    /// Calls `body` with every element, in the order of the table: equal for equal histories.
+    /// Calls `body` with every element in table order. The same sequence of operations always gives the same order.
     @inlinable
     package func forEach<Failure: Error>(_ body: (Key, Value) throws(Failure) -> Void) throws(Failure) {
         for slot in slots {
@@ -128,7 +130,7 @@ package struct HashTable<Key, Value> {
 extension HashTable: Sendable where Key: Sendable, Value: Sendable {}
 extension HashTable.Slot: Sendable where Key: Sendable, Value: Sendable {}
 
-/// Mixes the bits of a number well enough for a table's hash. Source: the finisher of `SplitMix64`.
+/// Mixes the bits of an integer well enough for a hash table. Source: the finalizer of `SplitMix64`.
 @inlinable
 package func mixedBits(_ value: UInt64) -> UInt64 {
     var mixed = value &+ 0x9E37_79B9_7F4A_7C15

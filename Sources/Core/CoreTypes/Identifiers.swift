@@ -1,4 +1,4 @@
-/// The number of one replica in the configuration, 1 to 254, as in `server.N=` and `myid`; 0 is "none".
+/// A replica's server ID, 1 to 254, as in `server.N=` and `myid`. 0 means none.
 @usableFromInline
 package struct ReplicaID: RawRepresentable, Hashable, Comparable, Sendable {
     @usableFromInline package var rawValue: UInt8
@@ -28,7 +28,7 @@ package struct ReplicaID: RawRepresentable, Hashable, Comparable, Sendable {
     package static func >= (left: ReplicaID, right: ReplicaID) -> Bool { left.rawValue >= right.rawValue }
 }
 
-/// The number of a session; 0 asks for a new one. On the wire it is a signed long of the same bits.
+/// A session ID. A client sends 0 to request a new session. The wire format is a signed long with the same bits.
 @usableFromInline
 package struct SessionID: RawRepresentable, Hashable, Comparable, Sendable {
     @usableFromInline package var rawValue: UInt64
@@ -40,11 +40,11 @@ package struct SessionID: RawRepresentable, Hashable, Comparable, Sendable {
     @inlinable
     package static var none: SessionID { SessionID(rawValue: 0) }
 
-    /// As it stands on the wire.
+    /// The ID as the signed long of the client protocol.
     @inlinable
     package var wireValue: Int64 { Int64(bitPattern: rawValue) }
 
-    /// From the wire.
+    /// Creates an ID from the signed long of the client protocol.
     @inlinable
     package init(wireValue: Int64) { self.init(rawValue: UInt64(bitPattern: wireValue)) }
 
@@ -66,10 +66,10 @@ package struct SessionID: RawRepresentable, Hashable, Comparable, Sendable {
     package static func >= (left: SessionID, right: SessionID) -> Bool { left.rawValue >= right.rawValue }
 }
 
-/// The connection that holds a session now: unique among all attachments that one replica ever made.
+/// Identifies an attachment, the binding of a session to a connection. A replica never reuses an attachment ID.
 ///
-/// The upper 32 bits name the life of the process, the lower 32 count the attachments of that life; the engine
-/// gives them out. 0 is "none".
+/// The engine assigns the IDs. The upper 32 bits identify the process run, and the lower 32 bits count the attachments
+/// of that run. 0 means none.
 @usableFromInline
 package struct AttachmentID: RawRepresentable, Hashable, Comparable, Sendable {
     @usableFromInline package var rawValue: UInt64
@@ -99,7 +99,8 @@ package struct AttachmentID: RawRepresentable, Hashable, Comparable, Sendable {
     package static func >= (left: AttachmentID, right: AttachmentID) -> Bool { left.rawValue >= right.rawValue }
 }
 
-/// 128 random bits that name one thing for ever: a cluster, an incarnation of a replica's directory, a segment's life.
+/// A random, permanent 128-bit identifier, used for a cluster, an incarnation of a data directory, or one use of a
+/// segment file.
 @usableFromInline
 package struct Identifier128: Hashable, Sendable, CustomStringConvertible {
     @usableFromInline package var high: UInt64
@@ -111,13 +112,13 @@ package struct Identifier128: Hashable, Sendable, CustomStringConvertible {
         self.low = low
     }
 
-    /// Draws a new one.
+    /// Generates a random identifier.
     @inlinable
     package init(using generator: inout some RandomNumberGenerator) {
         self.init(high: generator.next(), low: generator.next())
     }
 
-    /// All zero: names nothing.
+    /// The all-zero value, which identifies nothing.
     @inlinable
     package static var none: Identifier128 { Identifier128(high: 0, low: 0) }
 
@@ -130,7 +131,7 @@ package struct Identifier128: Hashable, Sendable, CustomStringConvertible {
         return digits(high) + digits(low)
     }
 
-    /// Reads what `description` writes; nil for anything else.
+    /// Parses the format of `description`. Returns nil for any other text.
     package init?(_ description: String) {
         guard description.utf8.count == 32,
             description.utf8.allSatisfy({ $0 != UInt8(ascii: "+") && $0 != UInt8(ascii: "-") }),
@@ -140,7 +141,7 @@ package struct Identifier128: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Names a cluster; every peer frame, log, store and snapshot carries it.
+/// Identifies a cluster. Every peer frame, transaction log, store and snapshot carries this ID.
 @usableFromInline
 package struct ClusterID: Hashable, Sendable {
     @usableFromInline package var value: Identifier128
@@ -149,7 +150,7 @@ package struct ClusterID: Hashable, Sendable {
     package init(_ value: Identifier128) { self.value = value }
 }
 
-/// Names one life of a replica's directory: a replica whose disk was lost comes back under a new one.
+/// Identifies the lifetime of one data directory. A replica that loses its disk returns with a new incarnation.
 @usableFromInline
 package struct Incarnation: Hashable, Sendable {
     @usableFromInline package var value: Identifier128

@@ -1,15 +1,15 @@
-/// Asks something of a large value that is a property of a class. The compiler would copy the value first, retaining each of its
-/// arrays, whenever the question is a function of another module.
+/// Runs a query on a large value that is a property of a class, without copying the value. Otherwise the compiler
+/// copies the value, retaining each of its arrays, whenever the query is a function of another module.
 @inlinable
 @inline(__always)
 package func inPlace<Value, Answer>(_ value: inout Value, _ ask: (inout Value) -> Answer) -> Answer {
     unsafe withUnsafeMutablePointer(to: &value) { unsafe ask(&$0.pointee) }
 }
 
-/// As a property of a large struct, keeps the compiler from loading that as a whole: a mutating method would otherwise copy all of it
-/// for each call of a method that is not.
+/// A marker property that forces the compiler to pass the containing struct by address. Without it, a mutating method
+/// of a large struct copies the whole struct for each call of a non-mutating method.
 package struct NeverLoaded: Hashable, Sendable {
-    /// Whatever holds an existential is passed by its address.
+    /// A type that contains an existential is always passed by address.
     private let nothing: (any Sendable)? = nil
 
     package init() {}

@@ -1,8 +1,9 @@
-/// Stops the process in every build when an invariant is broken: to go on could damage what is on disk.
+/// Stops the process if an invariant is violated, in every build configuration, because continuing could corrupt data
+/// on disk.
 ///
-/// `precondition` would do the same in silence in an optimised build; this one says what broke.
+/// Unlike `precondition`, this function also prints its message in optimised builds.
 ///
-/// - Complexity: O(1); conditions that cost more belong behind `assert`.
+/// - Complexity: O(1). Use `assert` for more expensive conditions.
 @inlinable
 @inline(__always)
 package func invariant(
@@ -11,7 +12,7 @@ package func invariant(
     if !condition { invariantBroken(message(), file, line) }
 }
 
-/// Says which invariant broke, then stops the process.
+/// Prints the violated invariant and stops the process.
 @usableFromInline
 @inline(never)
 package func invariantBroken(_ message: String, _ file: StaticString, _ line: UInt) -> Never {

@@ -1,4 +1,4 @@
-/// A value of JSON, for what is written and never read here.
+/// A JSON value for output. This type has no parser.
 package enum JSONValue: Sendable {
     case text(String)
     case number(UInt64)
@@ -29,7 +29,7 @@ package enum JSONValue: Sendable {
     }
 }
 
-/// One object on one line, its members in the order given.
+/// Returns a JSON object on one line, with its members in the given order.
 package func jsonObject(_ members: [(name: String, value: JSONValue)]) -> String {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(512)

@@ -1,144 +1,153 @@
-/// Every limit of the engine and of the protocols, in one place.
+/// All limits of the engine and the protocols.
 ///
-/// What is configurable has its default here and its ceiling beside it. What happens when a limit is reached stands
-/// with each one.
+/// A configurable limit has both its default and its ceiling here. Each comment states what happens when the limit is
+/// reached.
 package enum Limits {
     // MARK: Client protocol
 
-    /// Bytes of one request frame (`jute.maxbuffer`). A longer one closes the connection.
+    /// Default maximum size of a request frame (`jute.maxbuffer`). A larger frame closes the connection.
     package static let frameByteCountDefault = 1_048_575
-    /// The most that `jute.maxbuffer` may be set to. A command must fit into one group of the log: beyond 16 MiB the log
-    /// has longer segments.
+    /// The highest allowed `jute.maxbuffer`. A command must fit into one group of the transaction log, so the log uses
+    /// larger segments when the setting exceeds 16 MiB.
     package static let frameByteCountCeiling = 64 * 1_048_576
-    /// Bytes of one write of a program that embeds the store, with all its paths, data and access rules. A longer one is
-    /// refused.
+    /// Maximum size of one write through the embedded API, including all paths, data and ACLs. A larger write is
+    /// rejected.
     package static let embeddedWriteByteCountMax = 16 * 1_048_576
-    /// Bytes of a frame from somebody who has no session yet. A longer one closes the connection.
+    /// Maximum size of a frame from a client that has no session yet. A larger frame closes the connection.
     package static let firstFrameByteCountMax = 65_536
-    /// A request of more bytes counts as a large one while it arrives.
+    /// A request above this size counts as a large request while the server receives it.
     package static let largeFrameByteCountMin = 1_048_576
-    /// Bytes of large requests that arrive, and of all that wait to be written, together. One that would bring more closes its
-    /// connection.
+    /// Maximum combined size of the large requests being received and all requests waiting to be written. A request
+    /// that would exceed this limit closes its connection.
     package static let largeFramesByteCountMax = 512 * 1_048_576
-    /// Bytes of a path. A longer one is refused with BADARGUMENTS.
+    /// Maximum size of a path. A longer path is rejected with BADARGUMENTS.
     package static let pathByteCountMax = 65_535
-    /// The longest TTL of a znode: 40 bits of milliseconds, almost 35 years. A longer one is refused with BADARGUMENTS.
+    /// Maximum TTL of a znode: 40 bits of milliseconds, almost 35 years. A longer TTL is rejected with BADARGUMENTS.
     package static let ttlMillisecondsMax: Int64 = 0xFF_FFFF_FFFF
-    /// Components of a path. A deeper one is refused with BADARGUMENTS.
+    /// Maximum number of components in a path. A deeper path is rejected with BADARGUMENTS.
     package static let pathDepthMax = 1_024
-    /// Entries of one ACL. A longer one is refused with INVALIDACL.
+    /// Maximum number of entries in an ACL. A longer ACL is rejected with INVALIDACL.
     package static let accessEntryCountMax = 1_024
-    /// Operations of one multi. A longer one is refused with BADARGUMENTS.
+    /// Maximum number of operations in a multi. A longer multi is rejected with BADARGUMENTS.
     package static let multiOperationCountMax = 65_536
-    /// Connections of one client address (`maxClientCnxns`). A further one is closed.
+    /// Default maximum number of connections per client address (`maxClientCnxns`). The server closes further
+    /// connections.
     package static let connectionsPerAddressDefault = 60
-    /// Connections of all clients (`maxCnxns`). A further one is closed.
+    /// Maximum number of client connections (`maxCnxns`). The server closes further connections.
     package static let connectionCountMax = 65_536
-    /// Requests that one connection may have outstanding before it is no longer read from.
+    /// Number of outstanding requests at which the server stops reading from a connection.
     package static let outstandingRequestsPerConnectionMax = 4_096
-    /// Bytes of replies that one connection may have unread before it is closed.
+    /// Maximum size of the replies that a client has not read yet. Above it, the server closes the connection.
     package static let unreadReplyByteCountMax = 64 * 1_048_576
-    /// Watches of one connection. A further one closes it.
+    /// Maximum number of watches per connection. A further watch closes the connection.
     package static let watchesPerConnectionMax = 1_048_576
-    /// Sessions. A further one is refused.
+    /// Maximum number of sessions. Further sessions are rejected.
     package static let sessionCountMax = 1_048_576
 
     // MARK: Cluster
 
-    /// The highest number of a replica (`server.N`, `myid`). A higher one is refused by the configuration.
+    /// The highest server ID (`server.N`, `myid`). A configuration with a higher ID is rejected.
     package static let replicaNumberMax = 254
-    /// Bytes of the secret that replicas share. A shorter or longer one is refused by the configuration.
+    /// Size range of the secret that the replicas share. A configuration with a shorter or longer secret is rejected.
     package static let peerSecretByteCountMin = 16
     package static let peerSecretByteCountMax = 4_096
 
     // MARK: Consensus and log
 
-    /// Bytes beyond which a proposal takes no further command.
+    /// Size above which no further command is added to a proposal.
     package static let proposalByteCountSoftMax = 17 * 1_048_576
-    /// Bytes of one proposal: the longest command with what is around it.
+    /// Maximum size of a proposal: the largest command plus its framing.
     package static let proposalByteCountMax = 65 * 1_048_576
-    /// Znodes that one command deletes because they lie below others. More is refused with NOTEMPTY.
+    /// Maximum number of descendants that one recursive delete removes. A larger delete is rejected with NOTEMPTY.
     package static let removalCountMax = 100_000
-    /// Bytes of their paths together.
+    /// Maximum combined size of the paths that one recursive delete removes.
     package static let removalByteCountMax = 16 * 1_048_576
-    /// Commands of one proposal.
+    /// Maximum number of commands in a proposal.
     package static let proposalCommandCountMax = 8_192
-    /// Slots proposed and not yet chosen.
+    /// Maximum number of slots that are proposed but not yet chosen.
     package static let windowSlotCountMax = 256
-    /// Bytes proposed and not yet chosen.
+    /// Maximum size of the values that are proposed but not yet chosen.
     package static let windowByteCountMax = 64 * 1_048_576
-    /// Bytes of accepted values that wait for a replica's own disk. Beyond, it takes no more until half of them are written,
-    /// and hands over if it leads. More than `windowByteCountMax`: a leader whose followers are as slow never gets there.
+    /// Maximum size of the values that wait to be synced to a replica's own disk. Above it, the replica accepts no more
+    /// values until half of them are written, and a leader transfers leadership. The limit exceeds
+    /// `windowByteCountMax`, so a leader whose followers are equally slow never reaches it.
     package static let undurableByteCountMax = 96 * 1_048_576
-    /// Bytes of values that are chosen and wait to be applied, because the store takes no more. Beyond, none are taken.
+    /// Maximum size of the chosen values that wait to be applied because the store applies backpressure. Above it, the
+    /// replica accepts no more values.
     package static let unappliedByteCountMax = 96 * 1_048_576
-    /// Bytes of a membership in a command and in the tree; 64 members take 1,154. A command with more is void.
+    /// Maximum size of an encoded membership, in a command and in the tree. 64 members need 1,154 bytes. A command with
+    /// a larger membership has no effect.
     package static let membershipByteCountMax = 2_048
-    /// Bytes of a list of servers in a command and in the tree: 256 for each of 64.
+    /// Maximum size of an encoded server list, in a command and in the tree: 256 bytes for each of 64 servers.
     package static let serverListByteCountMax = 16_384
-    /// Bytes of one group of the log: beyond this a group is closed and the rest joins the next one.
+    /// Size above which a group of the transaction log is closed. The remaining records go into the next group.
     package static let groupByteCountSoftMax = 1_048_576
 
     // MARK: Peers
 
-    /// Accepted values that one promise reports. A promise with more is refused.
+    /// Maximum number of accepted values in one promise. A promise with more is rejected.
     package static let promiseEntryCountMax = 65_536
-    /// Ranges of unknown slots that one promise reports. A promise with more is refused.
+    /// Maximum number of ranges of unknown slots in one promise. A promise with more is rejected.
     package static let promiseRangeCountMax = 65_536
-    /// Bytes of one message to a peer: a proposal, or what fits into its place. A longer one closes the connection.
+    /// Maximum size of a peer message, which is enough for the largest proposal. A larger message closes the
+    /// connection.
     package static let peerBodyByteCountMax = proposalByteCountMax + 4_096
-    /// Bytes that wait to be sent to one peer. Beyond, the connection is closed, and the peer asks for what it missed.
+    /// Maximum size of the send queue for one peer. Above it, the connection is closed, and the peer later requests the
+    /// data that it missed.
     package static let peerQueueByteCountMax = 96 * 1_048_576
-    /// Bytes of messages that wait for the thread of an embedded replica, or for the event loop that sends them. Beyond, the
-    /// connection is closed, and the peer asks for what it missed.
+    /// Maximum size of the peer messages that wait for an embedded replica's thread, or for the event loop that sends
+    /// them. Above it, the connection is closed, and the peer later requests the data that it missed.
     package static let peerInboxByteCountMax = 96 * 1_048_576
-    /// The most memory for such messages that is kept while there are none.
+    /// Maximum memory that an empty queue of peer messages keeps allocated.
     package static let keptInboxByteCountMax = 1_048_576
-    /// Bytes of the greeting that a connection between replicas begins with. A longer one closes it.
+    /// Maximum size of the greeting that starts a peer connection. A larger greeting closes the connection.
     package static let peerGreetingByteCountMax = 16_384
-    /// Milliseconds from a connection between replicas to the end of its handshake. A slower one is closed.
+    /// Timeout from the start of a peer connection to the end of its handshake. A slower connection is closed.
     package static let peerHandshakeMillisecondsMax = 5_000
-    /// Connections of the peers' port that have not proved who they are. With a further one the oldest is closed.
+    /// Maximum number of unauthenticated connections on the peer port. A further connection closes the oldest one.
     package static let unprovenConnectionCountMax = 64
-    /// Bytes of log that one of several replicas keeps for those that were away: a million small writes and more.
+    /// Amount of transaction log that a cluster member retains so that absent peers can catch up. It holds more than a
+    /// million small writes.
     package static let logTailByteCountForPeers = 512 * 1_048_576
 
-    /// Slots that are accepted and not applied, beyond which a replica takes no more values.
+    /// Maximum number of slots that are accepted but not applied. Above it, a replica accepts no more values.
     package static let pendingSlotCountMax = 16_384
-    /// Batches that wait for a slot, beyond which a leader takes none of its peers': they send them again.
+    /// Maximum number of batches that wait for a slot. Above it, the leader drops forwarded batches, and its peers
+    /// resend them.
     package static let waitingBatchCountMax = 16_384
-    /// Bytes of those batches at which a leader drops forwarded ones: the full windows of four followers.
+    /// Size of the waiting batches at which the leader drops forwarded ones: the full windows of four followers.
     package static let waitingByteCountMax = 4 * windowByteCountMax
-    /// Bytes that a replica tells of itself while the cluster forms.
+    /// Maximum size of the description that a replica sends about itself during bootstrap.
     package static let formationByteCountMax = 8_192
-    /// Bytes of a snapshot in one message; one is under way at a time.
+    /// Maximum size of the part of a snapshot in one message. Only one such message is in flight at a time.
     package static let snapshotPieceByteCountMax = 1_048_576
 
     // MARK: Store
 
-    /// Bytes of the active delta at which a checkpoint starts.
+    /// Size of the active delta at which a checkpoint starts.
     package static let deltaByteCountCheckpoint = 24 * 1_048_576
-    /// Bytes of active and frozen delta at which writers wait for the checkpoint.
+    /// Combined size of the active and frozen deltas at which writers wait for the checkpoint.
     package static let deltaByteCountMax = 64 * 1_048_576
-    /// Commands since the last checkpoint at which one starts, so that replay stays short.
+    /// Number of commands since the last checkpoint at which a new checkpoint starts. This keeps log replay short.
     package static let commandsPerCheckpointMax = 250_000
-    /// Pages of the store that a checkpoint may copy, about: the memory they take is not given back.
+    /// Approximate maximum number of store pages that one checkpoint copies. The memory for these pages is never freed.
     package static let pagesPerCheckpointMax = 40_000
-    /// Milliseconds that the next start would need to replay the log, about, at which a checkpoint starts.
+    /// Estimated log replay time of the next start at which a checkpoint starts.
     package static let replayMillisecondsCheckpoint: UInt64 = 100
-    /// Milliseconds of replay that may come on top during a checkpoint before writers wait for it.
+    /// Additional estimated replay time that may accumulate during a checkpoint before writers wait for it.
     package static let replayMillisecondsWaiting: UInt64 = 100
-    /// Bytes of a store's file up to which every open checks all of its pages.
+    /// A store file up to this size has all its pages verified each time it is opened.
     package static let auditedAtOpenByteCountMax = 64 * 1_048_576
-    /// Bytes of a name that fit into a key of the store; longer names take a hashed key.
+    /// Maximum size of a name that fits into a store key. Longer names use a hashed key.
     package static let inlineNameByteCountMax = 503
-    /// Bytes of znode data that stay in the row; longer data lies in chunks beside it.
+    /// Maximum size of the znode data that is stored in the row. Longer data is stored in separate chunks.
     package static let inlineDataByteCountMax = 1_024
 
     // MARK: Simulation
 
-    /// Placements that one search for a linearization may try. Beyond, its partition is undecided.
+    /// Maximum number of placements that one linearizability search tries. Above it, the partition's result is
+    /// undecided.
     package static let linearizationPlacementCountMax = 2_000_000
-    /// Frames that a link of a simulated network may have under way. A further one is lost, and counted.
+    /// Maximum number of frames in flight on a simulated network link. Further frames are dropped and counted.
     package static let simulatedLinkFrameCountMax = 65_536
 }

@@ -1,11 +1,10 @@
-/// What every decoder asks of bytes. The caller has checked that they are there; if not, the span stops the process
-/// instead of reading beyond.
+/// Loads for decoders. The caller must check the length first: an out-of-bounds load stops the process.
 extension RawSpan {
     @inlinable
     @inline(__always)
     package func byte(at offset: Int) -> UInt8 { unsafe unsafeLoad(fromByteOffset: offset, as: UInt8.self) }
 
-    /// An integer, least significant byte first: the order of every file, and between replicas.
+    /// Loads a little-endian integer. All files and the peer protocol use this byte order.
     @inlinable
     @inline(__always)
     package func integer<Value: FixedWidthInteger & BitwiseCopyable>(
@@ -14,7 +13,7 @@ extension RawSpan {
         Value(littleEndian: unsafe unsafeLoadUnaligned(fromByteOffset: offset, as: Value.self))
     }
 
-    /// An integer, most significant byte first: the order of the clients' protocol, and of keys that sort by number.
+    /// Loads a big-endian integer. The client protocol and numerically sorted keys use this byte order.
     @inlinable
     @inline(__always)
     package func integer<Value: FixedWidthInteger & BitwiseCopyable>(
@@ -24,16 +23,16 @@ extension RawSpan {
     }
 }
 
-/// Comparing word by word: what `memcmp` would do, without the call.
+/// Word-by-word comparisons, equivalent to `memcmp` without the cost of a call.
 extension RawSpan {
-    /// Eight bytes that the caller knows to be there, in the machine's order.
+    /// Loads eight bytes in native byte order, without a bounds check.
     @inlinable
     @inline(__always)
     @unsafe package func uncheckedWord(at offset: Int) -> UInt64 {
         unsafe unsafeLoadUnaligned(fromUncheckedByteOffset: offset, as: UInt64.self)
     }
 
-    /// Whether both hold the same bytes.
+    /// Whether both spans contain the same bytes.
     @inlinable
     @inline(__always)
     package func equals(_ other: RawSpan) -> Bool {
@@ -64,13 +63,13 @@ extension RawSpan {
         unsafe equals(RawSpan(_unsafeStart: UnsafeRawPointer(literal.utf8Start), byteCount: literal.utf8CodeUnitCount))
     }
 
-    /// Whether these bytes begin with others.
+    /// Whether this span starts with `prefix`.
     @inlinable
     package func begins(with prefix: RawSpan) -> Bool {
         byteCount >= prefix.byteCount && extracting(first: prefix.byteCount).equals(prefix)
     }
 
-    /// Whether these bytes stand before others: as unsigned numbers, a prefix before what continues it.
+    /// Whether this span sorts before `other` in lexicographic order of unsigned bytes. A prefix sorts first.
     @inlinable
     package func precedes(_ other: RawSpan) -> Bool {
         let count = Swift.min(byteCount, other.byteCount)

@@ -8,7 +8,7 @@ package struct Slot: RawRepresentable, Hashable, Comparable, Sendable {
     @inlinable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// No slot: what precedes the first one.
+    /// No slot. This value precedes the first slot.
     @inlinable
     package static var none: Slot { Slot(rawValue: 0) }
 
@@ -16,7 +16,7 @@ package struct Slot: RawRepresentable, Hashable, Comparable, Sendable {
     @inlinable
     package var next: Slot { Slot(rawValue: rawValue + 1) }
 
-    /// The slot before this one; `none` precedes itself.
+    /// The slot before this one, or `none` if this slot is `none`.
     @inlinable
     package var previous: Slot { Slot(rawValue: rawValue == 0 ? 0 : rawValue - 1) }
 

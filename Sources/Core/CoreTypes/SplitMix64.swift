@@ -1,4 +1,4 @@
-/// A small seeded generator: the same seed gives the same numbers on every machine and for ever.
+/// A small seeded random number generator. A seed gives the same sequence on every machine and in every version.
 ///
 /// For tests, simulation and jitter; never for secrets. Source: Steele, Lea, Flood, *Fast Splittable Pseudorandom
 /// Number Generators* (OOPSLA 2014), figure 14.

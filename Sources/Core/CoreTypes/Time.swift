@@ -1,6 +1,7 @@
-/// A count of milliseconds on a monotonic clock, read by the shell and passed in: the only time that pure code sees.
+/// A reading of a monotonic clock, in milliseconds. The I/O layer reads the clock and passes the value in, so
+/// deterministic code never reads a clock itself.
 ///
-/// It orders time-outs inside one process life and is never written to disk or sent.
+/// Ticks order timeouts within one process run. They are never written to disk or sent to a peer.
 @usableFromInline
 package struct Tick: RawRepresentable, Hashable, Comparable, Sendable {
     @usableFromInline package var rawValue: UInt64
@@ -8,7 +9,7 @@ package struct Tick: RawRepresentable, Hashable, Comparable, Sendable {
     @inlinable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// The tick that lies a number of milliseconds later.
+    /// Returns the tick that is `milliseconds` later.
     @inlinable
     package func adding(milliseconds: UInt64) -> Tick { Tick(rawValue: rawValue + milliseconds) }
 
@@ -30,9 +31,9 @@ package struct Tick: RawRepresentable, Hashable, Comparable, Sendable {
     package static func >= (left: Tick, right: Tick) -> Bool { left.rawValue >= right.rawValue }
 }
 
-/// Milliseconds since 1970-01-01 00:00 UTC, as a leader stamps them on a proposal.
+/// A timestamp in milliseconds since 1970-01-01 00:00 UTC, which the leader assigns to a proposal.
 ///
-/// Stamps of successive slots never go back; `ctime` and `mtime` of a znode are such stamps.
+/// The timestamps of successive slots never decrease. A znode's `ctime` and `mtime` are such timestamps.
 @usableFromInline
 package struct WallClockTime: RawRepresentable, Hashable, Comparable, Sendable {
     @usableFromInline package var rawValue: Int64
@@ -40,7 +41,7 @@ package struct WallClockTime: RawRepresentable, Hashable, Comparable, Sendable {
     @inlinable
     package init(rawValue: Int64) { self.rawValue = rawValue }
 
-    /// The start of the epoch: older than any stamp.
+    /// The Unix epoch, which is older than any assigned timestamp.
     @inlinable
     package static var zero: WallClockTime { WallClockTime(rawValue: 0) }
 

@@ -1,4 +1,4 @@
-/// How long things took, in buckets that are an eighth of a power of two wide.
+/// A histogram of durations, with eight buckets per power of two.
 package struct TimeHistogram: Sendable {
     private var counts = [UInt64](repeating: 0, count: 8 * 64)
     package private(set) var count: UInt64 = 0
@@ -14,7 +14,7 @@ package struct TimeHistogram: Sendable {
         maxNanoseconds = max(maxNanoseconds, nanoseconds)
     }
 
-    /// The time that a share of them did not exceed, exact to an eighth; 0 before the first.
+    /// Returns the duration at `quantile`, accurate to one eighth. Returns 0 if the histogram is empty.
     package func nanoseconds(quantile: Double) -> UInt64 {
         guard count > 0 else { return 0 }
         let rank = UInt64((Double(count) * quantile).rounded(.up))
@@ -26,8 +26,8 @@ package struct TimeHistogram: Sendable {
         return maxNanoseconds
     }
 
-    /// How many took no longer than each of these times, which rise; one that lies within a bucket may count what took up to an
-    /// eighth longer as longer.
+    /// Returns the number of samples at or below each of the ascending `bounds`. If a bound falls inside a bucket, that
+    /// bucket is not counted, so samples up to one eighth below the bound may be missed.
     package func counts(upTo bounds: [UInt64]) -> [UInt64] {
         var (result, seen, bucket): ([UInt64], UInt64, Int) = ([], 0, 0)
         for bound in bounds {

@@ -1,6 +1,6 @@
-/// The number of a command in execution order, assigned at apply, never reused and never rolled over.
+/// The number of a command in execution order. It is assigned at apply time, and is never reused or rolled over.
 ///
-/// ZooKeeper's clients read it as an opaque increasing signed long; 0 is "before the first".
+/// ZooKeeper clients treat it as an opaque, increasing signed long. 0 precedes the first command.
 @usableFromInline
 package struct Zxid: RawRepresentable, Hashable, Comparable, Sendable {
     @usableFromInline package var rawValue: UInt64
@@ -16,7 +16,7 @@ package struct Zxid: RawRepresentable, Hashable, Comparable, Sendable {
     @inlinable
     package var next: Zxid { Zxid(rawValue: rawValue + 1) }
 
-    /// As it stands in a reply on the wire.
+    /// The zxid as the signed long of the client protocol.
     @inlinable
     package var wireValue: Int64 { Int64(bitPattern: rawValue) }
 
