@@ -11,16 +11,16 @@ import ZooKeeperWire
 
 @testable import DirectoryTools
 
-/// A directory with a known history, which nobody serves.
+/// A stopped data directory with a known history.
 struct WrittenDirectory {
     let path: String
-    /// What each write was told, by its path.
+    /// The zxid of each write, by path.
     var zxids: [String: Int64] = [:]
 
-    /// - Parameter isStopped: false leaves it as a killed process would.
+    /// - Parameter isStopped: false to leave the directory as a killed process would.
     init(in scratch: String, isStopped: Bool) async throws {
         let live = "\(scratch)/live"
-        // Results are known of what comes after the checkpoint: none comes by itself, however slow the machine is.
+        // Disable timed checkpoints, because results are available only for commands after the last checkpoint.
         var options = StoreOptions()
         options.checkpointIntervalSeconds = 86_400
         let store = try await MetadataStore.open(live, options: options)
@@ -42,9 +42,9 @@ struct WrittenDirectory {
     }
 }
 
-@Suite("Directories that nobody serves")
+@Suite("Stopped directories")
 struct DirectoryToolsTests {
-    @Test("a summary says what a start would come to, and changes nothing", arguments: [true, false])
+    @Test("a summary matches the state after a start, and changes nothing", arguments: [true, false])
     func summary(isStopped: Bool) async throws {
         try await withScratchDirectory { scratch in
             let written = try await WrittenDirectory(in: scratch, isStopped: isStopped)
@@ -55,7 +55,7 @@ struct DirectoryToolsTests {
             #expect(summary.log?.recovered.report.wasCleanStop == isStopped)
             let store = try await MetadataStore.open(written.path)
             let status = try await store.status()
-            // The start ended the ephemeral of the process before.
+            // The start deleted the previous process's ephemeral znode.
             #expect(summary.contents?.znodeCount == UInt64(status.znodeCount) + 1)
             #expect(throws: EngineError.self) { try StoppedDirectory(written.path, logDirectory: nil) }
             try await store.close()
@@ -64,14 +64,14 @@ struct DirectoryToolsTests {
 
     private func contents(of directory: String) throws -> [String: Data] {
         var found: [String: Data] = [:]
-        // Which process had it last stands in the lock.
+        // Skip the lock file, which records the last process that held it.
         for name in try FileManager.default.subpathsOfDirectory(atPath: directory) where !name.hasSuffix("LOCK") {
             found[name] = FileManager.default.contents(atPath: "\(directory)/\(name)")
         }
         return found
     }
 
-    @Test("the log tells who did what, and what came of it")
+    @Test("the command history reports commands and their results")
     func history() async throws {
         try await withScratchDirectory { scratch in
             let written = try await WrittenDirectory(in: scratch, isStopped: false)
@@ -104,7 +104,7 @@ struct DirectoryToolsTests {
         }
     }
 
-    @Test("a walk meets every znode once, parents first, and sums what lies below")
+    @Test("a walk visits every znode once, parents first, and totals each subtree")
     func walk() async throws {
         try await withScratchDirectory { scratch in
             let written = try await WrittenDirectory(in: scratch, isStopped: false)
@@ -125,7 +125,7 @@ struct DirectoryToolsTests {
         }
     }
 
-    @Test("whatever is damaged, reading ends with what is there or an error, and never says that all is well")
+    @Test("after any bit flip, reading returns the complete data or reports a problem")
     func damage() async throws {
         try await withScratchDirectory { scratch in
             let written = try await WrittenDirectory(in: scratch, isStopped: false)
@@ -157,7 +157,7 @@ struct DirectoryToolsTests {
         guard summary.problems.isEmpty, let tree = try? directory.openTree(), (try? tree.advance()) != nil else {
             return
         }
-        // Nothing was noticed, so nothing that a start reads may be missing.
+        // No problem was reported, so the tree must be complete.
         #expect(tree.tree.nodeCount == 4 + 1 + 299 + 1)
         var walk = try? ZnodeWalk(tree, from: [UInt8(ascii: "/")])
         while (try? walk?.next()) != nil {}

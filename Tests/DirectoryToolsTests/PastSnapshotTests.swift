@@ -11,9 +11,9 @@ import ZnodeTree
 
 @testable import DirectoryTools
 
-@Suite("States of the past")
+@Suite("Point-in-time snapshots")
 struct PastSnapshotTests {
-    /// What there was behind each write: data by path.
+    /// The data of each path after each write.
     private struct History {
         var states: [(zxid: Int64, time: Int64, contents: [String: [UInt8]])] = []
         var contents: [String: [UInt8]] = [:]
@@ -23,7 +23,8 @@ struct PastSnapshotTests {
         }
     }
 
-    /// Writes one by one, and now and then some that share a slot, in the middle of which a moment can lie.
+    /// Writes sequentially, with occasional concurrent writes that share a slot, so that a target can fall inside a
+    /// slot.
     private func write(_ count: Int, to store: MetadataStore, _ random: inout SplitMix64) async throws -> History {
         var history = History()
         for number in 0..<count {
@@ -59,7 +60,7 @@ struct PastSnapshotTests {
         return found
     }
 
-    @Test("every zxid and every time gives the state that there was")
+    @Test("every zxid and every time reproduces the state at that point")
     func moments() async throws {
         try await withScratchDirectory { scratch in
             var random = SplitMix64(seed: 16)
@@ -70,7 +71,7 @@ struct PastSnapshotTests {
             for number in 0..<16 {
                 let place = Int(random.next() % UInt64(history.states.count))
                 let state = history.states[place]
-                // What has the same stamp came before the moment, too.
+                // A target time includes all writes with the same timestamp.
                 let last = history.states.last { $0.time == state.time } ?? state
                 let moment: Moment =
                     number % 2 == 0
@@ -90,13 +91,13 @@ struct PastSnapshotTests {
     }
 
     @Test(
-        "what is damaged in the log is left out only if that is wanted, and named; what follows it is kept",
+        "a corrupt log record is skipped and reported only in lossy mode, and later records are kept",
         arguments: [LoggedCommand.Kind.open, .create])
     func lossy(kind: LoggedCommand.Kind) async throws {
         try await withScratchDirectory { scratch in
             let store = try await MetadataStore.open("\(scratch)/store")
             for number in 0..<20 { try await store.create("/number-\(number)") }
-            // As a killed process leaves it: nothing but the log has them.
+            // Copy the directory as a killed process would leave it, with the writes only in the log.
             try FileManager.default.copyItem(atPath: "\(scratch)/store", toPath: "\(scratch)/killed")
             try await store.close()
             try flip(kind, in: "\(scratch)/killed")
@@ -111,7 +112,7 @@ struct PastSnapshotTests {
         }
     }
 
-    /// Flips a bit in the first record with a command of a kind.
+    /// Corrupts the first record that has a command of the given kind.
     private func flip(_ kind: LoggedCommand.Kind, in path: String) throws {
         let directory = try StoppedDirectory(path, logDirectory: nil)
         var (slot, place) = (Slot.none, nil as (FilePath, UInt64)?)

@@ -10,7 +10,7 @@ import ZooKeeperWire
 
 @testable import DirectoryTools
 
-/// Files as ZooKeeper writes them, of what a test wants to be in them.
+/// Writes ZooKeeper snapshots and logs with given contents, for tests.
 struct ZooKeeperFiles {
     let folder: String
 
@@ -63,7 +63,7 @@ struct ZooKeeperFiles {
         bytes.append(juteString: "/")
     }
 
-    /// Records of session 5, each with its zxid, its type and its body.
+    /// Encodes a log of session 5's records, each with a zxid, a type and a body.
     static func log(_ records: [(zxid: Int64, type: Int32, body: (ByteBuilder) -> Void)]) -> ByteBuilder {
         let bytes = ByteBuilder()
         for number in [0x5A4B_4C47, 2, 0, 0] as [Int32] { bytes.append(bigEndian: number) }
@@ -119,12 +119,12 @@ struct ZooKeeperFiles {
 
 @Suite("ZooKeeper's files")
 struct ZooKeeperFilesTests {
-    @Test("a snapshot that was taken while others wrote is made whole by the log")
+    @Test("replaying the log makes a fuzzy snapshot consistent")
     func fuzzySnapshot() async throws {
         try await withScratchDirectory { scratch in
             let files = try ZooKeeperFiles("\(scratch)/zookeeper")
-            // /gone was deleted before its turn; /p was written before its child /p/c was deleted; the access list of /late
-            // came after the lists had been written.
+            // /gone was deleted before the snapshot reached it. /p was written before its child /p/c was deleted. The
+            // ACL of /late was added after the ACL table was written.
             try files.writeSnapshot(
                 zxid: 10,
                 [
@@ -149,7 +149,7 @@ struct ZooKeeperFilesTests {
         }
     }
 
-    @Test("a program can import them, too")
+    @Test("the embedded API can import ZooKeeper's files")
     func importedByProgram() async throws {
         try await withScratchDirectory { scratch in
             let files = try ZooKeeperFiles("\(scratch)/zookeeper")
@@ -165,7 +165,7 @@ struct ZooKeeperFilesTests {
         }
     }
 
-    @Test("what cannot be read is never taken for the end")
+    @Test("corruption is never mistaken for the end of the log")
     func damage() async throws {
         try await withScratchDirectory { scratch in
             let files = try ZooKeeperFiles("\(scratch)/zookeeper")
@@ -182,11 +182,11 @@ struct ZooKeeperFilesTests {
                 return try files.read().0.tree.nodeCount
             }
             #expect(try tree(of: whole) == 4 + 5)
-            // Torn: the last record is half there, then zeros, or the end of the file.
+            // A torn tail: half of the last record, followed by zeros or the end of the file.
             let half = 16 + 4 * recordByteCount + 40
             #expect(try tree(of: Array(whole[..<half]) + [UInt8](repeating: 0, count: 500)) == 4 + 4)
             #expect(try tree(of: Array(whole[..<half])) == 4 + 4)
-            // Any flipped bit before the last record is damage, whatever it hits.
+            // Any flipped bit before the last record must be reported as corruption.
             var random = SplitMix64(seed: 2)
             for _ in 0..<60 {
                 var bytes = whole

@@ -4,19 +4,19 @@ package import ReplicaEngine
 internal import SystemPackage
 internal import ZnodeTree
 
-/// Goes through the log of a directory, command by command, in the order in which they were written.
+/// Iterates over the commands in a directory's transaction log, in the order in which they were written.
 ///
-/// What became of a command is known for those after the checkpoint, which are executed once more, in memory.
+/// Results are available only for commands after the checkpoint, which are replayed in memory.
 package final class CommandHistory {
-    /// Which commands are wanted. What is not given does not matter.
+    /// Selects commands. A criterion that is not set matches every command.
     package struct Filter: Sendable {
         package var slots: ClosedRange<UInt64> = 0...UInt64.max
         package var times: ClosedRange<Int64> = Int64.min...Int64.max
         package var session: SessionID?
         package var kinds: Set<LoggedCommand.Kind> = []
-        /// The znode, or one below it.
+        /// Matches commands on this znode or its descendants.
         package var path: [UInt8]?
-        /// Occurs in a path.
+        /// Matches commands with this text in a path.
         package var text: [UInt8]?
 
         package init() {}
@@ -36,34 +36,35 @@ package final class CommandHistory {
         }
     }
 
-    /// What is met in a log.
+    /// An item found in the log.
     package enum Entry {
         case command(LoggedCommand)
-        /// A record whose bytes are not those that were written.
+        /// A corrupt record.
         case damaged(StoppedLog.WrittenRecord)
     }
 
     package let log: StoppedLog
     /// As of the last checkpoint.
     package let serverIDs: ServerIDTable
-    /// Nil if the store cannot be read: then there are no results.
+    /// The tree for replay, or nil if results were not requested or the store cannot be read.
     private let replay: StoppedTree?
     private let filter: Filter
     private var executes = true
-    /// Bytes of the log read so far, and of all of it.
+    /// The number of log bytes read so far, and the total.
     package private(set) var readByteCount: UInt64 = 0
     package var byteCount: UInt64 { log.segments.reduce(0) { $0 + $1.byteCount } }
 
-    /// - Parameter withResults: whether to execute what comes after the checkpoint.
+    /// - Parameter withResults: whether to replay the commands after the checkpoint to obtain their results.
     package init(_ directory: StoppedDirectory, _ filter: Filter, withResults: Bool) throws(EngineError) {
         guard directory.hasLog else {
             throw EngineError(
-                .directoryNotUsable, "\(directory.directory.path): it was never started, and has no log yet")
+                .directoryNotUsable,
+                "\(directory.directory.path): the directory was never started, and has no transaction log yet")
         }
         self.filter = filter
         replay = withResults ? try? directory.openTree() : nil
         serverIDs = replay.map { directory.state.serverIDs(with: &$0.tree) } ?? directory.state.serverIDs
-        // With an archive that is a part only.
+        // With an archive, the replay's log covers only part of the history.
         if directory.archive == nil, let log = replay?.log {
             self.log = log
         } else {
@@ -71,9 +72,9 @@ package final class CommandHistory {
         }
     }
 
-    /// Calls `body` with what is wanted until it returns false.
+    /// Calls `body` with each matching entry until it returns false.
     ///
-    /// - Parameter onRecord: called with each record of the slots that are wanted, before its commands.
+    /// - Parameter onRecord: called with each record in the selected slots, before that record's commands.
     package func run(
         _ body: (Entry) -> Bool, onRecord: (StoppedLog.WrittenRecord) -> Void = { _ in }
     ) throws(EngineError) {
@@ -87,11 +88,11 @@ package final class CommandHistory {
         }
     }
 
-    /// The last commands that are wanted, oldest first.
+    /// Returns the last `count` matching commands, oldest first.
     ///
-    /// - Complexity: reads as many segments as hold them, newest first.
+    /// - Complexity: reads only the segments that contain them, starting with the newest.
     package func last(_ count: Int) throws(EngineError) -> ArraySlice<LoggedCommand> {
-        // Commands are executed in their order only, so first comes a look where to begin.
+        // Replay only runs forwards, so first scan backwards without replay to find the starting segment.
         var (start, foundCount) = (log.segments.count, 0)
         executes = false
         while start > 0, foundCount < count {
@@ -103,7 +104,7 @@ package final class CommandHistory {
         for place in start..<log.segments.count {
             try visit(place) { command in
                 found.append(command)
-                // Twice as many are kept at most, so that each is moved once.
+                // Trim only at twice the count, so that each element is moved at most once.
                 if found.count >= 2 * count { found.removeFirst(found.count - count) }
             }
         }
@@ -142,7 +143,7 @@ package final class CommandHistory {
     private func read(
         _ record: StoppedLog.WrittenRecord, _ bytes: RawSpan, _ body: (Entry) -> Bool
     ) throws(EngineError) -> Bool {
-        // A no-op that filled a hole has no bytes.
+        // A no-op that filled a gap has no bytes.
         guard bytes.byteCount > 0, var reader = try? CommandReader(bytes) else { return true }
         let time = reader.header.time
         guard filter.times.contains(time.rawValue) else { return true }
@@ -165,16 +166,16 @@ package final class CommandHistory {
         return true
     }
 
-    /// Executes the log up to a record.
+    /// Replays the log up to a record.
     ///
-    /// - Returns: whether the record is what was executed for its slot, and nothing after it was.
+    /// - Returns: whether this record is the last one replayed, so that the replay's output belongs to it.
     private func execute(through record: StoppedLog.WrittenRecord) throws(EngineError) -> Bool {
         guard executes, let replay, record.slot > replay.checkpointSlot, record.slot <= replay.lastSlot else {
             return false
         }
         while replay.tree.appliedSlot < record.slot {
             guard let ballot = try? replay.applyNext() else {
-                // What is damaged cannot be executed, nor what follows it.
+                // Replay cannot continue past a corrupt slot.
                 executes = false
                 return false
             }

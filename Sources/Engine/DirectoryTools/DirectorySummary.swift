@@ -6,19 +6,19 @@ internal import SnapshotFile
 package import SystemPackage
 internal import ZnodeTree
 
-/// What a data directory is, at a glance: nothing is read but what a start reads.
+/// A summary of a data directory, built by reading only what a server reads at startup.
 package struct DirectorySummary: Sendable {
-    /// The state that a start would come to.
+    /// The state that the server would have after a start.
     package struct Contents: Sendable {
         package var checkpointSlot: Slot
         package var appliedSlot: Slot
         package var lastZxid: Zxid
-        /// Of the last write.
+        /// The time of the last write.
         package var lastTime: WallClockTime
         package var znodeCount: UInt64
         package var sessionCount: Int
         package var ephemeralCount: Int
-        /// Of paths and data.
+        /// The approximate size of all paths and data.
         package var approximateByteCount: UInt64
         package var storeByteCount: Int
     }
@@ -39,16 +39,16 @@ package struct DirectorySummary: Sendable {
 
     package var path: FilePath
     package var state: DirectoryState
-    /// As of the last slot applied; nil while it is of no cluster, and where it cannot be told.
+    /// The membership as of the last applied slot. Nil before bootstrap, or if it cannot be determined.
     package var membership: Membership?
     package var serverIDs: ServerIDTable
     package var log: Log?
     package var contents: Contents?
     /// Newest first.
     package var snapshots: [Snapshot] = []
-    /// What is wrong, each with what to do about it: it would not start, or not with all that it held.
+    /// The problems that would prevent a start or lose data, each with its remedy.
     package var problems: [String] = []
-    /// What the next start mends by itself.
+    /// The problems that the next start repairs automatically.
     package var notices: [String] = []
 
     package init(_ directory: StoppedDirectory) {
@@ -67,11 +67,14 @@ package struct DirectorySummary: Sendable {
             serverIDs = state.serverIDs(with: &tree.tree)
             if tree.tree.appliedSlot < tree.lastSlot {
                 notices.append(
-                    "the log has no whole proposal for slot \(tree.tree.appliedSlot.next.rawValue): the next start fetches "
+                    """
+                    the log has no intact record for slot \(tree.tree.appliedSlot.next.rawValue): the next \
+                    start fetches 
+                    """
                         + "it from the other replicas")
             }
         } catch {
-            // The others fill it.
+            // In a cluster, the peers replace a corrupt store.
             if error.kind == .damagedStore, !state.isSoleVoter {
                 notices.append("\(error)")
             } else {
@@ -86,7 +89,7 @@ package struct DirectorySummary: Sendable {
         self.log = Log(
             recovered: found, segmentCount: log.segments.count,
             byteCount: log.segments.reduce(0) { $0 + $1.byteCount })
-        // The others have it.
+        // In a cluster, the peers have the corrupt records.
         let damages = found.report.damages.map { "\($0)" }
         let isRepaired = state.policy == .cluster && found.accepted.allSatisfy { $0.state == .whole }
         if !state.isSoleVoter || isRepaired { notices += damages } else { problems += damages }

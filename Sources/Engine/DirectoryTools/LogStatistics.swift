@@ -1,16 +1,16 @@
 package import CoreTypes
 
-/// What the commands of a log come to: how many, how large, how fast, and who and where they were about.
+/// Statistics about the commands in a transaction log: counts, sizes, rates, and the busiest paths and sessions.
 ///
-/// Memory is bounded: rare paths and sessions are forgotten when there are too many, so that counts may be too low by
-/// `missedCountMax`.
+/// To bound memory, rare paths and sessions are dropped when there are too many. Their counts can then be too low by up
+/// to `missedCountMax`.
 package struct LogStatistics {
     package private(set) var commandCount: UInt64 = 0
     package private(set) var kinds: [LoggedCommand.Kind: UInt64] = [:]
     package private(set) var dataByteCount: UInt64 = 0
     package private(set) var firstTime: WallClockTime?
     package private(set) var lastTime: WallClockTime?
-    /// Of commands in one second of the leaders' stamps.
+    /// The highest number of commands in one second, by the leaders' timestamps.
     package private(set) var peakRate: UInt64 = 0
     package private(set) var damagedCount: UInt64 = 0
     private var second: Int64 = .min
@@ -40,7 +40,7 @@ package struct LogStatistics {
         if command.session != .none { sessions.add(command.session) }
     }
 
-    /// Commands a second, over all the time from the first to the last; nil if that was less than one.
+    /// The mean number of commands per second, or nil if the commands span less than a second.
     package var meanRate: Double? {
         guard let firstTime, let lastTime, lastTime.rawValue - firstTime.rawValue >= 1_000 else { return nil }
         return Double(commandCount) * 1_000 / Double(lastTime.rawValue - firstTime.rawValue)
@@ -57,12 +57,12 @@ package struct LogStatistics {
     package var missedCountMax: UInt64 { max(paths.missedCountMax, sessions.missedCountMax) }
 }
 
-/// Counts the items that come often among any number of them (lossy counting).
+/// Counts the frequent items of an unbounded stream in bounded memory (lossy counting).
 struct FrequentItems<Item: Hashable & Sendable> {
     private static var itemCountMax: Int { 100_000 }
 
     private var counts: [Item: UInt64] = [:]
-    /// By how much a count may be too low.
+    /// The maximum amount by which a count can be too low.
     private(set) var missedCountMax: UInt64 = 0
 
     mutating func add(_ item: Item) {

@@ -2,43 +2,43 @@ package import CoreTypes
 internal import ZnodeTree
 package import ZooKeeperWire
 
-/// A command as the log has it, in words.
+/// A command from the transaction log, decoded for display.
 package struct LoggedCommand: Sendable {
-    /// One change of one znode. A multi has several.
+    /// One operation on one znode. A multi has several.
     package struct Operation: Sendable, Equatable {
         /// `create`, `set`, `delete`, `check`, `check absence` or `set access`.
         package var name: String
         package var path: [UInt8]
-        /// Of its data.
+        /// The size of the operation's data.
         package var byteCount: Int?
-        /// That the znode must have; nil for any.
+        /// The expected version, or nil for any version.
         package var version: Int32?
     }
 
     package var slot: Slot
     package var ballot: Ballot
-    /// The leader's stamp.
+    /// The leader's timestamp.
     package var time: WallClockTime
     package var session: SessionID
     package var kind: Kind
     package var operations: [Operation] = []
-    /// What became of it; nil if that cannot be told from the log alone.
+    /// The command's result, or nil if it was not replayed.
     package var result: Result?
 
     package enum Kind: String, Sendable, CaseIterable {
         case create, set, delete, access, multi, open, attach, close, expire, reap, membership
         case noOp = "no-op"
-        /// This version cannot read it.
+        /// A command that this version cannot decode.
         case unknown
     }
 
     package struct Result: Sendable, Equatable {
-        /// Nil if it was refused before it was executed: it came twice, or its session was gone.
+        /// Nil if the command was rejected before execution, because it was a duplicate or its session had ended.
         package var zxid: Zxid?
         package var error: ErrorCode
     }
 
-    /// Reads a command where it stands in its proposal.
+    /// Decodes a command from its proposal.
     init(_ command: CommandReader.Command, in proposal: RawSpan, _ slot: Slot, _ ballot: Ballot, _ time: WallClockTime)
     {
         self.slot = slot
@@ -129,7 +129,7 @@ extension LoggedCommand.Result {
         zxid = result.outcome == .executed ? result.zxid : nil
         error = result.error
         guard result.kind == OpCode.multi.rawValue, error == .ok else { return }
-        // What failed is said in the body only.
+        // A multi reports its error only in the reply body.
         var reader = JuteReader(output.body(of: result))
         while let header = try? MultiHeader(from: &reader), !header.isDone, header.operation == .error {
             guard let code = try? reader.int32() else { return }

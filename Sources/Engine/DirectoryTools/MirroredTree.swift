@@ -5,14 +5,14 @@ internal import ZnodeStore
 package import ZnodeTree
 package import ZooKeeperWire
 
-/// A copy of the znodes of a system that runs, brought up to date znode by znode, and made a data directory in the end.
+/// A copy of a running system's znodes. It is updated one znode at a time, and finally becomes a data directory.
 package final class MirroredTree {
     package typealias Node = Znode
 
     private let tree: StoppedTree
     private let scratch: ScratchDirectory
 
-    /// - Parameter scratch: where it lies until it is finished.
+    /// - Parameter scratch: holds the copy until `finish`.
     package init(in scratch: ScratchDirectory) throws(EngineError) {
         self.scratch = scratch
         let store = try StoppedTree.openStore(in: scratch.path, isReadOnly: false)
@@ -21,13 +21,13 @@ package final class MirroredTree {
 
     package var znodeCount: UInt64 { tree.tree.nodeCount }
 
-    /// What the copy has of a znode.
+    /// Returns the copy's metadata for a znode, or nil if the copy lacks it.
     package func znode(at path: [UInt8]) throws(EngineError) -> Znode? { try tree.znode(at: path) }
 
-    /// The names of its children.
+    /// Returns the names of a znode's children.
     package func childNames(of path: [UInt8]) throws(EngineError) -> [[UInt8]] { try tree.childNames(of: path) }
 
-    /// Puts a znode as it is said to be; its parent is there.
+    /// Creates or replaces a znode with the given Stat. Does nothing if its parent is missing.
     package func put(
         _ path: [UInt8], _ data: [UInt8]?, _ access: [AccessEntry], _ stat: ImportedStat
     ) throws(EngineError) {
@@ -36,15 +36,15 @@ package final class MirroredTree {
             unsafe try tree.tree.importZnode(path.span.bytes, stat, accessList: list.span.bytes, data: data)
         }
         guard isPut else {
-            // Its parent is gone meanwhile, and so is it.
+            // The parent was deleted in the meantime, so this znode was too.
             let parent = path.lastIndex(of: UInt8(ascii: "/")).map { Array(path[..<max($0, 1)]) } ?? []
             if try tree.znode(at: parent) == nil { return }
-            throw EngineError(.damaged, "\(String(decoding: path, as: UTF8.self)): no znode can have this path")
+            throw EngineError(.damaged, "\(String(decoding: path, as: UTF8.self)): invalid znode path")
         }
         try tree.writeCheckpointIfLarge()
     }
 
-    /// Changes what is said of a znode whose data and access list are as they were.
+    /// Updates a znode's Stat, and keeps its data and ACL.
     package func change(_ path: [UInt8], _ stat: ImportedStat) throws(EngineError) {
         _ = try tree.changing { () throws(TreeFailure) in
             unsafe try tree.tree.changeImported(path.span.bytes) { $0 = stat }
@@ -52,7 +52,7 @@ package final class MirroredTree {
         try tree.writeCheckpointIfLarge()
     }
 
-    /// Deletes a znode with all below it.
+    /// Deletes a znode and its descendants.
     package func delete(_ path: [UInt8]) throws(EngineError) {
         _ = try tree.changing { () throws(TreeFailure) in
             unsafe try tree.tree.deleteImported(path.span.bytes, zxid: .zero)
@@ -60,7 +60,7 @@ package final class MirroredTree {
         try tree.writeCheckpointIfLarge()
     }
 
-    /// The data and the access list that the copy has.
+    /// Returns the copy's data and ACL for a znode.
     package func contents(of path: [UInt8]) throws(EngineError) -> (data: [UInt8]?, access: [AccessEntry]) {
         (try tree.contents(of: path).data, try tree.accessList(of: path))
     }
@@ -90,9 +90,9 @@ package final class MirroredTree {
         return report
     }
 
-    /// Makes a directory of it. Durable on return; nothing may be called afterwards.
+    /// Creates a data directory from the copy, and syncs it. Do not use this object afterwards.
     ///
-    /// - Parameter lastZxid: counts as the last one given out.
+    /// - Parameter lastZxid: the zxid after which the new directory continues.
     package func finish(
         _ directory: NewDirectory, lastZxid: Zxid, lastTime: WallClockTime
     ) throws(EngineError) -> RestoredBase {
@@ -102,11 +102,11 @@ package final class MirroredTree {
             do throws(FileError) {
                 try RealFileSystem().syncDirectory(path)
             } catch {
-                throw EngineError(file: error, purpose: "the new store cannot be made durable")
+                throw EngineError(file: error, purpose: "cannot sync the new store")
             }
             let made = try StoppedTree(nil, try StoppedTree.openStore(in: path, isReadOnly: false), isScratch: true)
             made.tree.endImport(slot: Slot(rawValue: 1), lastZxid: lastZxid, lastTime: lastTime)
-            // Its sync is that of the whole file.
+            // The checkpoint's sync covers the whole copied file.
             try made.writeCheckpoint()
             return RestoredBase(of: &made.tree)
         }

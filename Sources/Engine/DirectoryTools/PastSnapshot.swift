@@ -7,24 +7,24 @@ package import SystemPackage
 internal import ZnodeStore
 internal import ZnodeTree
 
-/// Writes the state that a directory had at some moment as a snapshot. The directory stays as it is.
+/// Writes a snapshot of a directory's state at a point in time, without changing the directory.
 ///
-/// The state is made in a scratch store: of the directory's store if that is not behind the moment already, else of the
-/// newest snapshot that is not; then the log is applied up to the moment.
+/// The state is built in a scratch store. It starts from the directory's store if that is not later than the target,
+/// and otherwise from the newest snapshot that is not. The log is then applied up to the target.
 package struct PastSnapshot {
-    /// What was written.
+    /// A description of the written snapshot.
     package struct Written: Sendable {
         package var slot: Slot
         package var zxid: Zxid
-        /// Of the last command.
+        /// The time of the last command.
         package var time: WallClockTime
         package var znodeCount: UInt64
         package var byteCount: UInt64
-        /// Slots that were left out, since they are damaged.
+        /// The corrupt slots that were skipped.
         package var lostSlots: [Slot] = []
-        /// Why everything is missing that came after it; nil as a rule.
+        /// The reason why any writes after `slot` are missing. Normally nil.
         package var lostLog: String?
-        /// Slots behind it that were accepted, and of which this replica alone does not know whether they were chosen.
+        /// The number of slots after `slot` that this replica accepted but does not know to be chosen.
         package var laterSlotCount: UInt64 = 0
     }
 
@@ -38,11 +38,11 @@ package struct PastSnapshot {
     private let fileSystem = RealFileSystem()
 
     /// - Parameters:
-    ///   - base: a snapshot of this cluster to begin with; nil for what the directory has.
-    ///   - target: where the file is to be; a snapshot that stands there is replaced.
-    ///   - survivors: the replicas whose logs are read together; none for the directory's own log.
-    ///   - isLossy: goes on without what is damaged, and says which slots those are.
-    ///   - usesStore: false if the directory's store is known to be damaged.
+    ///   - base: a snapshot of the same cluster to start from, or nil to use the directory's own data.
+    ///   - target: the snapshot's path. An existing snapshot there is replaced.
+    ///   - survivors: the replicas whose logs are merged. If empty, only the directory's own log is read.
+    ///   - isLossy: whether to skip corrupt slots and report them.
+    ///   - usesStore: false if the directory's store is known to be corrupt.
     package init(
         of directory: StoppedDirectory, at moment: Moment, from base: FilePath?, to target: FilePath,
         survivors: [StoppedDirectory] = [], isLossy: Bool = false, usesStore: Bool = true
@@ -56,17 +56,18 @@ package struct PastSnapshot {
         self.target = target
     }
 
-    /// Does it. The file is whole and durable on return, or not there.
+    /// Writes the snapshot atomically, then syncs and verifies it.
     ///
     /// - Parameters:
-    ///   - onStep: called with what comes next.
-    ///   - onState: called with the state before it is written.
+    ///   - onStep: called with a description of each step before it starts.
+    ///   - onState: called with the tree before it is written.
     package func run(
         onStep: (String) -> Void, onState: (StoppedTree) -> Void = { _ in }
     ) throws(EngineError) -> Written {
         guard case .founded(let identity) = directory.state else {
             throw EngineError(
-                .directoryNotUsable, "\(directory.directory.path): it was never started, so it has no past")
+                .directoryNotUsable,
+                "\(directory.directory.path): the directory was never started, so it has no history")
         }
         try EngineError.ofSnapshots { () throws(SnapshotError) in
             try SnapshotWriter.refuseOther(at: target, fileSystem: fileSystem)
@@ -78,20 +79,21 @@ package struct PastSnapshot {
             if tree.isStuck {
                 throw EngineError(
                     .damaged,
-                    "\(directory.directory.logPath): slot \(tree.slotToRead.rawValue) is damaged here, and the other servers "
-                        + "have it: aviaryctl recover-quorum with their directories")
+                    "\(directory.directory.logPath): slot \(tree.slotToRead.rawValue) is corrupt on this server; the other "
+                        + "servers have it, so run aviaryctl recover-quorum with their directories")
             }
             throw EngineError(
                 .directoryNotUsable,
                 "\(directory.directory.logPath): the log ends at zxid 0x\(String(tree.tree.lastZxid.rawValue, radix: 16)), "
-                    + "slot \(tree.tree.appliedSlot.rawValue), before that moment")
+                    + "slot \(tree.tree.appliedSlot.rawValue), before the requested point in time")
         }
         onState(tree)
         try tree.writeCheckpoint()
         onStep("writing \(target)")
         let lostSlots = (tree.source as? OwnLog)?.lostSlots ?? []
-        let doubt = isLossy && (tree.source as? OwnLog)?.isEndDoubtful == true ? "the end of the log is damaged" : nil
-        // One that the log cannot go on from must never pass for a state of this cluster.
+        let doubt = isLossy && (tree.source as? OwnLog)?.isEndDoubtful == true ? "the end of the log is corrupt" : nil
+        // A state that the log cannot continue from gets a random cluster ID, so that it is never mistaken for a state
+        // of this cluster.
         let isOwnState =
             !tree.hasOwnSlots && lostSlots.isEmpty && tree.lostLog == nil && doubt == nil && survivors.isEmpty
         var random = SystemRandomNumberGenerator()
@@ -111,14 +113,15 @@ package struct PastSnapshot {
             laterSlotCount: moment == .end ? (tree.source as? OwnLog)?.laterSlotCount ?? 0 : 0)
     }
 
-    // MARK: Where to begin
+    // MARK: Choosing the starting state
 
-    /// The newest state that is not behind the moment.
+    /// Returns the newest available state that is not later than the target.
     private func begin(in scratch: ScratchDirectory, _ onStep: (String) -> Void) throws(EngineError) -> StoppedTree {
         if let base {
             let found = try load(base, into: scratch, onStep)
             guard !moment.isBehind(found.tree.lastZxid, found.tree.lastTime) else {
-                throw EngineError(.directoryNotUsable, "\(base) is newer than that moment: name an older one")
+                throw EngineError(
+                    .directoryNotUsable, "\(base) is newer than the requested point in time; specify an older snapshot")
             }
             return found
         }
@@ -136,25 +139,28 @@ package struct PastSnapshot {
         guard hasLog else {
             throw EngineError(
                 .directoryNotUsable,
-                (["nothing that old was archived"] + reasons).joined(separator: "; "))
+                (["the archive does not reach back to the requested point in time"] + reasons).joined(separator: "; "))
         }
-        // From the first slot on, if the log still has it.
+        // Replay from an empty tree, if the log still has the first slot.
         let log = try directory.openLog(firstSlotNeeded: Slot(rawValue: 1))
         if log.recovered.accepted.first?.slot == Slot(rawValue: 1) {
-            // A snapshot that was too new may stand there.
+            // The scratch directory may hold a snapshot that turned out to be too new.
             try scratch.empty()
             return try open(scratch)
         }
         throw EngineError(
             .directoryNotUsable,
             ([
-                "\(directory.directory.path): no snapshot there is as old as that moment: name one of this cluster that is"
+                """
+                \(directory.directory.path): no snapshot is old enough for the requested point in time; specify \
+                an older snapshot of this cluster with --from
+                """
             ]
                 + reasons).joined(separator: "; "))
     }
 
-    /// Snapshots that may be old enough, in the order in which to try them: the newest first, but for those that were taken
-    /// behind a time, whose last command need not be.
+    /// Returns the snapshots that may be old enough, newest first. Snapshots taken after a target time come last, and
+    /// are still worth trying because their last command may be earlier.
     private func candidates(_ reasons: inout [String]) -> [FilePath] {
         var (sure, doubtful): ([(Slot, FilePath)], [(Slot, FilePath)]) = ([], [])
         for place in [directory.directory.snapshotPath, directory.archive].compactMap(\.self) {
@@ -179,7 +185,7 @@ package struct PastSnapshot {
     private func copyStore(
         to scratch: ScratchDirectory, _ onStep: (String) -> Void
     ) throws(EngineError) -> StoppedTree? {
-        // Only what it holds matters here, not whether its log goes on from it.
+        // Only the store's contents matter here, not whether the log continues from it.
         let store = directory.directory.storePath
         guard let store = try? StoppedTree.openStore(in: store, isReadOnly: true, checksPages: true),
             let own = try? StoppedTree(nil, store, isScratch: false), own.checkpointSlot > .none,
@@ -198,7 +204,7 @@ package struct PastSnapshot {
             try SnapshotReader(path, fileSystem: fileSystem)
         }
         guard reader.header.cluster == directory.state.cluster else {
-            throw EngineError(.directoryNotUsable, "\(path) is of another cluster")
+            throw EngineError(.directoryNotUsable, "\(path) belongs to another cluster")
         }
         try EngineError.ofStore { () throws(StoreError) in
             _ = try ZnodeStore.restore(in: scratch.path, from: reader)
@@ -214,6 +220,6 @@ package struct PastSnapshot {
 }
 
 extension DirectoryState {
-    /// Nil while it is of none.
+    /// The cluster ID, or nil before bootstrap.
     var cluster: ClusterID? { if case .founded(let identity) = self { identity.cluster } else { nil } }
 }

@@ -2,21 +2,21 @@ internal import CoreTypes
 internal import DurableLog
 internal import ReplicaEngine
 
-/// What stands for the slots after a checkpoint.
+/// A source of the proposals for the slots after a checkpoint.
 protocol ProposalSource: AnyObject {
-    /// Gets ready to read a slot.
+    /// Prepares to read a slot.
     func moveOn(to slot: Slot) throws(EngineError)
 
-    /// The last slot that there may be something for.
+    /// The last slot that may have a proposal.
     var lastSlot: Slot { get }
 
-    /// Whether something was left out that was decided, or may have been.
+    /// Whether a slot that was or may have been chosen has been skipped.
     var hasLost: Bool { get }
 
-    /// Appends the proposal of a slot; a no-op has no bytes. Slots are asked for in their order.
+    /// Appends a slot's proposal, which is empty for a no-op. Slots must be read in order.
     ///
-    /// - Returns: the ballot that it stands under; nil where a value is missing that others have.
-    /// - Throws: `.damaged` where one is missing that nobody else has.
+    /// - Returns: the proposal's ballot, or nil if the value is missing here but peers have it.
+    /// - Throws: `.damaged` if the value is missing and no peer has it.
     func read(_ slot: Slot, into proposal: ByteBuilder) throws(EngineError) -> Ballot?
 }
 
@@ -24,11 +24,11 @@ extension ProposalSource {
     func moveOn(to slot: Slot) throws(EngineError) {}
 }
 
-/// The log of one directory, read as a start reads it: alone, what is accepted is chosen; in a cluster that which the log
-/// knows to be.
+/// Reads one directory's log as a start does. For a sole voter, every accepted slot is chosen. In a cluster, only the
+/// slots that the log records as chosen are read.
 ///
-/// An archive may be of any size, so with one the log is read in pieces: as it was when its first segments were all that
-/// there was of it, then with the next ones in their place, and so on.
+/// An archive can be arbitrarily large, so it is read in windows of a few segments. Each window is recovered as if it
+/// were the whole log.
 final class OwnLog: ProposalSource {
     private let directory: StoppedDirectory
     private var log: StoppedLog
@@ -37,12 +37,12 @@ final class OwnLog: ProposalSource {
     private var next = 0
     private var segmentCount = OwnLog.segmentCountMin
 
-    /// Segments that are read at a time where there is an archive.
+    /// The initial number of segments per window when reading an archive.
     static let segmentCountMin = 16
 
-    /// Whether to go on without what is damaged, where nobody else has it.
+    /// Whether to skip corrupt slots that no peer has.
     private let isLossy: Bool
-    /// What was left out so.
+    /// The slots that were skipped.
     private(set) var lostSlots: [Slot] = []
 
     init(_ directory: StoppedDirectory, _ log: StoppedLog, isLossy: Bool) {
@@ -56,7 +56,7 @@ final class OwnLog: ProposalSource {
     func moveOn(to slot: Slot) throws(EngineError) {
         while slot > lastSlot, log.hasMore {
             let next = try directory.openLog(firstSlotNeeded: slot, segmentCountMax: segmentCount)
-            // It began with the same segment: one more is needed.
+            // The window did not advance, so enlarge it.
             if next.segments.last?.path == log.segments.last?.path { segmentCount *= 2 }
             (log, recovered, reader, self.next) = (next, next.recovered, next.makeReader(), 0)
         }
@@ -69,13 +69,13 @@ final class OwnLog: ProposalSource {
 
     var hasLost: Bool { !lostSlots.isEmpty }
 
-    /// Whether there may have been more behind the last slot.
+    /// Whether records after the last slot may have been lost.
     var isEndDoubtful: Bool {
         recovered.mayMissRecords || recovered.mayHaveLostLastGroup
             || recovered.report.wasUnsafeNoSync
     }
 
-    /// Slots that were accepted behind `lastSlot`.
+    /// The number of slots accepted after `lastSlot`.
     var laterSlotCount: UInt64 { recovered.highestSlot.rawValue - min(lastSlot, recovered.highestSlot).rawValue }
 
     func read(_ slot: Slot, into proposal: ByteBuilder) throws(EngineError) -> Ballot? {
@@ -83,7 +83,7 @@ final class OwnLog: ProposalSource {
         let entry = next < recovered.accepted.count ? recovered.accepted[next] : nil
         let found = try EngineError.ofLog { () throws(LogError) in try reader.read(slot, into: proposal) }
         guard let entry, entry.slot == slot, entry.state == .whole, found?.state == .whole else {
-            // The next start decides what becomes of a torn record.
+            // The next start decides whether to keep a torn record.
             if !directory.state.isSoleVoter || entry?.slot == slot && entry?.isTorn == true { return nil }
             if isLossy {
                 lostSlots.append(slot)
@@ -91,7 +91,7 @@ final class OwnLog: ProposalSource {
                 return Ballot.none
             }
             throw EngineError(
-                .damaged, "\(directory.directory.logPath): there is no whole proposal for slot \(slot.rawValue)")
+                .damaged, "\(directory.directory.logPath): there is no intact record for slot \(slot.rawValue)")
         }
         return entry.ballot
     }

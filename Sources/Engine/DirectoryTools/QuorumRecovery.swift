@@ -5,31 +5,34 @@ internal import SnapshotFile
 package import SystemPackage
 internal import ZnodeStore
 
-/// Makes one snapshot of what is left of a cluster that lost more than half of its voters, for a new cluster to begin with.
+/// Merges the surviving replicas of a cluster that lost its quorum into one snapshot, from which a new cluster can
+/// start.
 ///
-/// What the lost ones alone had is gone. The new cluster has another id, so that no old member can ever join it by mistake.
+/// Writes that only the lost replicas had are gone. The new cluster has a different ID, so that no old member can join
+/// it by accident.
 package struct QuorumRecovery {
-    /// What there is, and what may be missing.
+    /// A report of the recovered data and of any possible loss.
     package struct Report: Sendable {
         package var replicas: [ServerID] = []
         package var voterCount = 0
-        /// Whether those that are left are more than half of the voters: then one of them has every acknowledged write.
+        /// Whether the survivors are a majority of the voters. If so, every acknowledged write is on at least one of
+        /// them.
         package var isQuorum = false
-        /// Slots that nobody knows to have been chosen; what they hold may never have been acknowledged.
+        /// The number of slots that no survivor knows to be chosen. Their writes may never have been acknowledged.
         package var unconfirmedSlotCount = 0
-        /// Slots whose newest value is damaged wherever it is left.
+        /// The slots whose newest value is corrupt in every surviving copy.
         package var damagedSlots: [Slot] = []
-        /// A log was written without syncs, or lost more than can be listed.
+        /// Whether a log was written without syncs, or lost records that cannot be identified.
         package var isLogIncomplete = false
         package var written: PastSnapshot.Written
 
-        /// Whether every acknowledged write is sure to be there.
+        /// Whether every acknowledged write is certain to have been recovered.
         package var isComplete: Bool { isQuorum && damagedSlots.isEmpty && !isLogIncomplete }
     }
 
     private let directories: [StoppedDirectory]
 
-    /// - Throws: if they are not different replicas of one cluster.
+    /// - Throws: an error unless the directories are distinct replicas of one cluster.
     package init(_ directories: [StoppedDirectory]) throws(EngineError) {
         self.directories = directories
         var seen: [UInt8: FilePath] = [:]
@@ -37,11 +40,12 @@ package struct QuorumRecovery {
         for directory in directories {
             let path = directory.directory.path
             guard case .founded(let identity) = directory.state, identity.foundingMembers != nil else {
-                throw EngineError(.directoryNotUsable, "\(path): this is no replica of a cluster")
+                throw EngineError(.directoryNotUsable, "\(path): this is not a replica of a cluster")
             }
             guard cluster == nil || cluster == identity.cluster else {
                 throw EngineError(
-                    .directoryNotUsable, "\(path): this is a replica of another cluster than the first one")
+                    .directoryNotUsable, "\(path): this replica belongs to a different cluster than the first directory"
+                )
             }
             cluster = identity.cluster
             if let other = seen.updateValue(path, forKey: identity.replica.rawValue) {
@@ -51,9 +55,9 @@ package struct QuorumRecovery {
         }
     }
 
-    /// Writes the snapshot; the directories stay as they are.
+    /// Writes the snapshot, without changing the directories.
     package func run(to target: FilePath, onStep: (String) -> Void) throws(EngineError) -> Report {
-        var failure = EngineError(.directoryNotUsable, "no directory was named")
+        var failure = EngineError(.directoryNotUsable, "no directory was specified")
         for (number, start) in starts(onStep).enumerated() {
             do throws(EngineError) {
                 let past = PastSnapshot(
@@ -66,14 +70,15 @@ package struct QuorumRecovery {
             } catch {
                 onStep("\(error)")
                 if number == 0 { failure = error }
-                // Another start may do; room on the disk it would need as well.
+                // Try the next starting state, unless the disk is full, which would make that fail too.
                 if error.kind == .diskFull { throw error }
             }
         }
         throw failure
     }
 
-    /// The states to begin with: stores, and snapshots where there is one. The newest first: it needs the least of the logs.
+    /// Returns the possible starting states, both stores and snapshots. The newest comes first, because it needs the
+    /// least log.
     private func starts(_ onStep: (String) -> Void) -> [(directory: StoppedDirectory, snapshot: FilePath?, slot: Slot)]
     {
         var found: [(directory: StoppedDirectory, snapshot: FilePath?, slot: Slot)] = []
@@ -88,12 +93,13 @@ package struct QuorumRecovery {
                 directory.directory.snapshotPath, fileSystem: directory.directory.fileSystem)
             for slot in (try? snapshots.slots()) ?? [] { found.append((directory, snapshots.path(of: slot), slot)) }
         }
-        // A store that is as new needs no unpacking.
+        // At the same slot, prefer a store, because it needs no unpacking.
         return found.sorted { $0.slot != $1.slot ? $0.slot > $1.slot : $0.snapshot == nil && $1.snapshot != nil }
     }
 
     private func report(_ tree: StoppedTree) -> Report {
-        // While one replaces another both decide. Who was readmitted has another incarnation, and an old directory no vote.
+        // During a reconfiguration, both memberships need a quorum. A replica that rejoined has a new incarnation, so
+        // its old directory does not count.
         let voters = tree.memberships.map { $0.members.filter(\.isVoter) }
         let isQuorum = voters.allSatisfy { voters in
             directories.count { directory in voters.contains { $0.identity == directory.state.identity } }

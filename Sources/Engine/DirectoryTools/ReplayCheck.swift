@@ -6,29 +6,32 @@ internal import SnapshotFile
 package import SystemPackage
 internal import ZnodeTree
 
-/// Makes the state of a directory's checkpoint a second time, from a snapshot and the log after it, and compares the two:
-/// so each of the three vouches for the others.
+/// Rebuilds a directory's checkpoint from a snapshot and the later log, and compares it with the store. This
+/// cross-checks all three.
 package struct ReplayCheck {
     private let directory: StoppedDirectory
     private let scratch: FilePath
 
-    /// - Parameter scratch: the beginning of a name for the second store, which is thrown away.
+    /// - Parameter scratch: the path prefix of the temporary second store.
     package init(_ directory: StoppedDirectory, scratch: FilePath) {
         self.directory = directory
         self.scratch = scratch
     }
 
-    /// - Parameter onStep: called with what comes next.
-    /// - Returns: whether they are equal, and what was compared.
+    /// - Parameter onStep: called with a description of each step before it starts.
+    /// - Returns: whether the check passed, and a description of the comparison.
     package func run(onStep: (String) -> Void) throws(EngineError) -> (isWhole: Bool, text: String) {
-        guard directory.hasLog else { return (true, "it was never started, so there is no log") }
+        guard directory.hasLog else { return (true, "the directory was never started, so there is no log") }
         let own = try directory.openTree()
         let checkpoint = own.checkpointSlot
         guard checkpoint > .none else { return (true, "there is no checkpoint yet") }
         let place = try ScratchDirectory(scratch)
         let start = try begin(in: place, before: checkpoint, onStep)
         guard let again = start.tree else {
-            return (true, "there is no snapshot of it or older, and the log does not reach back to its beginning")
+            return (
+                true,
+                "there is no snapshot at or before the checkpoint, and the log does not reach back to the first slot"
+            )
         }
         let first = again.log?.recovered.accepted.first?.slot ?? checkpoint.next
         guard again.tree.appliedSlot >= checkpoint || first <= again.tree.appliedSlot.next else {
@@ -37,16 +40,16 @@ package struct ReplayCheck {
         onStep("applying the log")
         while again.tree.appliedSlot < checkpoint {
             guard try again.applyNext() != nil else {
-                return (false, "the log has no whole proposal for slot \(again.slotToRead.rawValue)")
+                return (false, "the log has no intact record for slot \(again.slotToRead.rawValue)")
             }
             try again.writeCheckpointIfLarge()
         }
         let (left, right) = (RestoredBase(of: &own.tree), RestoredBase(of: &again.tree))
         let source = "\(start.name) and the log after it"
         guard left == right else {
-            return (false, "the store is not what \(source) say: \(left.text) in place of \(right.text)")
+            return (false, "the store does not match \(source): its digest is \(left.text) instead of \(right.text)")
         }
-        return (true, "\(source) give the store's state of slot \(checkpoint.rawValue): digest \(left.text)")
+        return (true, "\(source) reproduce the store's state at slot \(checkpoint.rawValue): digest \(left.text)")
     }
 
     private func begin(

@@ -8,19 +8,20 @@ package import SystemPackage
 internal import ZnodeStore
 internal import ZnodeTree
 
-/// A data directory that no process serves, locked for as long as this lives. What reads it changes nothing.
+/// Read-only access to a stopped server's data directory, which stays locked for the lifetime of this object.
 package final class StoppedDirectory {
     package let directory: DataDirectory
     package let state: DirectoryState
-    /// What the server archived of this directory's past; nil if that is not wanted.
+    /// This directory's folder in the archive, or nil if no archive was given.
     package let archive: FilePath?
-    /// The directory itself is gone: what was archived last may lack a part of the log, or all of it.
+    /// Whether only the archive exists. Its newest snapshot may then lack part or all of the later log.
     let isArchiveAlone: Bool
 
     /// - Parameters:
-    ///   - logDirectory: nil if the log lies in the data directory.
-    ///   - archive: where the server archives the log, for those who want all of its past.
-    /// - Throws: `.directoryInUse` while a process serves it; `.directoryNotUsable` if it is none.
+    ///   - logDirectory: the transaction log directory, or nil if the log is in the data directory.
+    ///   - archive: the server's log archive, for access to its full history.
+    /// - Throws: `.directoryInUse` if a process has the directory open; `.directoryNotUsable` if it is not a data
+    ///   directory.
     package convenience init(_ path: String, logDirectory: String?, archive: String? = nil) throws(EngineError) {
         try self.init(path, logDirectory: logDirectory, archive: archive, isArchiveAlone: false)
     }
@@ -29,12 +30,12 @@ package final class StoppedDirectory {
         _ path: String, logDirectory: String?, archive: String?, isArchiveAlone: Bool
     ) throws(EngineError) {
         self.isArchiveAlone = isArchiveAlone
-        // An archive has many files.
+        // Reading an archive opens many files.
         if archive != nil { DescriptorLimit.raise() }
         directory = try DataDirectory.existing(path, logDirectory: logDirectory)
         do throws(EngineError) {
             guard let state = try directory.readState(findsLastVoter: true) else {
-                throw EngineError(.directoryNotUsable, "\(path): it has no file \"identity\"")
+                throw EngineError(.directoryNotUsable, "\(path): not a data directory: it has no file \"identity\"")
             }
             self.state = state
             self.archive = try archive.map { place throws(EngineError) in
@@ -46,12 +47,12 @@ package final class StoppedDirectory {
         }
     }
 
-    /// What a server archived, where its directory is gone: like a directory whose own log is empty.
+    /// Opens an archive whose data directory is gone. It behaves like a directory whose own log is empty.
     ///
     /// - Parameters:
-    ///   - archive: the place that several servers may share, or the folder of one.
-    ///   - logDirectory: that of the directory, if it is left.
-    ///   - scratch: where to make that directory.
+    ///   - archive: an archive directory, which several servers may share, or one server's folder in it.
+    ///   - logDirectory: the server's transaction log directory, if it still exists.
+    ///   - scratch: holds the stand-in data directory.
     package convenience init(
         archive: String, logDirectory: String?, in scratch: ScratchDirectory
     ) throws(EngineError) {
@@ -71,7 +72,7 @@ package final class StoppedDirectory {
 
     deinit { directory.release() }
 
-    /// Where the files of an incarnation lie in an archive, or in a copy of its folder alone.
+    /// Returns the folder with an incarnation's files, given either the archive or a copy of just that folder.
     private static func folder(_ archive: FilePath, _ incarnation: Incarnation) throws(EngineError) -> FilePath {
         let fileSystem = RealFileSystem()
         do throws(FileError) {
@@ -81,17 +82,17 @@ package final class StoppedDirectory {
         } catch {
             throw EngineError(file: error, purpose: "the archive cannot be read")
         }
-        throw EngineError(.directoryNotUsable, "\(archive): nothing of this directory was archived there")
+        throw EngineError(.directoryNotUsable, "\(archive): the archive contains no files of this data directory")
     }
 
     private static func isArchived(_ name: String) -> Bool { name.hasPrefix("log-") || name.hasPrefix("snapshot-") }
 
-    /// Where the files of the only directory lie that was archived in a place.
+    /// Returns the folder of the only server in an archive. Throws if there is none or more than one.
     private static func onlyFolder(_ place: FilePath) throws(EngineError) -> FilePath {
         let fileSystem = RealFileSystem()
         var found: [FilePath] = []
         do throws(FileError) {
-            // Others may lie there, too, that cannot be looked into.
+            // Skip entries that cannot be listed, because they may be unrelated.
             for folder in [place] + (try fileSystem.list(place).map { place.appending($0) }) {
                 let names = (try? fileSystem.list(folder)) ?? []
                 if names.contains(where: isArchived) { found.append(folder) }
@@ -101,32 +102,33 @@ package final class StoppedDirectory {
         }
         guard let folder = found.first else {
             throw EngineError(
-                .directoryNotUsable, "\(place): neither a snapshot, nor a data directory, nor an archive of one")
+                .directoryNotUsable, "\(place): not a snapshot, a data directory or an archive")
         }
         guard found.count == 1 else {
             let names = found.map(\.string).joined(separator: ", ")
-            throw EngineError(.directoryNotUsable, "\(place): several servers archive there: name one of \(names)")
+            throw EngineError(
+                .directoryNotUsable, "\(place): the archive contains several servers; specify one of \(names)")
         }
         let identity = folder.appending(DataDirectory.identityCopyName)
         guard (try? fileSystem.exists(identity)) == true else {
             throw EngineError(
                 .directoryNotUsable,
-                "\(identity) is missing: it is a copy of the file identity of the directory that was archived")
+                "\(identity) is missing; it must be a copy of the archived directory's identity file")
         }
         return folder
     }
 
-    /// Whether a data directory stands at a path.
+    /// Whether the path is a data directory.
     package static func isThere(_ path: String) -> Bool {
         (try? RealFileSystem().exists(FilePath(path).appending("identity"))) ?? false
     }
 
-    /// Whether it has a log: not before its first start.
+    /// Whether the directory has a log. It has none before its first start.
     package var hasLog: Bool { if case .founded = state { true } else { false } }
 
-    /// Its log: as a start reads it, or, if that refuses it, as far as it can be read.
+    /// Opens the log as a start would. If a start would refuse it as corrupt, reads as much as possible.
     ///
-    /// - Parameter segmentCountMax: so many are read, from that slot on.
+    /// - Parameter segmentCountMax: the maximum number of segments to read, starting at `firstSlotNeeded`.
     package func openLog(firstSlotNeeded: Slot, segmentCountMax: Int = .max) throws(EngineError) -> StoppedLog {
         let log = try EngineError.ofLog { () throws(LogError) in
             do throws(LogError) {
@@ -140,16 +142,17 @@ package final class StoppedDirectory {
             let owner = log.recovered.identity
             guard owner.clusterID == identity.cluster, owner.incarnation == identity.incarnation else {
                 throw EngineError(
-                    .damaged, "\(directory.logPath) is the log of another directory: name the right one, --log-dir")
+                    .damaged,
+                    "\(directory.logPath) is the log of another directory; specify the correct one with --log-dir")
             }
         }
         return log
     }
 
-    /// Whether there is a log at all that goes on from a slot.
+    /// Whether a log exists that reaches a slot.
     func hasLog(through slot: Slot) throws(EngineError) -> Bool {
         do throws(LogError) {
-            // The first pieces from there on tell it, however long the archive is.
+            // The first window of segments is enough to tell, however long the archive is.
             return try readLog(state.policy, slot.next, OwnLog.segmentCountMin).recovered.reachedSlot >= slot
         } catch {
             if case .missing = error { return false }
@@ -165,12 +168,12 @@ package final class StoppedDirectory {
             firstSlotNeeded: firstSlotNeeded, archive: archive, segmentCountMax: segmentCountMax)
     }
 
-    /// The znodes as of the last checkpoint; `StoppedTree.advance` applies the log after it.
+    /// Opens the tree as of the last checkpoint. `StoppedTree.advance` applies the later log.
     package func openTree() throws(EngineError) -> StoppedTree { try StoppedTree(self) }
 }
 
 extension EngineError {
-    /// Runs something that can fail as a snapshot does.
+    /// Runs `body`, and converts its `SnapshotError`.
     static func ofSnapshots<Result>(_ body: () throws(SnapshotError) -> Result) throws(EngineError) -> Result {
         do throws(SnapshotError) {
             return try body()
@@ -179,7 +182,7 @@ extension EngineError {
         }
     }
 
-    /// Runs something that can fail as a store does.
+    /// Runs `body`, and converts its `StoreError`.
     static func ofStore<Result>(_ body: () throws(StoreError) -> Result) throws(EngineError) -> Result {
         do throws(StoreError) {
             return try body()
@@ -188,7 +191,7 @@ extension EngineError {
         }
     }
 
-    /// Runs something that can fail as a log does.
+    /// Runs `body`, and converts its `LogError`.
     static func ofLog<Result>(_ body: () throws(LogError) -> Result) throws(EngineError) -> Result {
         do throws(LogError) {
             return try body()

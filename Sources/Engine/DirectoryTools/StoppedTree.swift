@@ -8,12 +8,12 @@ package import SystemPackage
 internal import ZnodeStore
 package import ZnodeTree
 
-/// The znodes of a directory that nobody serves: its checkpoint, and in memory what the log says after it.
+/// The tree of a stopped server: its checkpoint, with the later log applied in memory.
 ///
-/// The memory that this takes is bounded by what a server writes between two checkpoints.
+/// Memory use is bounded by the amount that a server writes between two checkpoints.
 package final class StoppedTree {
     package var tree: ZnodeTree
-    /// What the slot that was applied last did.
+    /// The results of the last applied slot.
     package let output = ApplyOutput()
     package let checkpointSlot: Slot
     /// Nil before the directory's first start.
@@ -22,34 +22,34 @@ package final class StoppedTree {
 
     private static let residentByteCountMax = 64 * 1_048_576
 
-    /// Nil for the state of a snapshot, which has no log.
+    /// Nil for the tree of a snapshot, which has no log.
     private let directory: StoppedDirectory?
     private let scratchDirectory: ScratchDirectory?
     let store: ZnodeStore
-    /// Whether the store may be written to.
+    /// Whether the store is a temporary copy that may be written.
     private let isScratch: Bool
-    /// Nil where there is no log.
+    /// Nil if there is no log.
     let source: (any ProposalSource)?
-    /// Why the log says nothing of what came after the checkpoint, where that is forgiven.
+    /// In lossy mode, the reason why the log after the checkpoint is unusable.
     private(set) var lostLog: EngineError?
-    /// Of the log, to be read next. The tree's own slots are others once it stopped within one.
+    /// The next log slot to read. It differs from the tree's slot numbers after replay has stopped inside a slot.
     private var nextSlot: Slot
-    /// The tree's slots are not the log's any more: the log cannot go on from it.
+    /// Whether the tree's slot numbers have diverged from the log's, so that the log cannot continue from this tree.
     private(set) var hasOwnSlots = false
     private var changeCount = 0
-    /// Whether a slot is missing that others have.
+    /// Whether replay stopped at a missing slot that peers have.
     var isStuck: Bool { nextSlot <= lastSlot }
-    /// The slot that comes next in the log.
+    /// The next log slot to read.
     package var slotToRead: Slot { nextSlot }
     private let proposal = ByteBuilder(capacity: 64 * 1_024)
 
-    /// Opens the directory's own store, and never writes to it.
+    /// Opens the directory's own store read-only.
     convenience init(_ directory: StoppedDirectory) throws(EngineError) {
         try self.init(
             directory, try Self.openStore(in: directory.directory.storePath, isReadOnly: true), isScratch: false)
     }
 
-    /// The state of a snapshot, from which the directory's log goes on.
+    /// Restores a snapshot into a scratch store, to be continued with the directory's log.
     convenience init(
         _ directory: StoppedDirectory, from snapshot: FilePath, in scratch: ScratchDirectory
     ) throws(EngineError) {
@@ -60,9 +60,9 @@ package final class StoppedTree {
         try self.init(directory, try Self.openStore(in: scratch.path, isReadOnly: false), isScratch: true)
     }
 
-    /// The state of a snapshot, in a store that is made of it.
+    /// Restores a snapshot into a scratch store, without a log.
     ///
-    /// - Parameter onStep: called now and then with the bytes stored, and those that there will be.
+    /// - Parameter onStep: called periodically with the number of bytes stored so far and the total.
     package convenience init(
         ofSnapshot path: FilePath, in scratch: ScratchDirectory,
         onStep: @escaping (UInt64, UInt64) -> Void = { _, _ in }
@@ -83,8 +83,8 @@ package final class StoppedTree {
         try self.init(nil, store, isScratch: true, in: scratch)
     }
 
-    /// - Parameter checksPages: all of them first, and not only those of a small store, as a start does: a page that the disk
-    ///   has lost ends the process that touches it.
+    /// - Parameter checksPages: whether to check all pages first, which a start does only for a small store. Touching
+    ///   an unreadable page through the memory map would kill the process.
     static func openStore(
         in directory: FilePath, isReadOnly: Bool, checksPages: Bool = false
     ) throws(EngineError) -> ZnodeStore {
@@ -97,9 +97,9 @@ package final class StoppedTree {
     }
 
     /// - Parameters:
-    ///   - isScratch: the store is written to when much has changed.
-    ///   - survivors: the replicas whose logs are read together; none for the directory's own log.
-    ///   - isLossy: goes on without what is damaged and nobody else has.
+    ///   - isScratch: whether to checkpoint into the store when many changes have accumulated.
+    ///   - survivors: the replicas whose logs are merged. If empty, only the directory's own log is read.
+    ///   - isLossy: whether to skip corrupt records that no peer has.
     init(
         _ directory: StoppedDirectory?, _ store: ZnodeStore, isScratch: Bool,
         in scratchDirectory: ScratchDirectory? = nil, survivors: [StoppedDirectory] = [], isLossy: Bool = false
@@ -141,31 +141,31 @@ package final class StoppedTree {
         }
     }
 
-    /// What a start refuses, too: then the log says nothing about this store.
+    /// Rejects a log that does not continue from the store's slot, as a start does.
     private static func check(
         _ log: RecoveredLog, _ slot: Slot, _ directory: StoppedDirectory
     ) throws(EngineError) {
         guard log.reachedSlot >= slot else {
             throw EngineError(
                 .damaged,
-                "\(directory.directory.path): the store stands at slot \(slot.rawValue), the log ends at "
-                    + "\(log.reachedSlot.rawValue): its newest segments are missing or damaged; put them back")
+                "\(directory.directory.path): the store is at slot \(slot.rawValue), but the log ends at "
+                    + "\(log.reachedSlot.rawValue): its newest segments are missing or corrupt; put them back")
         }
         guard log.baseSlot <= slot else {
             throw EngineError(
                 .damagedStore,
                 "\(directory.directory.path): the store is older than the snapshot of slot \(log.baseSlot.rawValue) that was "
-                    + "to replace it: the next start makes it anew, or aviaryctl rebuild")
+                    + "to replace it; start the server or run aviaryctl rebuild to rebuild the store")
         }
     }
 
     /// The last slot that can be applied.
     package var lastSlot: Slot { source?.lastSlot ?? checkpointSlot }
 
-    /// Applies the next slot of the log; `output` has what it did.
+    /// Applies the next slot of the log, and leaves its results in `output`.
     ///
-    /// - Returns: the ballot that it stood under; nil at the end, also where a value is missing that others have.
-    /// - Throws: `.damaged` if a value is missing that nobody else has.
+    /// - Returns: the slot's ballot. Nil at the end of the log, or if the value is missing here but peers have it.
+    /// - Throws: `.damaged` if the value is missing and no peer has it.
     package func applyNext() throws(EngineError) -> Ballot? {
         guard let ballot = try readNext() else { return nil }
         try apply(tree.appliedSlot.next)
@@ -179,7 +179,8 @@ package final class StoppedTree {
         proposal.removeAll()
         guard let ballot = try source.read(nextSlot, into: proposal) else { return nil }
         nextSlot = nextSlot.next
-        // What follows a loss is executed all the same. Else a gap is a gap: what is missing comes later in the log.
+        // After a lost slot, execute commands despite gaps in their session's sequence. Otherwise, reject them as
+        // usual, because the missing commands come later in the log.
         tree.forgivesGaps = source.hasLost
         return ballot
     }
@@ -189,7 +190,7 @@ package final class StoppedTree {
         if let version = try? ProposalHeader(proposal.bytes).version, version > ProposalHeader.stateMachineVersion {
             throw EngineError(
                 .newerVersion,
-                "slot \(slot.rawValue) holds commands of version \(version): use the program that wrote it")
+                "slot \(slot.rawValue) holds commands of version \(version); use the release that wrote it")
         }
         output.removeAll()
         do throws(StorageFault) {
@@ -199,9 +200,9 @@ package final class StoppedTree {
         }
     }
 
-    /// Applies the log up to a moment.
+    /// Applies the log up to a point in time.
     ///
-    /// - Returns: false if the log ends before that, or lacks a slot.
+    /// - Returns: false if the log ends before that point, or lacks a slot.
     @discardableResult
     package func advance(to moment: Moment = .end) throws(EngineError) -> Bool {
         output.keepsEvents = false
@@ -222,8 +223,8 @@ package final class StoppedTree {
         return true
     }
 
-    /// Applies the commands of a proposal as slots of their own, to stop between two of them. The slots are other ones than
-    /// the log's from here on.
+    /// Applies each command of a proposal as its own slot, so that replay can stop between two commands. The tree's
+    /// slot numbers then diverge from the log's.
     private func applySingly(_ header: ProposalHeader, through last: Zxid) throws(EngineError) {
         let (proposal, all) = (proposal, ByteBuilder(capacity: proposal.count))
         all.append(proposal.bytes)
@@ -241,21 +242,22 @@ package final class StoppedTree {
         }
     }
 
-    /// Keeps memory bounded while much is changed: that of the changes, and that of the pages which a checkpoint copies.
+    /// Writes a checkpoint when one is due. This bounds the memory for both the delta and the pages that a checkpoint
+    /// copies.
     ///
-    /// - Parameter commandCount: since the last call.
+    /// - Parameter commandCount: the number of commands since the last call.
     func writeCheckpointIfLarge(after commandCount: Int = 1) throws(EngineError) {
         changeCount += commandCount
         let isDue = changeCount >= CheckpointSchedule.commandCountDue(storeByteCount: store.usedByteCount)
         if isScratch, isDue || tree.activeByteCount >= Limits.deltaByteCountCheckpoint { try writeCheckpoint() }
     }
 
-    /// Moves to the scratch store what changed since the last time.
+    /// Writes the changes since the last checkpoint to the scratch store.
     func writeCheckpoint() throws(EngineError) {
         guard isScratch else { return }
         changeCount = 0
         let delta = tree.freeze()
-        // What the last one touched would count on top of what this one copies.
+        // Release the previous checkpoint's pages, so that they do not add to the peak memory of this one.
         store.trimResidentPages()
         try EngineError.ofStore { () throws(StoreError) in try store.writeCheckpoint(delta) }
         store.trimResidentPages()
@@ -266,8 +268,7 @@ package final class StoppedTree {
         }
     }
 
-    /// The memberships that count after the last slot applied, the newest last; none if they are written in a form that this
-    /// version does not know.
+    /// The memberships in effect after the last applied slot, newest last. Empty if this version cannot decode them.
     package var memberships: [Membership] {
         guard case .founded(let identity)? = directory?.state else { return [] }
         let scheduled = MembershipSchedule.memberships(of: tree, founding: identity.firstMembership) ?? []
@@ -275,13 +276,13 @@ package final class StoppedTree {
     }
 }
 
-/// A moment in the life of a directory.
+/// A point in a directory's history.
 package enum Moment: Sendable, Equatable {
     /// The end of the log.
     case end
-    /// When this zxid had been given out.
+    /// Just after this zxid was assigned.
     case zxid(Zxid)
-    /// Behind the last command with this stamp or an earlier one.
+    /// Just after the last command with this timestamp or an earlier one.
     case time(WallClockTime)
 
     fileprivate var isReachedAtEnd: Bool { if case .zxid = self { false } else { true } }
@@ -292,7 +293,7 @@ package enum Moment: Sendable, Equatable {
         if case .time(let last) = self { time > last } else { false }
     }
 
-    /// Whether a state with this last zxid, written at this time, lies behind it.
+    /// Whether a state with the given last zxid and time is later than this point.
     func isBehind(_ zxid: Zxid, _ time: WallClockTime) -> Bool {
         switch self {
         case .end: false

@@ -4,20 +4,20 @@ internal import ReplicaEngine
 internal import SystemPackage
 internal import ZnodeStore
 
-/// The logs of those replicas of a cluster that are left, read as a new leader would read them.
+/// The logs of a cluster's surviving replicas, merged as a new leader would merge them.
 ///
-/// A value that was chosen was accepted by a quorum, and whoever accepts something for its slot under a higher ballot accepts
-/// the same. So for each slot the value under the highest ballot is the chosen one, if one was chosen and any of these has
-/// it. With a quorum of replicas one of them has; with fewer, the newest writes may be lost, and what stands for their slots
-/// may never have been acknowledged.
+/// A chosen value was accepted by a quorum, and every higher ballot for that slot carries the same value. So if a value
+/// was chosen and any survivor has it, it is the value with the highest ballot. If the survivors form a quorum, one of
+/// them always has it. Otherwise the newest writes may be lost, and the values found for their slots may never have
+/// been acknowledged.
 final class SurvivorLogs: ProposalSource {
-    /// What cannot be known.
+    /// The uncertainties of the merge.
     struct Doubts {
-        /// Slots whose value nobody knows to have been chosen.
+        /// The number of slots that no survivor knows to be chosen.
         var unconfirmedSlotCount = 0
-        /// Slots whose newest record is damaged wherever it is left.
+        /// The slots whose newest record is corrupt in every surviving copy.
         var damagedSlots: [Slot] = []
-        /// A log was written without syncs, or lost more than can be listed.
+        /// Whether a log was written without syncs, or lost records that cannot be identified.
         var isLogIncomplete = false
     }
 
@@ -27,7 +27,7 @@ final class SurvivorLogs: ProposalSource {
         var reader: LogReader
         var next = 0
 
-        /// What recovery knows of a slot, also of records that are gone.
+        /// Returns recovery's entry for a slot, which can exist even if the record is lost.
         mutating func entry(_ slot: Slot) -> AcceptedEntry? {
             while next < recovered.accepted.count, recovered.accepted[next].slot < slot { next += 1 }
             guard next < recovered.accepted.count, recovered.accepted[next].slot == slot else { return nil }
@@ -37,12 +37,12 @@ final class SurvivorLogs: ProposalSource {
 
     private var logs: [Log] = []
     let lastSlot: Slot
-    /// Up to here every slot was chosen, as one of them knows.
+    /// The highest slot through which any survivor knows all slots to be chosen.
     private let knownChosenSlot: Slot
     private(set) var doubts = Doubts()
     private let scratch = ByteBuilder(capacity: 64 * 1_024)
 
-    /// - Parameter checkpoint: slots up to here are not asked for.
+    /// - Parameter checkpoint: the slot after which reading starts.
     init(_ directories: [StoppedDirectory], after checkpoint: Slot) throws(EngineError) {
         for directory in directories where directory.hasLog {
             guard let log = try? directory.openLog(firstSlotNeeded: checkpoint.next) else {
@@ -52,7 +52,7 @@ final class SurvivorLogs: ProposalSource {
             logs.append(
                 Log(path: directory.directory.path, recovered: log.recovered, reader: log.makeReader()))
             let report = log.recovered.report
-            // Its newest segments are gone.
+            // A store that is ahead of its log means that the newest segments are missing.
             let stored = (try? ZnodeStore.checkpointSlot(in: directory.directory.storePath)) ?? .none
             if stored > log.recovered.reachedSlot { doubts.isLogIncomplete = true }
             if log.recovered.mayMissRecords || report.wasUnsafeNoSync || report.cut?.mayHaveBeenAcknowledged == true {
@@ -70,11 +70,11 @@ final class SurvivorLogs: ProposalSource {
         return try judge(slot, found.best, found.highestLostBallot)
     }
 
-    /// What there is of a slot.
+    /// The survivors' combined records for one slot.
     struct Found {
-        /// The newest that is whole, whose bytes are the proposal; chosen if one of the logs knows it to be.
+        /// The intact entry with the highest ballot, or one that a log knows to be chosen. Its bytes are the proposal.
         var best: AcceptedEntry?
-        /// The directory that it comes from.
+        /// The directory that supplied `best`.
         var source: FilePath?
         var highestLostBallot: Ballot?
     }
@@ -92,7 +92,7 @@ final class SurvivorLogs: ProposalSource {
                     result.highestLostBallot ?? .none, entry.ballot, entry.lostBallot)
             }
             guard var entry = found, entry.state != .faulty else { continue }
-            // What was accepted before a snapshot was installed may be older than what was chosen.
+            // A value accepted before a snapshot was installed may be older than the chosen value.
             let log = logs[index].recovered
             let isKnown = entry.state == .whole && slot <= log.chosenThrough && slot > log.baseSlot
             entry.isChosen = entry.isChosen || isKnown
@@ -111,15 +111,15 @@ final class SurvivorLogs: ProposalSource {
         if best == nil, slot <= knownChosenSlot {
             throw EngineError(
                 .damaged,
-                "slot \(slot.rawValue) was decided, and none of these directories has what it holds, in a log or a snapshot: "
-                    + "name more of them, or restore a backup")
+                "slot \(slot.rawValue) was committed, but none of these directories has it in a log or snapshot; "
+                    + "add more directories, or restore a backup")
         }
         if slot > knownChosenSlot { doubts.unconfirmedSlotCount += 1 }
-        // One value only was ever accepted under a ballot: what is there under that of a lost record is what was lost. Where
-        // something was decided and no trace of it is left, what is there may be older.
+        // A ballot has only one value per slot, so a record with the ballot of a lost record has the lost value. If the
+        // slot was chosen and no record of that remains, the surviving value may be older.
         let bound = highestLostBallot ?? (slot <= knownChosenSlot ? Ballot(round: .max, replica: .none) : .none)
         if bound > best?.ballot ?? .none { doubts.damagedSlots.append(slot) }
-        // Where nobody has anything a new leader proposes nothing.
+        // If no survivor has a value, a new leader would propose a no-op.
         return best?.ballot ?? .none
     }
 }

@@ -3,19 +3,19 @@ package import ReplicaEngine
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// What two trees do not have in common, in the order of a walk.
+/// Finds the differences between two trees, in `ZnodeWalk` order.
 package enum TreeDifference {
     package enum Change {
         case added(ZnodeWalk.Place)
         case removed(ZnodeWalk.Place)
-        /// What differs: `data`, `access`, `kind`, `stat`.
+        /// The strings name the parts that differ: `data`, `access`, `kind` or `stat`.
         case changed(old: ZnodeWalk.Place, new: ZnodeWalk.Place, [String])
     }
 
     /// - Parameters:
-    ///   - path: where to begin.
-    ///   - ignoresStat: zxids, times and versions do not matter.
-    ///   - body: returns false to end it.
+    ///   - path: the root of the subtree to compare.
+    ///   - ignoresStat: whether to ignore zxids, times and versions.
+    ///   - body: receives each difference, and returns false to stop.
     package static func run(
         from old: StoppedTree, to new: StoppedTree, at path: [UInt8], ignoresStat: Bool = false,
         _ body: (Change) -> Bool
@@ -57,7 +57,7 @@ package enum TreeDifference {
         return parts
     }
 
-    /// Whether a walk meets one path before another one.
+    /// Whether a walk visits `left` before `right`.
     static func precedes(_ left: [UInt8], _ right: [UInt8]) -> Bool {
         guard let place = zip(left, right).enumerated().first(where: { $1.0 != $1.1 })?.offset else {
             return left.count < right.count
@@ -65,7 +65,7 @@ package enum TreeDifference {
         let slash = UInt8(ascii: "/")
         let start = (left[..<place].lastIndex(of: slash) ?? -1) + 1
         let names = (left[start...].prefix { $0 != slash }, right[start...].prefix { $0 != slash })
-        // Long names stand by a hash.
+        // Compare keys, because the key of a long name contains a hash.
         return key(names.0).lexicographicallyPrecedes(key(names.1))
     }
 

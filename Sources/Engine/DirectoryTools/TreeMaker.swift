@@ -3,7 +3,7 @@ package import ReplicaEngine
 package import ZnodeTree
 package import ZooKeeperWire
 
-/// Makes the store of a new directory znode by znode.
+/// Builds the store of a new directory, one znode at a time.
 package struct TreeMaker {
     private let tree: StoppedTree
     private var lastZxid = Zxid.zero
@@ -11,8 +11,8 @@ package struct TreeMaker {
     private let now: WallClockTime
 
     /// - Parameters:
-    ///   - now: when znodes were created of which nobody says it.
-    ///   - fill: adds what there is to be.
+    ///   - now: the creation time of znodes that have no Stat.
+    ///   - fill: adds the znodes.
     package static func make(
         _ directory: NewDirectory, now: WallClockTime, _ fill: (inout TreeMaker) throws(EngineError) -> Void
     ) throws(EngineError) -> RestoredBase {
@@ -33,11 +33,11 @@ package struct TreeMaker {
         self.now = now
     }
 
-    /// Adds a znode, with what is missing above it, or changes the one that is there.
+    /// Adds a znode and its missing ancestors, or replaces an existing znode.
     ///
     /// - Parameters:
-    ///   - owner: of a znode that is made now.
-    ///   - stat: nil for a znode that is made now.
+    ///   - owner: the owner to use if `stat` is nil.
+    ///   - stat: the imported Stat, or nil to generate one.
     package mutating func add(
         _ path: [UInt8], _ data: [UInt8]?, _ accessList: [AccessEntry], owner: ZnodeOwner = .none, _ stat: ImportedStat?
     ) throws(EngineError) {
@@ -47,7 +47,7 @@ package struct TreeMaker {
         }
         let isNew = stat == nil
         var stat = stat ?? newStat(owner)
-        // Its children may have come before it.
+        // The znode's children may have been added before it.
         if let former = try tree.znode(at: path) { stat.createCount = max(stat.createCount, former.createCount) }
         lastZxid = max(lastZxid, stat.czxid, stat.mzxid, stat.pzxid)
         if stat.mzxid >= lastZxid { lastTime = stat.mtime }
@@ -56,7 +56,7 @@ package struct TreeMaker {
             unsafe try tree.tree.importZnode(path.span.bytes, stat, accessList: list.span.bytes, data: data)
         }
         guard isPut else {
-            throw EngineError(.damaged, "\(String(decoding: path, as: UTF8.self)): no znode can have this path")
+            throw EngineError(.damaged, "\(String(decoding: path, as: UTF8.self)): invalid znode path")
         }
         if let end = path.lastIndex(of: slash), path.count > 1 {
             let parent = end == 0 ? [slash] : Array(path[..<end])
@@ -64,7 +64,7 @@ package struct TreeMaker {
             try tree.changing { () throws(TreeFailure) in
                 _ = unsafe try tree.tree.changeImported(parent.span.bytes) { parent in
                     if isNew { parent.createCount &+= 1 }
-                    // The next sequential child must have a name of its own.
+                    // The next sequential child's name must not collide with this one.
                     parent.createCount = max(parent.createCount, Self.countBehind(name))
                     if isNew { parent.pzxid = max(parent.pzxid, zxid) }
                 }
@@ -73,7 +73,7 @@ package struct TreeMaker {
         try tree.writeCheckpointIfLarge()
     }
 
-    /// What follows the number that a sequential child's name ends in; 0 for other names.
+    /// Returns a sequential name's number plus one, or 0 for other names.
     private static func countBehind(_ name: ArraySlice<UInt8>) -> Int32 {
         let digits = name.suffix(10)
         guard digits.count == 10, let number = Int32(String(decoding: digits, as: UTF8.self)), number >= 0 else {
@@ -91,7 +91,7 @@ package struct TreeMaker {
 }
 
 extension StoppedTree {
-    /// Changes a tree of a store that is being made.
+    /// Runs a change to a tree under construction, and converts its error.
     func changing<Value>(_ body: () throws(TreeFailure) -> Value) throws(EngineError) -> Value {
         do throws(TreeFailure) {
             return try body()

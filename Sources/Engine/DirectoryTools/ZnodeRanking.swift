@@ -1,16 +1,16 @@
 internal import CoreTypes
 internal import ZnodeTree
 
-/// The znodes of a tree that stand out.
+/// The top znodes of a tree by size, child count, write count and age.
 package struct ZnodeRanking {
-    /// The first of some znodes by a number of theirs.
+    /// The top znodes by one measure.
     package struct Ranking {
         package private(set) var entries: [(place: ZnodeWalk.Place, number: Int64)] = []
         private let count: Int
 
         fileprivate init(_ count: Int) { self.count = count }
 
-        /// - Parameter number: the highest come first.
+        /// - Parameter number: the measure. Higher values rank first.
         fileprivate mutating func add(_ place: @autoclosure () -> ZnodeWalk.Place, _ number: Int64) {
             guard count > 0 else { return }
             if entries.count == count {
@@ -22,15 +22,15 @@ package struct ZnodeRanking {
         }
     }
 
-    /// By bytes of paths and data at and below them.
+    /// Ranked by the size of the paths and data in the subtree.
     package private(set) var largest: Ranking
     package private(set) var mostChildren: Ranking
-    /// By how often their data was set.
+    /// Ranked by the number of data changes.
     package private(set) var mostWritten: Ranking
-    /// Ephemerals, by the time since their creation; the number is that time, negated.
+    /// Ephemeral znodes, oldest first. The number is the negated creation time.
     package private(set) var oldestEphemerals: Ranking
 
-    /// - Parameter count: how many of each.
+    /// - Parameter count: the number of entries in each ranking.
     package init(_ count: Int) {
         (largest, mostChildren, mostWritten) = (Ranking(count), Ranking(count), Ranking(count))
         oldestEphemerals = Ranking(count)

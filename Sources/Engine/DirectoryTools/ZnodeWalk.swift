@@ -3,23 +3,23 @@ package import ReplicaEngine
 package import ZnodeTree
 package import ZooKeeperWire
 
-/// Goes through the znodes at and below a path, parents before their children, siblings in the order of their keys.
+/// A pre-order traversal of a subtree, with siblings in key order.
 ///
-/// Memory is bounded by the depth of the tree: children come in pages.
+/// Children are read in pages, so memory use is bounded by the depth of the tree.
 package struct ZnodeWalk {
-    /// A znode on the way.
+    /// A visited znode.
     package struct Place: Sendable {
         package var path: [UInt8]
         package var node: Znode
-        /// 0 where the walk began.
+        /// The depth below the walk's root, which has depth 0.
         package var depth: Int
     }
 
-    /// What lies at and below a znode.
+    /// The totals of a znode and its descendants.
     package struct Subtree: Sendable {
         package var place: Place
         package var znodeCount: UInt64 = 1
-        /// Of paths and data.
+        /// The size of the paths and data.
         package var byteCount: UInt64
     }
 
@@ -33,24 +33,24 @@ package struct ZnodeWalk {
     private static let pageChildCount = 256
 
     private let tree: StoppedTree
-    /// Called with each znode after those below it, unless some of them were skipped.
+    /// Called with each znode's totals after its descendants were visited. The totals exclude skipped znodes.
     private let onLeave: (Subtree) -> Void
     private var levels: [Level] = []
     private var start: Place?
 
-    /// - Throws: also if there is no such znode.
+    /// - Throws: an error if the znode does not exist or cannot be read.
     package init(
         _ tree: StoppedTree, from path: [UInt8], onLeave: @escaping (Subtree) -> Void = { _ in }
     ) throws(EngineError) {
         self.tree = tree
         self.onLeave = onLeave
         guard let node = try tree.znode(at: path) else {
-            throw EngineError(.directoryNotUsable, "\(String(decoding: path, as: UTF8.self)): there is no such znode")
+            throw EngineError(.directoryNotUsable, "\(String(decoding: path, as: UTF8.self)): the znode does not exist")
         }
         start = Place(path: path, node: node, depth: 0)
     }
 
-    /// The next znode; nil at the end.
+    /// Returns the next znode, or nil at the end.
     package mutating func next() throws(EngineError) -> Place? {
         if let place = start {
             start = nil
@@ -75,13 +75,13 @@ package struct ZnodeWalk {
         return nil
     }
 
-    /// Does not go to what is below the last znode.
+    /// Skips the descendants of the current znode.
     package mutating func skipChildren() {
         guard let last = levels.indices.last else { return }
         levels[last].isLast = true
     }
 
-    /// Nor to its siblings behind it.
+    /// Skips the descendants and the remaining siblings of the current znode.
     package mutating func skipSiblings() {
         skipChildren()
         guard levels.count > 1 else { return }
@@ -116,13 +116,13 @@ package struct ZnodeWalk {
     }
 }
 
-/// Reads for whom access lists do not bind.
+/// Reads that bypass ACLs.
 extension StoppedTree {
     package func znode(at path: [UInt8]) throws(EngineError) -> Znode? {
         try reading { () throws(TreeFailure) in unsafe try tree.znode(at: path.span.bytes) }
     }
 
-    /// The data, nil for null, and the Stat of a znode that is there.
+    /// Returns the data and Stat of an existing znode. Null data is returned as nil.
     package func contents(of path: [UInt8]) throws(EngineError) -> (data: [UInt8]?, stat: Stat) {
         try reading { () throws(TreeFailure) in
             let owner = Identities.owner
@@ -139,7 +139,7 @@ extension StoppedTree {
         }
     }
 
-    /// In the order of their keys.
+    /// Returns the child names in key order.
     package func childNames(of path: [UInt8]) throws(EngineError) -> [[UInt8]] {
         var names: [[UInt8]] = []
         try forEachChild(of: path, after: []) { child in
@@ -164,7 +164,8 @@ extension StoppedTree {
             return try body()
         } catch {
             switch error {
-            case .refused(let code): throw EngineError(.damaged, "the store refuses a read: \(code.rawValue)")
+            case .refused(let code):
+                throw EngineError(.damaged, "reading the store failed with ZooKeeper error \(code.rawValue)")
             case .fault(let fault): throw EngineError(.damagedStore, "\(fault)")
             }
         }

@@ -8,37 +8,37 @@ package import SystemPackage
 internal import ZnodeStore
 internal import ZnodeTree
 
-/// Repairs a directory that no process has open: says first what it will do, and keeps what it replaces.
+/// Repairs a stopped server's data directory. It produces a plan first, and keeps every file that it replaces.
 ///
-/// Invariant: nothing that was acknowledged is lost without being named in the plan.
+/// Invariant: the plan lists every loss of acknowledged writes.
 package struct DirectoryRepair {
-    /// One thing to do, in the order in which they are done.
+    /// One repair step. The cases are listed in execution order.
     package enum Step: Sendable {
-        /// The file `identity` is written anew from its copy.
+        /// Restores the file `identity` from its copy.
         case restoreIdentity
-        /// A copy of a segment's header is written anew from the other one.
+        /// Restores a corrupt copy of a segment header from the other copy.
         case restoreHeaders
-        /// Snapshots that cannot be used are moved away.
+        /// Moves an unusable snapshot aside.
         case setAsideSnapshot(FilePath)
-        /// Segments that no start needs are moved away; the second is the first slot that stays.
+        /// Moves obsolete segments aside. The slot is the first one that the log keeps.
         case setAsideSegments([FilePath], Slot)
-        /// The end of the log is cut, as a start would.
+        /// Truncates the tail of the log, as a start would.
         case cutLog(String)
-        /// Other replicas have what is damaged in this one's log.
+        /// Copies corrupt slots from the logs of other replicas.
         case copySlots
         case rebuildStore
-        /// The directory is made anew of what is left: a snapshot, which was made already.
+        /// Recreates the directory from a snapshot of the recoverable data, which planning has already written.
         case beginAnew(PastSnapshot.Written)
-        /// An earlier repair was not finished.
+        /// Finishes an interrupted repair.
         case finish
     }
 
-    /// What there is to do.
+    /// A repair plan.
     package struct Plan: Sendable {
         package var steps: [Step] = []
-        /// What is damaged and stays so, with what to do about it.
+        /// The corruption that this plan cannot repair, each with its remedy.
         package var obstacles: [String] = []
-        /// What the next start does by itself.
+        /// The problems that the next start repairs automatically.
         package var notices: [String] = []
     }
 
@@ -53,9 +53,9 @@ package struct DirectoryRepair {
     private var snapshotLeft: FilePath { FilePath(path).appending("repair-snapshot") }
 
     /// - Parameters:
-    ///   - others: directories of other replicas of the same cluster.
-    ///   - isLossy: goes on without what is damaged and nobody else has.
-    ///   - onStep: called with what is being done.
+    ///   - others: the directories of other replicas of the same cluster.
+    ///   - isLossy: whether to continue without corrupt records that no peer has.
+    ///   - onStep: called with a description of each step.
     package init(
         _ path: String, logDirectory: String?, others: [StoppedDirectory] = [], isLossy: Bool = false,
         onStep: @escaping (String) -> Void
@@ -69,12 +69,13 @@ package struct DirectoryRepair {
 
     private func open() throws(EngineError) -> StoppedDirectory { try StoppedDirectory(path, logDirectory: logPath) }
 
-    // MARK: What to do
+    // MARK: Planning
 
-    /// Reads everything, and changes nothing but that a lossy repair makes the snapshot of what is left.
+    /// Verifies the whole directory and returns a plan. This changes no data, but a lossy plan writes a snapshot of the
+    /// recoverable data.
     package func plan() throws(EngineError) -> Plan {
         var plan = Plan()
-        // Under the lock: another repair may be at it.
+        // Hold the lock, because another repair may be running.
         let isUnderWay = try withExtendedLifetime(try open()) { () throws(EngineError) in try isReplacementUnderWay() }
         if isUnderWay {
             plan.steps = [.finish]
@@ -90,12 +91,15 @@ package struct DirectoryRepair {
             return plan
         }
         let isStoreDamaged = damaged.contains { $0.part == "store" }
-        // It may lie elsewhere: nothing that is said without it would be true.
+        // The log may be in a separate directory. A plan made without it would be wrong.
         let hasSegments =
             (try? DurableLog.owner(fileSystem: fileSystem, directory: directory.directory.logPath)) != .some(nil)
         guard hasSegments || logPath != nil else {
             plan.obstacles.append(
-                "there is no log in \(directory.directory.logPath): name its place, --log-dir; if it is lost, name this one"
+                """
+                there is no log in \(directory.directory.logPath); specify its directory with --log-dir, or if \
+                the log is lost, give this path as --log-dir
+                """
             )
             return plan
         }
@@ -115,15 +119,15 @@ package struct DirectoryRepair {
         }
         if case .beginAnew? = plan.steps.last { return plan }
         if isStoreDamaged, plan.obstacles.isEmpty { try planStore(directory, &plan) }
-        // Only with a store it is known which slots the log must have.
+        // Truncate last, because the store determines which slots the log must have.
         if let place = plan.steps.firstIndex(where: { if case .cutLog = $0 { true } else { false } }) {
             plan.steps.append(plan.steps.remove(at: place))
         }
         return plan
     }
 
-    /// Whether an earlier repair was ended while it put the new directory in the place of the old one. What was only made by
-    /// one is out of date, and removed.
+    /// Whether an earlier repair was interrupted while swapping in the new directory. If that repair had not started
+    /// the swap, its new directory is stale and is removed.
     private func isReplacementUnderWay() throws(EngineError) -> Bool {
         guard case .restored(let new, .some)? = try DataDirectory.state(in: made, fileSystem) else { return false }
         if case .restored(let own, nil)? = try DataDirectory.state(in: FilePath(path), fileSystem),
@@ -134,17 +138,17 @@ package struct DirectoryRepair {
         do throws(FileError) {
             try fileSystem.removeAll(made)
         } catch {
-            throw EngineError(file: error, purpose: "what an earlier repair made cannot be removed")
+            throw EngineError(file: error, purpose: "cannot remove the files of an earlier repair")
         }
         return false
     }
 
-    /// The store is made of snapshot and log, if they suffice.
+    /// Plans to rebuild the store from a snapshot and the log, if they are sufficient.
     private func planStore(_ directory: StoppedDirectory, _ plan: inout Plan) throws(EngineError) {
         guard case .founded(let identity) = directory.state else { return }
         do throws(EngineError) {
             let trial = StoreRebuild(directory.directory, identity, isTrial: true)
-            _ = try trial.run(EngineError(.damagedStore, "the store is damaged"))
+            _ = try trial.run(EngineError(.damagedStore, "the store is corrupt"))
             plan.steps.append(.rebuildStore)
         } catch {
             try planLoss(directory, "\(error)", isStoreDamaged: true, &plan)
@@ -163,20 +167,26 @@ package struct DirectoryRepair {
             }
         } catch {
             plan.obstacles.append(
-                "\(error): it may have promised what nobody knows any more: give this server an empty directory, and it "
-                    + "learns everything from the others")
+                """
+                \(error): this server may have lost promises that it made; start it with an empty directory, \
+                and it 
+                """
+                    + "copies all data from its peers")
             return
         }
         if others.isEmpty {
             plan.notices.append(
-                "the next start fetches from the other replicas what the log lacks; if they are damaged, too, name their "
-                    + "directories: --from")
+                """
+                the next start fetches the missing log records from the other replicas; if they are corrupt \
+                too, give their 
+                """
+                    + "directories with --from")
         } else {
             plan.steps.append(.copySlots)
         }
     }
 
-    /// Nobody else has the log: what a start needs of it is whole, or is lost.
+    /// Plans the log repair of a sole voter. Any record that a start needs is either intact or lost.
     private func planAlone(
         _ directory: StoppedDirectory, isStoreDamaged: Bool, _ plan: inout Plan
     ) throws(EngineError) {
@@ -193,7 +203,7 @@ package struct DirectoryRepair {
             }
             if case .founded(let identity) = directory.state, found.identity != identity.logIdentity {
                 plan.obstacles.append(
-                    "\(directory.directory.logPath) is the log of another directory: name the right one")
+                    "\(directory.directory.logPath) is the log of another directory; specify the correct one")
                 return
             }
             guard found.reachedSlot >= checkpoint else { throw .missing(directory: directory.directory.logPath) }
@@ -205,7 +215,7 @@ package struct DirectoryRepair {
                 let slots = cut.slots.map { ", slots \($0.lowerBound) to \($0.upperBound)" } ?? ""
                 plan.steps.append(.cutLog("\(cut.path), offset \(cut.offset)\(slots)"))
             }
-            // What is damaged stands before what a start reads.
+            // Corrupt segments that precede those a start reads are obsolete, and can be moved aside.
             let needed = log.segments.lastIndex { $0.highestSlotBefore <= checkpoint } ?? 0
             let damaged = try damagedSegments(directory)
             if let last = log.segments[..<needed].lastIndex(where: { damaged.contains($0.path) }), !isStoreDamaged,
@@ -215,13 +225,13 @@ package struct DirectoryRepair {
                 plan.steps.append(.setAsideSegments(log.segments[...last].map(\.path), first))
             }
         } catch {
-            // It alone votes, but others may have what it lacks.
+            // This server is the only voter, but other members may have the missing records.
             if case .founded(let identity) = directory.state, identity.foundingMembers != nil,
                 directory.directory.newestMembership()?.members.count != 1,
                 (try? directory.openLog(firstSlotNeeded: checkpoint.next)) != nil
             {
                 plan.notices.append(
-                    "the next start asks the other servers for what the log lacks: keep the directories of all of them")
+                    "the next start asks the other servers for the missing log records; keep all their directories")
                 return
             }
             if !isStoreDamaged, let front = damagedFront(directory, checkpoint) {
@@ -240,7 +250,8 @@ package struct DirectoryRepair {
         return directory.state.policy
     }
 
-    /// The segments up to one that cannot be used at all, if the others have all that a start reads.
+    /// Plans to move aside the oldest segments, through an unusable one, if the remaining segments hold everything that
+    /// a start reads.
     private func damagedFront(_ directory: StoppedDirectory, _ checkpoint: Slot) -> Step? {
         let place = directory.directory.logPath
         let log = try? StoppedLog(
@@ -254,7 +265,7 @@ package struct DirectoryRepair {
         return front.isEmpty ? nil : .setAsideSegments(front, first.highestSlotBefore.next)
     }
 
-    /// The files in which anything is damaged but one of two equal headers.
+    /// Returns the segments with any corruption other than in one of the two header copies.
     private func damagedSegments(_ directory: StoppedDirectory) throws(LogError) -> Set<FilePath> {
         let log = try DurableLog.inspect(
             fileSystem: directory.directory.fileSystem, directory: directory.directory.logPath, policy: .cluster,
@@ -267,8 +278,11 @@ package struct DirectoryRepair {
     ) throws(EngineError) {
         guard isLossy else {
             plan.obstacles.append(
-                "\(reason): put back a copy of the file, or restore a backup; --lossy goes on without what is lost, and "
-                    + "--lossy --dry-run says first what that is")
+                """
+                \(reason): put back a copy of the file, or restore a backup; --lossy continues without the lost \
+                records, and 
+                """
+                    + "--lossy --dry-run lists them first")
             return
         }
         let past = PastSnapshot(
@@ -276,25 +290,25 @@ package struct DirectoryRepair {
         plan.steps.append(.beginAnew(try past.run(onStep: onStep)))
     }
 
-    /// Removes what a plan made that is not carried out.
+    /// Removes the snapshot written for a plan that will not be executed.
     package func discard() { try? fileSystem.remove(snapshotLeft) }
 
-    // MARK: Doing it
+    // MARK: Executing
 
-    /// Does one step. Durable on return, and can be done twice.
+    /// Executes one step. Each step is idempotent, and durable when the call returns.
     ///
-    /// - Returns: what was done.
+    /// - Returns: a description of what was done.
     package func run(_ step: Step) throws(EngineError) -> String {
         switch step {
         case .restoreIdentity:
             _ = try open().directory.mendIdentity()
-            return "the identity was written anew from its copy"
+            return "the identity file was restored from its copy"
         case .restoreHeaders:
             let directory = try open()
             let count = try EngineError.ofLog { () throws(LogError) in
                 try DurableLog.restoreHeaders(fileSystem: fileSystem, directory: directory.directory.logPath)
             }
-            return "\(count) segment headers were written anew from their copies"
+            return "\(count) segment headers were restored from their copies"
         case .setAsideSnapshot(let file): return try setAside([file], in: FilePath(path))
         case .setAsideSegments(let files, let first): return try setAsideSegments(files, before: first)
         case .cutLog(let place): return try cutLog(place)
@@ -304,7 +318,7 @@ package struct DirectoryRepair {
         }
     }
 
-    /// The start of a server, and nothing else of it.
+    /// Truncates the log by opening and closing it, as a server's start does.
     private func cutLog(_ place: String) throws(EngineError) -> String {
         let directory = try open()
         var options = LogOptions()
@@ -317,16 +331,17 @@ package struct DirectoryRepair {
             log.stepMark(isCleanStop: false)
             log.close()
         }
-        return "the log was cut at \(place): what stood there cannot be proven, and may have been acknowledged"
+        return "the log was truncated at \(place): the data there cannot be verified, and may have been acknowledged"
     }
 
-    /// The store alone has what came before the checkpoint then: so a snapshot of it comes first.
+    /// Moves obsolete segments aside. Takes a snapshot first if the store would otherwise hold the only copy of their
+    /// writes.
     private func setAsideSegments(_ files: [FilePath], before first: Slot) throws(EngineError) -> String {
         let directory = try open()
         let snapshots = SnapshotDirectory(directory.directory.snapshotPath, fileSystem: fileSystem)
         let newest = (try? snapshots.slots().first) ?? .none
         if newest < first.previous, case .founded(let identity) = directory.state {
-            // Of the store alone: the log may not be readable before the segments are gone.
+            // Use only the store, because the log may be unreadable until the segments are gone.
             let store = try StoppedTree.openStore(
                 in: directory.directory.storePath, isReadOnly: true, checksPages: true)
             let tree = try StoppedTree(nil, store, isScratch: false)
@@ -344,7 +359,7 @@ package struct DirectoryRepair {
         return try setAside(files, in: directory.directory.logPath)
     }
 
-    /// Moves files into a new folder, oldest first, so that a log never has a gap.
+    /// Moves files into a new folder, oldest first, so that the log never has a gap.
     private func setAside(_ files: [FilePath], in place: FilePath) throws(EngineError) -> String {
         var (folder, number) = (place.appending("damaged"), 1)
         do throws(FileError) {
@@ -359,9 +374,9 @@ package struct DirectoryRepair {
                 try fileSystem.syncDirectory(file.removingLastComponent())
             }
         } catch {
-            throw EngineError(file: error, purpose: "what is damaged cannot be moved away")
+            throw EngineError(file: error, purpose: "cannot move the corrupt files aside")
         }
-        return "\(files.count) damaged or unneeded files were moved to \(folder)"
+        return "\(files.count) corrupt or obsolete files were moved to \(folder)"
     }
 
     private func beginAnew() throws(EngineError) -> String {
@@ -372,11 +387,11 @@ package struct DirectoryRepair {
             _ = try restore.run(try restore.check())
         }
         guard let new = try DataDirectory.state(in: made, fileSystem) else {
-            throw EngineError(.directoryNotUsable, "\(made): it is gone")
+            throw EngineError(.directoryNotUsable, "\(made): the repaired directory is missing")
         }
         let name = "replaced-\("\(new.identity.incarnation.value)".prefix(8))"
         try directory.directory.replaceContents(with: made, keepingIn: name)
         discard()
-        return "\(path) was made anew of what is left; all that stood there is kept in \(name)"
+        return "\(path) was recreated from the recoverable data; the old contents are kept in \(name)"
     }
 }

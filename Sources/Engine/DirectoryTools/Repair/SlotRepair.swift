@@ -3,11 +3,12 @@ internal import DurableLog
 internal import ReplicaEngine
 internal import SystemPackage
 
-/// Writes into a replica's log what is damaged there and other replicas of its cluster have.
+/// Repairs corrupt slots in a replica's log with copies from other replicas of its cluster.
 ///
-/// A value may be written that was chosen: every replica may learn it at any time. And one that stands elsewhere under the
-/// ballot of the record that is lost here: a ballot has one value for a slot, so it is what was accepted here. Anything else
-/// would be an acceptance that never was; the cluster decides about such a slot when it runs.
+/// Two kinds of value are safe to write. A chosen value is safe, because any replica may learn it at any time. A value
+/// with the same ballot as the lost record is safe, because a ballot has one value per slot, so this replica had
+/// accepted it. Writing any other value would fabricate an acceptance. Such slots are left for the running cluster to
+/// decide.
 struct SlotRepair {
     private let directory: StoppedDirectory
     private let others: [StoppedDirectory]
@@ -19,13 +20,13 @@ struct SlotRepair {
         self.others = others
     }
 
-    /// Does it. Durable on return.
+    /// Repairs the log and syncs it.
     ///
-    /// - Returns: which slots came from where.
+    /// - Returns: a description of which slots came from which directory.
     func run() throws(EngineError) -> String {
         for other in others where other.state.cluster == nil || other.state.cluster != directory.state.cluster {
             throw EngineError(
-                .directoryNotUsable, "\(other.directory.path): this is no replica of the same cluster")
+                .directoryNotUsable, "\(other.directory.path): this is not a replica of the same cluster")
         }
         let damaged = lostEntries(try directory.openLog(firstSlotNeeded: Slot(rawValue: 1)).recovered)
         let logs = try SurvivorLogs(others, after: .none)
@@ -54,12 +55,13 @@ struct SlotRepair {
         write(log)
         if let failure = log.failure { throw EngineError(.directoryNotUsable, "\(failure)") }
         guard log.durableSequence >= log.lastSequence else {
-            throw EngineError(.diskFull, "\(directory.directory.logPath): there is no room for what the others have")
+            throw EngineError(
+                .diskFull, "\(directory.directory.logPath): there is not enough free space for the repaired slots")
         }
         return report(sources, left)
     }
 
-    /// What the log lacks: records that are damaged, and decided slots that it has nothing of.
+    /// Returns the slots to repair: corrupt records, and chosen slots that are missing from the log.
     private func lostEntries(_ log: RecoveredLog) -> [(slot: Slot, ballot: Ballot)] {
         var (lost, next): ([(slot: Slot, ballot: Ballot)], Slot?) = ([], nil)
         for entry in log.accepted {
@@ -98,6 +100,6 @@ struct SlotRepair {
         }
         var lines = sources.sorted { $0.key < $1.key }.map { "slots from \($0.key): \(list($0.value))" }
         if !left.isEmpty { lines.append("left for the cluster to decide when it runs: slots \(list(left))") }
-        return lines.isEmpty ? "no slot was lacking" : lines.joined(separator: "\n")
+        return lines.isEmpty ? "no slots were missing" : lines.joined(separator: "\n")
     }
 }

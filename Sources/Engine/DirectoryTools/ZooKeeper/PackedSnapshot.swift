@@ -2,23 +2,23 @@ internal import PosixIO
 internal import ReplicaEngine
 internal import SystemPackage
 
-/// A snapshot that ZooKeeper packed as a whole (`snapshot.compression.method`): with gzip, or with Snappy in pieces.
+/// A snapshot that ZooKeeper compressed (`snapshot.compression.method`), with gzip or with Snappy in blocks.
 struct PackedSnapshot {
     let path: FilePath
 
     private static let snappyMagic = [0x82] + Array("SNAPPY".utf8) + [0]
-    /// ZooKeeper's pieces have 32 KiB; a longer one is damage.
+    /// ZooKeeper's blocks are 32 KiB. A block above this limit is treated as corrupt.
     private static let pieceByteCountMax = 1 << 26
 
-    /// Unpacks it.
+    /// Decompresses the snapshot.
     ///
-    /// - Returns: where it is then; nil if it is not packed.
+    /// - Returns: the path of the decompressed file, or nil if the snapshot is not compressed.
     func unpack(into scratch: ScratchDirectory) throws(EngineError) -> FilePath? {
         let target = scratch.path.appending("snapshot")
         switch try compression() {
         case "gz":
             guard try file({ () throws(FileError) in try RealFileSystem().unpackGzip(path, to: target) }) else {
-                throw EngineError(.damaged, "\(path): gzip cannot unpack it")
+                throw EngineError(.damaged, "\(path): invalid gzip data")
             }
         case "snappy": try unpackSnappy(to: target)
         default: return nil
@@ -35,8 +35,8 @@ struct PackedSnapshot {
 
     private func unpackSnappy(to target: FilePath) throws(EngineError) {
         let stream = try ZooKeeperStream(path)
-        guard try stream.bytes(8) == Self.snappyMagic else { throw stream.damaged("not packed with Snappy") }
-        // Two versions.
+        guard try stream.bytes(8) == Self.snappyMagic else { throw stream.damaged("not a Snappy file") }
+        // Skip the two version numbers.
         _ = try stream.int64()
         let output = try file { () throws(FileError) in try RealFileSystem().open(target, [.write, .create]) }
         var offset: UInt64 = 0
@@ -44,14 +44,15 @@ struct PackedSnapshot {
             let count = Int(try stream.int32())
             guard (1...Self.pieceByteCountMax).contains(count), let piece = Self.unpacked(try stream.bytes(count))
             else {
-                throw stream.damaged("a piece cannot be unpacked")
+                throw stream.damaged("invalid Snappy block")
             }
             try file { () throws(FileError) in unsafe try output.write(piece.span.bytes, at: offset) }
             offset += UInt64(piece.count)
         }
     }
 
-    /// One piece of Snappy's raw format: its length, then bytes as they are, and copies of what came before. Nil if it is none.
+    /// Decodes one block of Snappy's raw format: a length, followed by literals and back-references. Returns nil if the
+    /// block is invalid.
     private static func unpacked(_ packed: [UInt8]) -> [UInt8]? {
         var (next, byteCount, shift) = (0, 0, 0)
         repeat {
@@ -60,7 +61,7 @@ struct PackedSnapshot {
             (next, shift) = (next + 1, shift + 7)
         } while packed[next - 1] & 0x80 != 0
         guard byteCount <= pieceByteCountMax else { return nil }
-        /// A number of so many bytes, the lowest first.
+        /// Reads a little-endian integer of `count` bytes.
         func number(_ count: Int) -> Int? {
             guard next + count <= packed.count else { return nil }
             defer { next += count }
@@ -72,7 +73,7 @@ struct PackedSnapshot {
             let tag = Int(packed[next])
             next += 1
             if tag & 3 == 0 {
-                // From 60 on the length stands behind, in 1 to 4 bytes.
+                // A tag value of 60 or more means that the length follows in 1 to 4 bytes.
                 guard let more = tag >> 2 < 60 ? tag >> 2 : number((tag >> 2) - 59), next + more + 1 <= packed.count
                 else {
                     return nil
@@ -85,7 +86,7 @@ struct PackedSnapshot {
                 let distance = isShort ? (tag >> 5) << 8 | low : low
                 let count = isShort ? (tag >> 2 & 7) + 4 : (tag >> 2) + 1
                 guard (1...found.count).contains(distance), found.count + count <= byteCount else { return nil }
-                // What is copied may be what this copy wrote.
+                // Copy byte by byte, because the source may overlap the output.
                 for _ in 0..<count { found.append(found[found.count - distance]) }
             }
         }
@@ -96,7 +97,7 @@ struct PackedSnapshot {
         do throws(FileError) {
             return try body()
         } catch {
-            throw EngineError(file: error, purpose: "a snapshot cannot be unpacked")
+            throw EngineError(file: error, purpose: "cannot decompress a snapshot")
         }
     }
 }

@@ -2,9 +2,9 @@ internal import CoreTypes
 internal import ReplicaEngine
 internal import ZnodeTree
 
-/// ZooKeeper's digest of a tree: the sum of a checksum of each znode, but for those below /zookeeper.
+/// ZooKeeper's tree digest: the sum of the checksums of all znodes, except those under /zookeeper.
 enum ZooKeeperDigest {
-    /// Of what is summed; there was another one for a while.
+    /// The version of the digest algorithm. Digests of other versions are ignored.
     static let version: Int32 = 2
 
     static func of(_ tree: StoppedTree) throws(EngineError) -> UInt64 {

@@ -5,14 +5,14 @@ package import SystemPackage
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// Writes a snapshot that Apache ZooKeeper starts from, 3.4 and later: the same znodes, access lists, Stats and sessions.
+/// Writes a snapshot for Apache ZooKeeper 3.4 and later, with the same znodes, ACLs, Stats and sessions.
 package struct ZooKeeperExport {
     package struct Written: Sendable {
         package var path: FilePath
         package var znodeCount: UInt64
         package var byteCount: UInt64
         package var lastZxid: Zxid
-        /// Znodes that ZooKeeper deletes at its start unless `extendedTypesEnabled` is set.
+        /// The number of TTL znodes, which ZooKeeper deletes at startup unless `extendedTypesEnabled` is set.
         package var expiringCount: UInt64 = 0
     }
 
@@ -21,7 +21,7 @@ package struct ZooKeeperExport {
 
     package init(_ tree: StoppedTree) { self.tree = tree }
 
-    /// - Parameter target: ZooKeeper's `dataDir`, which has no data yet.
+    /// - Parameter target: ZooKeeper's `dataDir`, which must not contain data.
     package func run(into target: String, onZnode: (UInt64) -> Void) throws(EngineError) -> Written {
         let directory = FilePath(target).appending("version-2")
         let name = "snapshot." + String(tree.tree.lastZxid.rawValue, radix: 16)
@@ -33,7 +33,7 @@ package struct ZooKeeperExport {
                 $0.hasPrefix("snapshot.") || $0.hasPrefix("log.")
             }) {
                 throw EngineError(
-                    .directoryNotUsable, "\(directory) is not empty: it holds \(found); name a new directory")
+                    .directoryNotUsable, "\(directory) is not empty: it holds \(found); specify a new directory")
             }
             let output = try ZooKeeperOutput(temporary)
             let count = try write(to: output, lists, onZnode)
@@ -58,7 +58,7 @@ package struct ZooKeeperExport {
         output.bytes.append(bigEndian: Int32(0x5A4B_534E))
         output.bytes.append(bigEndian: Int32(2))
         output.bytes.append(bigEndian: Int64(-1))
-        // ZooKeeper makes a session's password of its id: who has another one could not go on with it.
+        // ZooKeeper derives a session's password from its ID, so a client with any other password could not reconnect.
         let sessions = tree.tree.openSessions.filter { $0.password == ZooKeeperTreeBuilder.password(of: $0.id) }
         output.bytes.append(juteVectorCount: sessions.count)
         for session in sessions {
@@ -78,7 +78,7 @@ package struct ZooKeeperExport {
             if place.node.owner.isTTL { expiringCount += 1 }
             let list = try AccessList(tree.accessList(of: place.path)).stored
             var data = try tree.contents(of: place.path).data
-            // It names the servers here.
+            // Clear the data, because it lists the Aviary servers.
             if data != nil, place.path.elementsEqual("/zookeeper/config".utf8) { data = [] }
             write(place, data, accessList: lists[list] ?? -1, to: output)
             count += 1
@@ -106,7 +106,7 @@ package struct ZooKeeperExport {
         bytes.append(bigEndian: node.pzxid.rawValue)
     }
 
-    /// Each access list that there is, with a number of its own.
+    /// Returns the distinct ACLs, each with a unique ID.
     private func accessLists() throws(EngineError) -> [[UInt8]: Int64] {
         var lists: [[UInt8]: Int64] = [:]
         var walk = try ZnodeWalk(tree, from: [UInt8(ascii: "/")])
@@ -118,9 +118,9 @@ package struct ZooKeeperExport {
     }
 }
 
-/// A file that is written from front to back, with the checksum of all of it.
+/// A sequentially written file with a running checksum.
 private final class ZooKeeperOutput {
-    /// What is to be written next.
+    /// The bytes that have not been written yet.
     let bytes = ByteBuilder(capacity: 2 << 20)
     private(set) var byteCount: UInt64 = 0
     private var checksum = Adler32()
@@ -128,7 +128,7 @@ private final class ZooKeeperOutput {
 
     init(_ path: FilePath) throws(FileError) {
         let fileSystem = RealFileSystem()
-        // An earlier run that was killed left it.
+        // Remove the leftover of an interrupted run.
         if try fileSystem.exists(path) { try fileSystem.remove(path) }
         file = try fileSystem.open(path, [.write, .create])
     }
@@ -145,7 +145,7 @@ private final class ZooKeeperOutput {
         bytes.removeAll()
     }
 
-    /// Appends the sum of everything before.
+    /// Appends the checksum of all preceding bytes.
     func seal() throws(FileError) {
         try write()
         bytes.append(bigEndian: Int64(checksum.value))

@@ -6,43 +6,43 @@ internal import ZnodeStore
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// Makes a data directory of ZooKeeper's: its newest whole snapshot, and the log after it.
+/// Creates a data directory from ZooKeeper's newest intact snapshot and the later transaction log.
 ///
-/// Everything is kept that a client can see: data, access lists, Stats, zxids, and sessions with their ephemerals, which
-/// clients go on with. Only /zookeeper/config is not, which names the old servers.
+/// Everything that a client can see is preserved: data, ACLs, Stats, zxids, and sessions with their ephemeral znodes.
+/// The exception is /zookeeper/config, which lists the old servers.
 package struct ZooKeeperImport {
-    /// What there was.
+    /// A summary of the import.
     package struct Report: Sendable {
         package enum Digest: String, Sendable { case matches, differs, none }
 
         /// Nil if everything came from the log.
         package var snapshot: FilePath?
         package var transactionCount = 0
-        /// Of the last write. An ensemble's successor continues at a later one: see `base`.
+        /// The zxid of the last write. After importing an ensemble, new zxids start higher; see `base`.
         package var lastZxid = Zxid.zero
         package var lastTime = WallClockTime.zero
         package var znodeCount: UInt64 = 0
         package var sessionCount = 0
         package var ephemeralCount = 0
-        /// Whether the tree is the one that ZooKeeper's own sum belongs to; `none` if the files carry none for its last state.
+        /// Whether the tree matches ZooKeeper's digest, or `none` if the files have no digest of the final state.
         package var digest = Digest.none
         package var base: RestoredBase?
     }
 
-    /// Clients read a zxid as a signed number, and there must be room behind it.
+    /// The highest zxid that can be imported. Clients treat a zxid as signed, and later zxids need headroom.
     static let zxidMax = Zxid(rawValue: 1 << 62)
 
     private let snapshots: FilePath
     private let logs: FilePath
     private let isLogNamed: Bool
-    /// Where packed snapshots are unpacked.
+    /// The directory in which compressed snapshots are decompressed.
     private let scratch: FilePath
     private let fileSystem = RealFileSystem()
 
     /// - Parameters:
     ///   - source: ZooKeeper's `dataDir`.
-    ///   - logSource: its `dataLogDir`; nil if that is the same.
-    ///   - scratch: where packed snapshots are unpacked for a while.
+    ///   - logSource: ZooKeeper's `dataLogDir`, or nil if it is the same as `source`.
+    ///   - scratch: temporary space for decompressing snapshots.
     package init(from source: String, logSource: String?, scratch: String) {
         self.scratch = FilePath(scratch)
         snapshots = Self.versioned(source)
@@ -50,13 +50,13 @@ package struct ZooKeeperImport {
         isLogNamed = logSource != nil
     }
 
-    /// The files lie one level below what is configured.
+    /// ZooKeeper keeps its files in the subdirectory `version-2` of the configured directory.
     private static func versioned(_ path: String) -> FilePath {
         let below = FilePath(path).appending("version-2")
         return ((try? RealFileSystem().exists(below)) ?? false) ? below : FilePath(path)
     }
 
-    /// - Parameter onStep: called with what is being read.
+    /// - Parameter onStep: called with a description of each step.
     package func run(into directory: NewDirectory, onStep: (String) -> Void) throws(EngineError) -> Report {
         try directory.refuseContents()
         var report = Report()
@@ -105,11 +105,14 @@ package struct ZooKeeperImport {
         if files.isEmpty, !isLogNamed, let snapshot, snapshot.zxid > 0 {
             throw EngineError(
                 .directoryNotUsable,
-                "\(logs): there is a snapshot and no log, which has the newest writes: name ZooKeeper's dataLogDir with "
+                """
+                \(logs): there is a snapshot but no log, so the newest writes would be missing; specify \
+                ZooKeeper's dataLogDir with 
+                """
                     + "--zookeeper-log-dir, or this directory if there is none")
         }
         let first = files.lastIndex { $0.zxid <= snapshot?.zxid ?? 0 } ?? files.startIndex
-        // A leader's first is that of its epoch.
+        // Without a snapshot, the log must start with the first transaction of an epoch.
         if snapshot == nil, let oldest = files.first, Zxid(rawValue: oldest.zxid).counter > 1 {
             throw EngineError(
                 .damaged,
@@ -158,14 +161,14 @@ package struct ZooKeeperImport {
     }
 
     private struct File {
-        /// As it lies in ZooKeeper's directory.
+        /// The path in ZooKeeper's directory.
         var name: FilePath
-        /// Where it can be read.
+        /// The path to read, which is a decompressed copy if the original is compressed.
         var path: FilePath
         var zxid: UInt64
     }
 
-    /// The newest one that is whole.
+    /// Returns the newest intact snapshot.
     private func newestSnapshot(
         _ scratch: ScratchDirectory, _ onStep: (String) -> Void
     ) throws(EngineError) -> File? {
@@ -185,17 +188,17 @@ package struct ZooKeeperImport {
         if let failure { throw failure }
         guard try files("log.", in: logs).first != nil else {
             throw EngineError(
-                .directoryNotUsable, "\(snapshots): no data of ZooKeeper's: it has neither snapshot.* nor log.* files")
+                .directoryNotUsable, "\(snapshots): no ZooKeeper data found: there are no snapshot.* or log.* files")
         }
         return nil
     }
 
-    /// The files whose names are a word and a zxid, by that.
+    /// Returns the files whose names are `prefix` followed by a zxid, sorted by zxid.
     private func files(_ prefix: String, in directory: FilePath) throws(EngineError) -> [(path: FilePath, zxid: UInt64)]
     {
         do throws(FileError) {
             return try fileSystem.list(directory).compactMap { name in
-                // What packed it stands behind.
+                // Ignore the extension of a compressed file.
                 let number = name.dropFirst(prefix.count).prefix { $0 != "." }
                 guard name.hasPrefix(prefix), let zxid = UInt64(number, radix: 16),
                     zxid <= Self.zxidMax.rawValue

@@ -4,23 +4,23 @@ internal import SystemPackage
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// A log file of ZooKeeper's, 3.4 to 3.9.
+/// A transaction log file of ZooKeeper 3.4 to 3.9.
 struct ZooKeeperLog {
-    /// What was written under one zxid.
+    /// The changes of one zxid.
     struct Transaction {
         var session: SessionID
         var zxid: Zxid
         var time: WallClockTime
         var changes: [Change]
-        /// What the tree's znodes sum up to behind it, since 3.6.
+        /// The tree's digest after this transaction. Present since ZooKeeper 3.6.
         var digest: UInt64?
     }
 
     enum Change {
         case openSession(timeoutMilliseconds: UInt32)
-        /// `paths`: of its ephemerals, as far as the record has them.
+        /// `paths` lists the session's ephemeral znodes, if the record includes them.
         case closeSession(paths: [[UInt8]])
-        /// `parentCount`: how many children the parent had got by then; nil in old files.
+        /// `parentCount` is the number of children created under the parent so far. It is nil in old files.
         case create(path: [UInt8], data: [UInt8]?, accessList: [UInt8], owner: ZnodeOwner, parentCount: Int32?)
         case delete(path: [UInt8])
         case setData(path: [UInt8], data: [UInt8]?, version: Int32)
@@ -33,15 +33,17 @@ struct ZooKeeperLog {
 
     let path: FilePath
 
-    /// Calls `body` with every transaction, up to the end or a record that was not finished: it was never acknowledged.
+    /// Calls `body` with each transaction, up to the end of the file or a torn last record, which was never
+    /// acknowledged.
     ///
-    /// - Throws: also for a whole record whose checksum does not match; ZooKeeper does not start on such a file either.
+    /// - Throws: an error if the file is corrupt, including a complete record with a wrong checksum. ZooKeeper also
+    ///   refuses to start with such a file.
     func read(_ body: (Transaction) throws(EngineError) -> Void) throws(EngineError) {
         let stream = try ZooKeeperStream(path)
-        // The process ended before it had written the header.
+        // ZooKeeper stopped before it wrote the header.
         if stream.remainingByteCount == 0 { return }
         guard try stream.int32() == Self.magic, try stream.int32() == 2 else {
-            throw stream.damaged("no log of ZooKeeper's")
+            throw stream.damaged("not a ZooKeeper transaction log")
         }
         _ = try stream.int64()
         while let record = try next(stream) { try body(try Self.transaction(record, stream)) }
@@ -69,11 +71,12 @@ struct ZooKeeperLog {
         return Int64(sum.value)
     }
 
-    /// The last record may be half there, and behind it are zeros. ZooKeeper takes whatever it cannot read for that. But no
-    /// whole record was ever written behind one that was not finished: where one is, something before it is damaged.
+    /// Checks that an unreadable record is the torn tail of the log, which only zeros may follow. ZooKeeper assumes
+    /// that of every unreadable record. But an intact record never follows a torn one, so finding one proves
+    /// corruption.
     private func end(_ stream: ZooKeeperStream, _ start: UInt64) throws(EngineError) -> [UInt8]? {
         let rest = try stream.look(from: start, byteCountMax: 1 << 26)
-        // Behind the end of each record 4 zeros begin the next one's checksum.
+        // Search for an end-of-record marker followed by the four zero bytes that start the next checksum.
         for place in rest.indices where rest[place] == Self.endOfRecord {
             let next = place + 1
             guard next + 12 < rest.count, rest[next..<(next + 4)].allSatisfy({ $0 == 0 }) else { continue }
@@ -85,7 +88,7 @@ struct ZooKeeperLog {
                 Self.checksum(rest[(next + 12)..<end]) == Int64(bitPattern: numbers.0)
             else { continue }
             throw EngineError(
-                .damaged, "\(path), offset \(start): a record is damaged, and others follow it")
+                .damaged, "\(path), offset \(start): a record is corrupt, and intact records follow it")
         }
         return nil
     }
@@ -174,7 +177,7 @@ struct ZooKeeperLog {
         if OpCode(rawValue: type) == .create || OpCode(rawValue: type) == .create2, try reader.boolean() {
             owner = ZnodeOwner(session)
         }
-        // Files of before 3.4 end here.
+        // Records from before ZooKeeper 3.4 end here.
         let parentCount = reader.remaining >= 4 ? try reader.int32() : -1
         if OpCode(rawValue: type) == .createTTL { owner = ZnodeOwner(ttlMilliseconds: try reader.int64()) ?? .none }
         return .create(

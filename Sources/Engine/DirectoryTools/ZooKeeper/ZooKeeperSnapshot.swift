@@ -4,21 +4,21 @@ internal import SystemPackage
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// A snapshot file of ZooKeeper's, 3.4 to 3.9. It is fuzzy: what was written while it was taken may show in it, or not, and
-/// the log says it all once more.
+/// A snapshot file of ZooKeeper 3.4 to 3.9. It is fuzzy: it may or may not include writes made while it was taken. The
+/// transaction log repeats those writes.
 struct ZooKeeperSnapshot {
-    /// A znode as it stands there.
+    /// A znode as the snapshot stores it.
     struct Node {
-        /// The root's is "/".
+        /// The path, which is "/" for the root.
         var path: [UInt8]
         var data: [UInt8]?
-        /// As it is encoded; empty for one that allows everybody everything. Nil for one that the file does not have: it came
-        /// while the file was written.
+        /// The encoded ACL, which is empty for the open ACL. Nil if the snapshot lacks the ACL, because it was added
+        /// while the snapshot was being written.
         var accessList: [UInt8]?
         var stat: ImportedStat
     }
 
-    /// What the tree's znodes summed up to, and when.
+    /// The tree's digest and the zxid that it belongs to.
     struct Digest: Equatable {
         var zxid: Zxid
         var value: UInt64
@@ -30,16 +30,17 @@ struct ZooKeeperSnapshot {
     let path: FilePath
 
     /// - Parameters:
-    ///   - onSession: called with every session first, its id and its timeout.
-    ///   - onNode: called with every znode, parents before their children.
-    /// - Returns: the digest, if the file has one of a form that is known.
-    /// - Throws: also when the checksum at the end does not match: then nothing of it counts.
+    ///   - onSession: called first, with the ID and timeout of each session.
+    ///   - onNode: called with each znode, parents before children.
+    /// - Returns: the digest, if the file has one of a known version.
+    /// - Throws: an error if the file is corrupt. The checksum is verified last, so the caller must then discard
+    ///   everything that it has received.
     func read(
         onSession: (SessionID, UInt32) throws(EngineError) -> Void, onNode: (Node) throws(EngineError) -> Void
     ) throws(EngineError) -> Digest? {
         let stream = try ZooKeeperStream(path)
         guard try stream.int32() == Self.magic, try stream.int32() == Self.version else {
-            throw stream.damaged("no snapshot of ZooKeeper's")
+            throw stream.damaged("not a ZooKeeper snapshot")
         }
         _ = try stream.int64()
         for _ in 0..<(try count(stream)) {
@@ -63,7 +64,7 @@ struct ZooKeeperSnapshot {
 
     private func count(_ stream: ZooKeeperStream) throws(EngineError) -> Int32 {
         let count = try stream.int32()
-        guard count >= 0 else { throw stream.damaged("a count of \(count)") }
+        guard count >= 0 else { throw stream.damaged("invalid count \(count)") }
         return count
     }
 
@@ -94,7 +95,7 @@ struct ZooKeeperSnapshot {
             owner: ZnodeOwner(rawValue: UInt64(bitPattern: owner)))
     }
 
-    /// The sum of everything before it, then "/".
+    /// Verifies the trailer: the checksum of all preceding bytes, followed by "/".
     private func checkSeal(_ stream: ZooKeeperStream) throws(EngineError) {
         let expected = stream.checksum.value
         guard try stream.int64() == Int64(expected), try stream.field() == [UInt8(ascii: "/")] else {
@@ -102,7 +103,7 @@ struct ZooKeeperSnapshot {
         }
     }
 
-    /// Since 3.6.
+    /// Reads the digest, which is present since ZooKeeper 3.6.
     private func digest(_ stream: ZooKeeperStream) throws(EngineError) -> Digest? {
         if stream.remainingByteCount == 0 { return nil }
         let zxid = Zxid(rawValue: UInt64(bitPattern: try stream.int64()))
@@ -112,7 +113,7 @@ struct ZooKeeperSnapshot {
 }
 
 extension AccessList {
-    /// As a znode keeps it: nothing at all where everybody may do everything.
+    /// The form in which a znode stores the ACL. The open ACL is stored as no bytes.
     var stored: [UInt8] {
         if entries.isEmpty || entries == AccessList.worldAnyoneAll.entries { return [] }
         let bytes = ByteBuilder()

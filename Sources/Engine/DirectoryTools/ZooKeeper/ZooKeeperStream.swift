@@ -3,20 +3,20 @@ internal import PosixIO
 internal import ReplicaEngine
 internal import SystemPackage
 
-/// Reads a file of ZooKeeper's from front to back, in pieces, with the checksum of all that was read.
+/// A buffered sequential reader for a ZooKeeper file, with a running checksum.
 final class ZooKeeperStream {
     let path: FilePath
     private let file: any File
     private let buffer = AlignedBuffer(byteCount: 1 << 20)
     private var position = 0
     private var end = 0
-    /// Of the file, where the buffer begins.
+    /// The file offset of the start of the buffer.
     private var bufferOffset: UInt64 = 0
     private let byteCount: UInt64
-    /// Of everything read so far.
+    /// The checksum of all bytes read so far.
     private(set) var checksum = Adler32()
 
-    /// A field longer than this is damage.
+    /// A longer field is treated as corrupt.
     private static let fieldByteCountMax = 1 << 30
 
     init(_ path: FilePath) throws(EngineError) {
@@ -25,7 +25,7 @@ final class ZooKeeperStream {
             file = try RealFileSystem().open(path, [])
             byteCount = try file.byteCount()
         } catch {
-            throw EngineError(file: error, purpose: "a file of ZooKeeper's cannot be read")
+            throw EngineError(file: error, purpose: "cannot read a ZooKeeper file")
         }
     }
 
@@ -43,11 +43,11 @@ final class ZooKeeperStream {
         return value
     }
 
-    /// A length and so many bytes; nil for null.
+    /// Reads a length-prefixed field. Returns nil for null.
     func field() throws(EngineError) -> [UInt8]? {
         let count = try int32()
         if count == -1 { return nil }
-        guard count >= 0, count <= Self.fieldByteCountMax else { throw damaged("a field of \(count) bytes") }
+        guard count >= 0, count <= Self.fieldByteCountMax else { throw damaged("invalid field length \(count)") }
         return try bytes(Int(count))
     }
 
@@ -66,7 +66,7 @@ final class ZooKeeperStream {
         return found
     }
 
-    /// Bytes of the file from any place, without going there.
+    /// Reads bytes at an offset without moving the read position.
     func look(from offset: UInt64, byteCountMax: Int) throws(EngineError) -> [UInt8] {
         let count = Int(min(UInt64(byteCountMax), byteCount - min(offset, byteCount)))
         let buffer = AlignedBuffer(byteCount: max(count, 1))
@@ -75,7 +75,7 @@ final class ZooKeeperStream {
             let found = try file.read(into: &span, at: offset)
             return [UInt8](copying: buffer.bytes(0..<found))
         } catch {
-            throw EngineError(file: error, purpose: "a file of ZooKeeper's cannot be read")
+            throw EngineError(file: error, purpose: "cannot read a ZooKeeper file")
         }
     }
 
@@ -86,7 +86,7 @@ final class ZooKeeperStream {
             let count = try file.read(into: &span, at: next)
             (bufferOffset, position, end) = (next, 0, count)
         } catch {
-            throw EngineError(file: error, purpose: "a file of ZooKeeper's cannot be read")
+            throw EngineError(file: error, purpose: "cannot read a ZooKeeper file")
         }
     }
 
@@ -98,7 +98,7 @@ struct Adler32 {
     private var low: UInt32 = 1
     private var high: UInt32 = 0
 
-    /// So many bytes can be summed before the sums must be reduced.
+    /// The number of bytes that can be added before the sums must be reduced to avoid overflow.
     private static let stepByteCount = 5_552
     private static let modulus: UInt32 = 65_521
 
@@ -119,7 +119,7 @@ struct Adler32 {
     }
 }
 
-/// The checksum that ZooKeeper's tree digest is a sum of.
+/// The per-znode checksum of ZooKeeper's tree digest.
 struct CRC32 {
     private static let table: [UInt32] = (0..<256).map { number in
         (0..<8).reduce(UInt32(number)) { value, _ in value & 1 == 1 ? value >> 1 ^ 0xEDB8_8320 : value >> 1 }

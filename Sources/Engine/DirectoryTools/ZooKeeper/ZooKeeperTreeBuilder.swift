@@ -3,22 +3,23 @@ internal import ReplicaEngine
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// Puts together what ZooKeeper's files say, by the rules of its own `DataTree`.
+/// Builds a tree from ZooKeeper's snapshot and log, following the rules of its `DataTree`.
 ///
-/// A snapshot is fuzzy: of the transactions after its name's zxid some show in it already. So each may meet its own effect:
-/// what is created is there, what is deleted is gone, a counter is as high already.
+/// A snapshot is fuzzy: it may already include some transactions after the zxid in its name. Replay must therefore
+/// tolerate each transaction's own effect: a created znode may exist, a deleted znode may be gone, and a counter may
+/// already be updated.
 struct ZooKeeperTreeBuilder {
     private let tree: StoppedTree
-    /// Of the newest write in the snapshot or the log.
+    /// The zxid of the newest write in the snapshot or the log.
     private(set) var lastZxid = Zxid.zero
     private var lastTime = WallClockTime.zero
-    /// Of ephemerals that the snapshot has and whose session it does not: the log must open it.
+    /// Sessions that own ephemeral znodes but are not in the snapshot. They are closed unless the log opens them.
     private var unconfirmed: Set<SessionID> = []
-    /// Znodes whose access list the snapshot does not have: the log must say it.
+    /// Znodes whose ACL is missing from the snapshot. The log must supply it.
     private var unknownAccess: Set<[UInt8]> = []
-    /// The newest write of the snapshot's znodes.
+    /// The highest `mzxid` in the snapshot.
     private var newestWrite = Zxid.zero
-    /// What the tree must sum up to as it is now.
+    /// The digest that the current tree must have.
     private(set) var digest: UInt64?
 
     private static let config = Array("/zookeeper/config".utf8)
@@ -26,14 +27,15 @@ struct ZooKeeperTreeBuilder {
 
     init(_ tree: StoppedTree) { self.tree = tree }
 
-    /// - Parameter zxid: of the last transaction that it surely has.
+    /// - Parameter zxid: the last transaction that the snapshot is certain to include.
     mutating func add(_ snapshot: ZooKeeperSnapshot, lastZxid zxid: Zxid) throws(EngineError) {
         lastZxid = zxid
         var found = self
         let digest = try snapshot.read { id, timeout throws(EngineError) in
             found.open(id, timeoutMilliseconds: timeout)
         } onNode: { node throws(EngineError) in
-            // Not the highest time: one wrong clock would stop this one for ever.
+            // Use the time of the newest write, not the highest time. One timestamp far in the future would freeze the
+            // new cluster's clock.
             if node.stat.mzxid >= found.newestWrite {
                 (found.newestWrite, found.lastTime) = (node.stat.mzxid, node.stat.mtime)
             }
@@ -56,16 +58,17 @@ struct ZooKeeperTreeBuilder {
         for change in transaction.changes { try apply(change, transaction) }
     }
 
-    /// Everything was added.
+    /// Finishes the import.
     ///
-    /// - Parameter zxid: counts as the last one issued.
+    /// - Parameter zxid: the zxid after which the new directory continues.
     mutating func end(lastZxid zxid: Zxid) throws(EngineError) {
         if let path = unknownAccess.first {
             throw EngineError(
-                .damaged, "\(String(decoding: path, as: UTF8.self)): neither snapshot nor log has its access list")
+                .damaged,
+                "\(String(decoding: path, as: UTF8.self)): the znode's ACL is in neither the snapshot nor the log")
         }
         for session in unconfirmed.sorted() { try close(session, lastZxid) }
-        // At least one slot, so that no base is slot 0, which stands for none.
+        // Use slot 1, because slot 0 means that there is no base.
         tree.tree.endImport(slot: Slot(rawValue: 1), lastZxid: zxid, lastTime: lastTime)
     }
 
@@ -101,7 +104,7 @@ struct ZooKeeperTreeBuilder {
         _ by: ZooKeeperLog.Transaction
     ) throws(EngineError) {
         let parent = Self.parent(of: path)
-        // It was deleted, too, before the snapshot came to it; the log says so later.
+        // The parent was deleted before the snapshot reached it. The log has the deletion later.
         guard try tree.znode(at: parent) != nil else { return }
         if try tree.znode(at: path) == nil {
             if owner.isEphemeral { expect(owner.session) }
@@ -110,7 +113,7 @@ struct ZooKeeperTreeBuilder {
                 createCount: 0, aversion: 0, owner: owner)
             try put(path, stat, accessList, data)
         } else {
-            // The snapshot may not have had its access list.
+            // The snapshot may have lacked this znode's ACL.
             try set(path, data: nil, accessList: accessList) { _ in }
         }
         try change(parent) { stat in
@@ -125,7 +128,7 @@ struct ZooKeeperTreeBuilder {
         try tree.changing { () throws(TreeFailure) in
             _ = unsafe try tree.tree.deleteImported(path.span.bytes, zxid: zxid)
         }
-        // The snapshot may have the parent from before the deletion, and lack the child already.
+        // The snapshot may have the parent from before the deletion, but already lack the child.
         try change(Self.parent(of: path)) { $0.pzxid = max($0.pzxid, zxid) }
     }
 
@@ -139,9 +142,9 @@ struct ZooKeeperTreeBuilder {
         path.lastIndex(of: UInt8(ascii: "/")).map { $0 == 0 ? root : Array(path[..<$0]) } ?? root
     }
 
-    /// Changes a znode if it is still there.
+    /// Updates a znode if it still exists.
     ///
-    /// - Parameter data: nil to keep it.
+    /// - Parameter data: the new data, or nil to keep the current data.
     private mutating func set(
         _ path: [UInt8], data: [UInt8]??, accessList: [UInt8]?, _ change: (inout ImportedStat) -> Void
     ) throws(EngineError) {
@@ -157,22 +160,25 @@ struct ZooKeeperTreeBuilder {
     private mutating func put(
         _ path: [UInt8], _ stat: ImportedStat, _ accessList: [UInt8], _ data: [UInt8]?
     ) throws(EngineError) {
-        // It names the old servers.
+        // Skip this znode, because it lists the old servers.
         if path == Self.config { return }
         unknownAccess.remove(path)
-        // A time to live has zeros there, and a session of server 255 has not.
+        // A TTL has zeros in these bits, but a session ID from server 255 does not.
         guard !stat.owner.isTTL || stat.owner.rawValue >> 40 & 0xFFFF == 0 else {
             throw EngineError(
                 .directoryNotUsable,
-                "\(String(decoding: path, as: UTF8.self)) is an ephemeral of server 255, whose sessions cannot be told from "
-                    + "times to live: end them first")
+                """
+                \(String(decoding: path, as: UTF8.self)) is an ephemeral znode of server 255, whose session IDs \
+                cannot be distinguished from 
+                """
+                    + "TTLs; close that server's sessions first")
         }
         let isPut = try tree.changing { () throws(TreeFailure) in
             unsafe try tree.tree.importZnode(path.span.bytes, stat, accessList: accessList.span.bytes, data: data)
         }
         guard isPut else {
             throw EngineError(
-                .damaged, "\(String(decoding: path, as: UTF8.self)): a znode without a parent, or of no name")
+                .damaged, "\(String(decoding: path, as: UTF8.self)): the znode has no parent, or its path is invalid")
         }
         try tree.writeCheckpointIfLarge()
     }
@@ -193,13 +199,14 @@ struct ZooKeeperTreeBuilder {
         try tree.changing { () throws(TreeFailure) in try tree.tree.endImportedSession(id, zxid: zxid) }
     }
 
-    /// ZooKeeper keeps none: it makes each of the session's id, with `java.util.Random`.
+    /// Computes a session's password. ZooKeeper does not store it, but derives it from the session ID with
+    /// `java.util.Random`.
     static func password(of id: SessionID) -> SessionPassword {
         let (multiplier, mask) = (0x5_DEEC_E66D as UInt64, (1 as UInt64) << 48 - 1)
         var seed = (id.rawValue ^ 0xB341_5C00 ^ multiplier) & mask
         let words = (0..<4).map { _ in
             seed = (seed &* multiplier &+ 0xB) & mask
-            // Its bytes come lowest first.
+            // `Random.nextBytes` emits the low byte first.
             return UInt64(UInt32(truncatingIfNeeded: seed >> 16).byteSwapped)
         }
         return SessionPassword(high: words[0] << 32 | words[1], low: words[2] << 32 | words[3])
