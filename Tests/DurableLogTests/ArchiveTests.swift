@@ -16,7 +16,7 @@ struct ArchiveTests {
         return fixture
     }
 
-    /// Writes slots, and lets go what lies before them.
+    /// Writes slots, and retires the segments before each one.
     private func write(_ slots: ClosedRange<UInt64>, _ log: DurableLog) throws {
         for slot in slots {
             try log.accept(slot, count: 5_000)
@@ -26,7 +26,7 @@ struct ArchiveTests {
         }
     }
 
-    @Test("everything that was ever written can be read, a few segments at a time")
+    @Test("every slot ever written can be read, a few segments at a time")
     func everySlotStays() throws {
         let fixture = try makeFixture()
         let (log, recovered) = try fixture.open()
@@ -53,10 +53,10 @@ struct ArchiveTests {
         #expect(pieceCount > 4)
     }
 
-    @Test("what cannot be archived waits in the log, and is archived later")
+    @Test("a segment that cannot be archived stays in the log and is archived later")
     func archiveIsAway() throws {
         let fixture = try makeFixture()
-        // A file stands where the folder should be.
+        // A file blocks the archive directory's path.
         try fixture.fileSystem.remove(Self.place)
         _ = try fixture.fileSystem.open(Self.place, [.write, .create])
         let (log, recovered) = try fixture.open()
@@ -74,7 +74,7 @@ struct ArchiveTests {
         #expect(try LogFiles(fixture.fileSystem, LogFixture.directory, isSyncing: false).segments[0].header.ordinal > 1)
     }
 
-    @Test("a full segment is archived while the log still needs it, and again if the log went on in it")
+    @Test("a full segment is archived while still live, and again if the log later continued in it")
     func fullSegments() throws {
         let fixture = try makeFixture()
         let (log, recovered) = try fixture.open()
@@ -91,7 +91,7 @@ struct ArchiveTests {
         #expect(try fixture.fileSystem.list(folder) == names)
         log.close()
 
-        // As it was before the log went on in it.
+        // Make the archived copy look as it did before the log continued in the segment.
         let (archived, original) = (folder.appending(names[1]), LogFixture.directory.appending(names[1]))
         let file = try fixture.fileSystem.open(archived, .write)
         try file.write([UInt8](repeating: 0, count: 4_096).span.bytes, at: 40_960)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import DurableLog
 
-/// What a workload has told a log, as far as some moment.
+/// The state that a workload has given to a log, up to some point in time.
 struct CrashModel: Sendable, Equatable {
     /// The ballot's round of each slot from 1; slots are accepted in order, and again under higher ballots.
     var rounds: [UInt64] = []
@@ -12,25 +12,24 @@ struct CrashModel: Sendable, Equatable {
     var membership: [UInt8] = []
     var base: UInt64 = 0
     var chosenThrough: UInt64 = 0
-    /// The first slot that the store does not have.
+    /// The first slot after the store's checkpoint.
     var firstSlotNeeded: UInt64 = 1
 }
 
-/// A moment of a disk: what had been acknowledged by then, and what had been appended.
+/// A disk image at one point in time, with the state acknowledged and the state appended by then.
 struct CrashMoment: Sendable {
     var image: DiskImage
     var acknowledged: CrashModel
     var appended: CrashModel
 }
 
-/// Something that recovery must not give.
+/// A recovery result that violates the log's guarantees.
 struct IllegalRecovery: Error, CustomStringConvertible {
     var description: String
 }
 
 extension CrashMoment {
-    /// Checks a recovered log: everything acknowledged is there, nothing is there that was not appended, and there is
-    /// no hole.
+    /// Checks that a recovered log has all acknowledged data, only appended data, and no gaps.
     func check(_ log: DurableLog, _ recovered: RecoveredLog) throws {
         let first = acknowledged.firstSlotNeeded
         let slots = recovered.accepted.map(\.slot.rawValue)

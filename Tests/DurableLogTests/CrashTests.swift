@@ -8,7 +8,8 @@ import Testing
 
 @Suite("Crashes at every write")
 struct CrashTests {
-    /// Opens the log of a crashed disk and checks it; then crashes again at once, and finds the same.
+    /// Opens and checks the log of a crashed disk. Then crashes again at once, and checks that recovery finds the same
+    /// state.
     private func recover(_ moment: CrashMoment, _ image: DiskImage, _ mode: SyncMode) throws {
         let fixture = try LogFixture(image, mode: mode)
         try fixture.fileSystem.createDirectory(LogFixture.directory)
@@ -72,7 +73,7 @@ struct CrashTests {
     }
 
     @Test(
-        "after any call that fails, nothing acknowledged is lost, and the log says that it failed or goes on",
+        "after any failed call, no acknowledged data is lost, and the log reports the failure or continues",
         arguments: [Errno.ioError, .noSpace, .tooManyOpenFiles])
     func everyFault(errno: Errno) throws {
         for operation in [

@@ -5,13 +5,13 @@ import Testing
 
 @testable import DurableLog
 
-/// A short run of a log, with the disk of every moment at which it changed.
+/// A short log workload that captures a disk image at every change.
 final class CrashWorkload {
     private let fixture: LogFixture
     private let log: DurableLog
     private var appended = CrashModel()
 
-    /// Where the observer of the disk, which is called in the middle of a call, keeps what it sees.
+    /// Collects the images that the disk observer sees in the middle of calls.
     final class Moments: Sendable {
         private struct State {
             var acknowledged = CrashModel()
@@ -32,7 +32,7 @@ final class CrashWorkload {
     }
     private let moments: Moments
 
-    /// Runs it; the moments are in the order of time, the last one is the end.
+    /// Runs the workload. Returns the images in time order, ending with the final state.
     static func run(_ mode: SyncMode) throws -> [CrashMoment] {
         let moments = Moments()
         let fixture = try LogFixture(mode: mode)
@@ -43,10 +43,11 @@ final class CrashWorkload {
         return moments.all
     }
 
-    /// Runs it as far as it goes with a fault; nothing is acknowledged after the log has said that it failed.
+    /// Runs the workload with an injected fault until it stops. Nothing is acknowledged after the log reports a
+    /// failure.
     ///
-    /// - Returns: the end, and how the log says that it failed, or nil if the whole workload was done; nothing at all if
-    ///   the workload has no call that the fault fits.
+    /// - Returns: the final state and the log's failure message, which is nil if the workload completed. Returns nil if
+    ///   no call triggered the fault.
     static func run(_ mode: SyncMode, fault: FaultInjection) throws -> (end: CrashMoment, failure: String?)? {
         let moments = Moments()
         let fixture = try LogFixture(mode: mode)
@@ -96,7 +97,7 @@ final class CrashWorkload {
             log.stepPreparer()
         }
         try acknowledge()
-        // The store has a checkpoint: old segments are recycled, and slots before it are not asked for any more.
+        // Simulate a checkpoint: old segments are recycled, and earlier slots are no longer needed.
         appended.firstSlotNeeded = 25
         try acknowledge()
         log.retain(checkpoint: Slot(rawValue: 24), snapshot: Slot(rawValue: 24))
@@ -143,7 +144,7 @@ final class CrashWorkload {
         moments.set(appended: appended)
         let last = log.status.lastSequence
         log.flush()
-        // What was lacking was so for one call only: the writer tries again, as its thread does after a while.
+        // The shortage lasted for only one call, so retry as the writer thread would.
         if log.status.isShortOfSpace { log.flush() }
         guard log.durableSequence == last else { throw LogRefusal.failed }
         moments.acknowledge()

@@ -5,14 +5,14 @@ import Testing
 
 @testable import DurableLog
 
-/// A small log whose every byte is known, to be damaged.
+/// A small log with known contents, for tests to corrupt.
 private struct Victim {
     let image: DiskImage
     let scans: [SegmentScan]
     static let slotCount: UInt64 = 24
 
-    /// Slots 1 to 24 in groups of two, over several segments; slot 25 alone in the last group, with a mark behind it or
-    /// not.
+    /// Writes slots 1 to 24 in groups of two over several segments, and slot 25 in the last group, with or without a
+    /// mark.
     init(isMarked: Bool) throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -39,7 +39,7 @@ private struct Victim {
         payload(slot, Self.round(slot), count: slot == 7 ? 9_000 : slot % 6 == 0 && slot < 25 ? 4_100 : nil)
     }
 
-    /// The log with bits flipped, inspected.
+    /// Flips bits in one byte, and inspects the log.
     func inspect(_ policy: RecoveryPolicy, _ path: FilePath, _ offset: UInt64, _ mask: UInt8) throws -> RecoveredLog {
         var damaged = image
         damaged.damage(path, at: offset, flipping: mask)
@@ -60,7 +60,7 @@ private struct Victim {
 
 @Suite("Flipped bits")
 struct DamageTests {
-    /// What must hold whatever is damaged: an entry that is called whole is right.
+    /// Checks that every entry reported as intact is correct, which must hold for any corruption.
     private func checkWhole(_ victim: Victim, _ image: DiskImage, _ policy: RecoveryPolicy) throws {
         let (log, recovered) = try LogFixture(image, policy: policy).open()
         for entry in recovered.accepted where entry.state == .whole {
@@ -72,7 +72,7 @@ struct DamageTests {
         }
     }
 
-    @Test("how far the log stands is known when the record of its last base is damaged", arguments: [false, true])
+    @Test("the log's highest slot is known even if its last base record is corrupt", arguments: [false, true])
     func damagedBase(isMarked: Bool) throws {
         let fixture = try LogFixture(policy: .cluster)
         let (log, _) = try fixture.open()
@@ -99,7 +99,7 @@ struct DamageTests {
         }
     }
 
-    @Test("a flipped bit in any byte of an acknowledged group is refused alone, and costs the right slots in a cluster")
+    @Test("a bit flip in an acknowledged group fails standalone, and makes the right slots faulty in a cluster")
     func everyByteOfAGroup() throws {
         let victim = try Victim(isMarked: true)
         let (path, group, slots) = try #require(victim.group(of: 9))
@@ -143,7 +143,7 @@ struct DamageTests {
         }
     }
 
-    @Test("the last group with a mark behind it is acknowledged for certain; the mark itself may be lost")
+    @Test("a last group followed by a mark is known to be durable; the mark itself may be lost")
     func marked() throws {
         let victim = try Victim(isMarked: true)
         let (path, group, _) = try #require(victim.group(of: 25))
@@ -159,7 +159,7 @@ struct DamageTests {
         }
     }
 
-    @Test("the last group without a mark: header bad, it is cut; payload bad, it may have been acknowledged")
+    @Test("an unmarked last group is truncated for a bad header, and possibly acknowledged for a bad payload")
     func unmarked() throws {
         let victim = try Victim(isMarked: false)
         let (path, group, _) = try #require(victim.group(of: 25))
@@ -181,7 +181,7 @@ struct DamageTests {
         }
     }
 
-    @Test("a cut is durable, keeps what it cut to be looked at, and the log goes on behind it")
+    @Test("a truncation is durable, keeps the truncated data for inspection, and the log continues")
     func goesOn() throws {
         let victim = try Victim(isMarked: false)
         let (path, group, _) = try #require(victim.group(of: 25))
@@ -204,7 +204,7 @@ struct DamageTests {
         }
     }
 
-    @Test("what recovery has found is followed by a mark: damaged later, it is missed")
+    @Test("recovery writes a mark, so later corruption of the last group is detected")
     func markAfterRecovery() throws {
         let victim = try Victim(isMarked: false)
         let (path, group, _) = try #require(victim.group(of: 25))
@@ -237,7 +237,7 @@ struct DamageTests {
         }
     }
 
-    @Test("the first group of any segment is damaged like any other one")
+    @Test("corruption of a segment's first group is handled like that of any other group")
     func firstGroups() throws {
         let victim = try Victim(isMarked: true)
         for scan in victim.scans where !scan.groups.isEmpty {
@@ -251,7 +251,7 @@ struct DamageTests {
         }
     }
 
-    @Test("several groups that are destroyed make those slots suspect that they can have held, and no others")
+    @Test("several destroyed groups affect only the slots that they may have held")
     func severalGroups() throws {
         let victim = try Victim(isMarked: true)
         var image = victim.image
@@ -264,7 +264,7 @@ struct DamageTests {
         #expect(recovered.isMembershipUncertain)
         #expect(recovered.highestSlot.rawValue == 25)
         for entry in recovered.accepted {
-            // What stands under the highest ballot has not been superseded; what stands under a lower one may have been.
+            // A record with the highest ballot cannot have been superseded, but one with a lower ballot may have been.
             let slot = entry.slot.rawValue
             #expect(entry.state == (slot > 22 ? .faulty : slot > 12 ? .whole : .uncertain), "slot \(slot)")
             #expect(entry.ballot == ballot(slot > 12 ? 2 : 1))
@@ -273,7 +273,7 @@ struct DamageTests {
         #expect(throws: LogError.self) { _ = try LogFixture(image, policy: .alone).inspect() }
     }
 
-    @Test("what was known to be chosen before several groups were destroyed is not suspected")
+    @Test("slots known to be chosen before several destroyed groups stay intact")
     func severalGroupsBehindChosen() throws {
         let fixture = try LogFixture(policy: .cluster)
         let (log, _) = try fixture.open()
@@ -299,7 +299,7 @@ struct DamageTests {
         #expect(try reopened.bytes(6)?.bytes == payload(6, 1))
     }
 
-    @Test("a block that nobody asked for may be unreadable; one that was asked for costs its own slots")
+    @Test("an unreadable block affects only its own slots, even during read-ahead")
     func unreadableWhileOpen() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -322,7 +322,7 @@ struct DamageTests {
         #expect(try log.bytes(6)?.entry.state == .whole)
     }
 
-    @Test("a faulty slot is whole again when it was repaired")
+    @Test("a faulty slot is intact again after a repair")
     func repair() throws {
         let victim = try Victim(isMarked: true)
         let (path, group, slots) = try #require(victim.group(of: 9))
@@ -338,7 +338,7 @@ struct DamageTests {
         #expect(repaired.accepted.allSatisfy { $0.state == .whole })
     }
 
-    @Test("a damaged copy in a younger segment does not hide a whole one in an older segment")
+    @Test("a corrupt copy in a newer segment does not hide an intact copy in an older one")
     func olderCopy() throws {
         let fixture = try LogFixture(policy: .cluster)
         let (log, _) = try fixture.open()
@@ -367,7 +367,7 @@ struct DamageTests {
         #expect(try again.bytes(1)?.bytes == payload(1))
     }
 
-    @Test("a faulty record is read as faulty, and its neighbours as whole")
+    @Test("a faulty record reads as faulty, and its neighbors as intact")
     func readsFaulty() throws {
         let victim = try Victim(isMarked: true)
         let (path, group, _) = try #require(victim.group(of: 9))
@@ -380,7 +380,7 @@ struct DamageTests {
         #expect(try log.bytes(10)?.entry.state == .whole)
     }
 
-    @Test("damage after opening is found when a slot is read")
+    @Test("corruption after opening is detected when the slot is read")
     func damageWhileOpen() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -392,7 +392,7 @@ struct DamageTests {
         #expect(try log.bytes(1)?.entry.state == .faulty)
     }
 
-    @Test("the scrub finds every kind of damage in an open log, and nothing else")
+    @Test("the scrub finds every kind of corruption in an open log, without false positives")
     func scrub() throws {
         let victim = try Victim(isMarked: true)
         let fixture = try LogFixture(victim.image)
@@ -431,7 +431,7 @@ struct DamageTests {
         #expect(try round().isEmpty)
     }
 
-    @Test("random damage of every kind never gives wrong bytes", arguments: 1...40 as ClosedRange<UInt64>)
+    @Test("random corruption never yields wrong bytes", arguments: 1...40 as ClosedRange<UInt64>)
     func randomDamage(seed: UInt64) throws {
         let victim = try Victim(isMarked: seed % 2 == 0)
         var random = SplitMix64(seed: seed)

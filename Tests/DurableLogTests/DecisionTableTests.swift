@@ -4,7 +4,7 @@ import Testing
 
 @Suite("The decision table of recovery")
 struct DecisionTableTests {
-    /// header, records whole, was durable, policy: verdict. Written out by hand, one line a row.
+    /// Each row is (header, records intact, was durable, policy, verdict), listed explicitly.
     private static let rows: [(GroupFacts.Header, Bool, Bool, RecoveryPolicy, GroupVerdict)] = [
         (.whole, true, false, .alone, .take),
         (.whole, true, false, .cluster, .take),
@@ -34,7 +34,7 @@ struct DecisionTableTests {
         }
     }
 
-    @Test("the rows are all there are, and what was superseded ends its segment in every one")
+    @Test("the table is complete, and a superseded group always ends its segment")
     func complete() {
         var count = 0
         for header in GroupFacts.Header.allCases {
@@ -57,7 +57,7 @@ struct DecisionTableTests {
         #expect(count == Self.rows.count)
     }
 
-    @Test("alone, nothing that was durable is ever cut or taken with damage")
+    @Test("standalone recovery never truncates a durable group or accepts a corrupt one")
     func aloneIsStrict() {
         for header in GroupFacts.Header.allCases {
             let facts = GroupFacts(

@@ -7,7 +7,7 @@ import Testing
 
 @Suite("The log")
 struct DurableLogTests {
-    @Test("what was accepted is found again, and read, across segments, in any order")
+    @Test("accepted proposals are recovered and readable across segments, in any order")
     func roundTrip() throws {
         let fixture = try LogFixture()
         let (log, first) = try fixture.open()
@@ -49,7 +49,7 @@ struct DurableLogTests {
         #expect(log.status.groupCount == 2 && log.status.recordCount == 2)
     }
 
-    @Test("who appends writes what few wait for, and leaves the rest to the writer")
+    @Test("the appending thread writes for few clients, and leaves larger groups to the writer thread")
     func submitAndWrite() throws {
         let (log, _) = try LogFixture().open()
         while log.stepPreparer() {}
@@ -65,7 +65,7 @@ struct DurableLogTests {
         #expect(log.stepWriter() && log.durableSequence == third)
     }
 
-    @Test("the highest ballot stands for a slot, whatever the order, and a chosen record above it")
+    @Test("a slot's highest ballot wins in any order, and a chosen record overrides it")
     func highestBallot() throws {
         var fixture = try LogFixture(policy: .cluster)
         fixture.options.segmentByteCount = 65_536
@@ -89,7 +89,7 @@ struct DurableLogTests {
         #expect(try again.bytes(3)?.bytes == chosen)
     }
 
-    @Test("what is not durable yet can be read")
+    @Test("pending records can be read before they are durable")
     func readsPending() throws {
         let (log, _) = try LogFixture().open()
         try log.accept(1)
@@ -125,7 +125,7 @@ struct DurableLogTests {
         #expect(recovered.accepted.map(\.slot.rawValue) == Array(191...200))
     }
 
-    @Test("a chosen slot alone costs no write; the next group or the mark carries it")
+    @Test("marking a slot as chosen costs no write; the next group or mark carries it")
     func lazyChosen() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -141,7 +141,7 @@ struct DurableLogTests {
         #expect(try fixture.inspect().chosenThrough == Slot(rawValue: 4))
     }
 
-    @Test("what is chosen is not said by a group before that of the record which was chosen")
+    @Test("a group does not report a slot as chosen before that slot's record is written")
     func chosenBehindItsRecord() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -160,7 +160,7 @@ struct DurableLogTests {
     }
 
     @Test(
-        "a record that is longer than a segment gets one that is made for it", arguments: [1, 4_000, 40_000, 1_000_000])
+        "a record longer than a segment gets an oversized segment", arguments: [1, 4_000, 40_000, 1_000_000])
     func longRecords(surplus: Int) throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -188,7 +188,7 @@ struct DurableLogTests {
         #expect(again.status.segmentByteCount % 65_536 == 0 && again.status.segmentCount < 20)
     }
 
-    @Test("a record that no disk has room for is refused before anything waits behind it")
+    @Test("an oversized record that does not fit on the disk is refused before it blocks other records")
     func longRecordsWithoutRoom() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -224,7 +224,7 @@ struct DurableLogTests {
         #expect(crashed.report.wasCleanStop)
     }
 
-    @Test("a write that fails is final, and says so")
+    @Test("a failed write is permanent and is reported")
     func failure() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -277,9 +277,9 @@ struct DurableLogTests {
         #expect(SyncModeProbe.choose([]) == .direct)
     }
 
-    @Test("a few unlucky writes do not cost the preferred mode its place; being slower does")
+    @Test("the probe keeps the preferred mode after a few slow writes, but not if it stays slower")
     func probeGoesOn() throws {
-        /// The preferred mode takes twice as long as the others in its first so many writes.
+        /// Simulates a preferred mode whose first `slowCount` writes take twice as long as the others.
         func outcome(slowCount: Int, nanoseconds: UInt64 = 100_000) throws -> (SyncMode, roundCount: Int) {
             var count = 0
             let results = try SyncModeProbe.compare { index in
@@ -294,7 +294,7 @@ struct DurableLogTests {
         #expect(try outcome(slowCount: .max, nanoseconds: 50_000_000) == (.dataSync, 2))
     }
 
-    @Test("a mode that the file system refuses is not taken")
+    @Test("the probe skips a mode that the file system rejects")
     func probeRefused() throws {
         var fixture = try LogFixture()
         fixture.options.syncMode = nil
@@ -303,7 +303,7 @@ struct DurableLogTests {
         #expect(log.status.probe.map(\.mode) == [.dataSync, .syncCall])
     }
 
-    @Test("options that make no sense are refused", arguments: [4096, 65_537, 1 << 31])
+    @Test("invalid options are rejected", arguments: [4096, 65_537, 1 << 31])
     func options(segmentByteCount: Int) throws {
         var fixture = try LogFixture()
         fixture.options.segmentByteCount = segmentByteCount

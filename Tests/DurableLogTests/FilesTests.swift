@@ -6,14 +6,14 @@ import Testing
 
 @testable import DurableLog
 
-@Suite("The files of a log that nobody has open")
+@Suite("The files of a closed log")
 struct FilesTests {
-    // Used by the test's thread alone.
+    // Used only by the test's thread.
     private final class Moments: @unchecked Sendable {
         var images: [DiskImage] = []
     }
 
-    @Test("its segments are removed and nothing else, and a crash at any moment leaves a log that can be read")
+    @Test("only segments are removed, and a crash at any point leaves a readable log")
     func removal() throws {
         let fixture = try LogFixture()
         let (log, recovered) = try fixture.open()

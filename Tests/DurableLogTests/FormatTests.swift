@@ -29,7 +29,7 @@ struct FormatTests {
         GroupHeader(decoding: bytes.span.bytes, generation: generation, at: offset, groupsEnd: 61_440)
     }
 
-    @Test("a group header comes back as it was written, at its own place only")
+    @Test("a group header round-trips, but only at its own offset and generation")
     func groupHeader() {
         let buffer = AlignedBuffer(byteCount: 4096)
         _ = header().encode(into: buffer)
@@ -54,7 +54,7 @@ struct FormatTests {
         }
     }
 
-    @Test("a header that reaches beyond its segment is none, even with a checksum that fits")
+    @Test("a group that extends beyond its segment is rejected, even with a valid checksum")
     func overlong() {
         for (payload, records) in [(53_249, 0), (0, 1_700), (Int(UInt32.max), Int(UInt32.max))] {
             var header = header()
@@ -77,7 +77,7 @@ struct FormatTests {
         }
     }
 
-    @Test("a state record comes back, and cut short it is none")
+    @Test("a state record round-trips, and a truncated one is rejected")
     func stateRecord() {
         let states = [
             StateRecord(
@@ -95,7 +95,7 @@ struct FormatTests {
         }
     }
 
-    @Test("random bytes are never a record of any kind, and never a trap", arguments: 1...8 as ClosedRange<UInt64>)
+    @Test("random bytes never decode as a header, and never trap", arguments: 1...8 as ClosedRange<UInt64>)
     func fuzz(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         for _ in 0..<400 {
@@ -109,8 +109,8 @@ struct FormatTests {
         }
     }
 
-    /// Writes a header with a checksum that fits over hostile content, behind a whole group, and scans the segment.
-    @Test("hostile groups with checksums that fit do not trap a scan", arguments: 1...60 as ClosedRange<UInt64>)
+    /// Writes a header with a valid checksum over malicious contents after an intact group, and scans the segment.
+    @Test("malicious groups with valid checksums do not trap a scan", arguments: 1...60 as ClosedRange<UInt64>)
     func hostileGroups(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let fixture = try LogFixture()
@@ -134,7 +134,7 @@ struct FormatTests {
         header.highestSlot = Slot(rawValue: random.next())
         let table = header.tableOffset..<(header.tableOffset + Int(header.recordCount) * Layout.recordEntryByteCount)
         for place in 0..<Int(header.recordCount) where random.next() & 1 == 0 {
-            // Kinds that exist, places that mostly do not.
+            // Mostly valid kinds, with mostly invalid payload ranges.
             buffer.store(littleEndian: UInt8(random.next() % 6), at: table.lowerBound + place * 32 + 29)
         }
         header.tableChecksum = crcOf(buffer, table)

@@ -10,7 +10,7 @@ import Testing
 struct GoldenTests {
     private static let folder = FilePath(#filePath).removingLastComponent().appending("Golden")
 
-    /// The log whose first segment is kept: one of every kind of record, flag and field.
+    /// Builds the log whose first segment is the golden file. It uses every kind of record, flag and field.
     private func make() throws -> MemoryFileSystem {
         let fixture = try LogFixture()
         let identity = LogIdentity(
@@ -34,7 +34,7 @@ struct GoldenTests {
         return fixture.fileSystem
     }
 
-    /// Only the blocks that are not zero, each behind its number, in hexadecimal lines of 32 bytes.
+    /// Formats each non-zero block as its number, followed by hexadecimal lines of 32 bytes.
     private func text(_ bytes: [UInt8]) -> String {
         var lines: [String] = []
         for block in 0..<(bytes.count / 4096) {
@@ -79,7 +79,7 @@ struct GoldenTests {
         let image = try make().image
         let segment = try #require(image.paths.first { $0.string.contains("log-") })
         let now = text(image.bytes(of: segment))
-        // REWRITE=1 replaces the golden file: for a new version of the format, beside the old one.
+        // REWRITE=1 replaces the golden file. For a new format version, keep the old file as well.
         if getenv("REWRITE") != nil {
             try RealFileSystem().replaceFile(path, with: [UInt8](now.utf8).span.bytes)
         }
@@ -88,7 +88,7 @@ struct GoldenTests {
     }
 
     @Test(
-        "segments of that time are read, and of the time before headers told the base's slot",
+        "golden segments are readable, including those from before headers held the base slot",
         arguments: ["segment.txt", "segment-without-base-slot.txt"])
     func isRead(name: String) throws {
         let golden = try RealFileSystem().readFile(Self.folder.appending(name), byteCountMax: 1_000_000)

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("The group commit controller")
 struct GroupCommitControllerTests {
-    /// One that has seen writers come back once, and has just released them again, at the time 0.
+    /// Returns a controller that has seen its clients return once, and has just released them again at time 0.
     private func controller(sync: UInt64, turnaround: UInt64, writers: Int = 64) -> GroupCommitController {
         var controller = GroupCommitController()
         controller.noteSync(nanoseconds: sync)
@@ -29,7 +29,7 @@ struct GroupCommitControllerTests {
         #expect(wait(GroupCommitController()) == 0)
     }
 
-    @Test("it does not wait for writers who are quick on average, and often not")
+    @Test("it does not wait for clients that are fast on average but irregular")
     func unreliable() {
         var controller = controller(sync: 10_000_000, turnaround: 4_000_000)
         for round in 0..<20 {
@@ -48,7 +48,7 @@ struct GroupCommitControllerTests {
         }
     }
 
-    @Test("on a slow disk it waits until nine tenths of the writers are back, and not for those of long ago")
+    @Test("on a slow disk it waits until 90% of the clients are back or the wait expires")
     func slowDisk() {
         let slow = controller(sync: 10_000_000, turnaround: 300_000)
         #expect(wait(slow, back: 57, now: 100_000) == 500_000)
@@ -56,9 +56,10 @@ struct GroupCommitControllerTests {
         #expect(wait(slow, bytes: GroupCommitController.fullByteCount) == 0)
     }
 
-    /// Clients on a disk: each sends its next write about a turnaround after its answer. Virtual time.
+    /// Simulates closed-loop clients in virtual time. Each sends its next write about one turnaround after its
+    /// response.
     ///
-    /// - Returns: the mean time of a write.
+    /// - Returns: the mean write latency.
     private func latency(sync: UInt64, turnaround: UInt64, clients: Int, isControlled: Bool) -> Double {
         var (controller, random) = (GroupCommitController(), SplitMix64(seed: 11))
         var coming = (0..<clients).map { _ in random.next() % turnaround }.sorted()[...]
@@ -98,7 +99,7 @@ struct GroupCommitControllerTests {
         for clients in [30, 100, 500] { #expect(gain(10_000_000, clients, turnaround: 300_000_000) > 0.97) }
     }
 
-    @Test("the histogram's quantiles are right to an eighth")
+    @Test("the histogram's quantiles are accurate to an eighth")
     func histogram() {
         var histogram = TimeHistogram()
         #expect(histogram.nanoseconds(quantile: 0.5) == 0)

@@ -5,7 +5,7 @@ import Testing
 
 @testable import DurableLog
 
-/// A log in a file system in memory, stepped by hand.
+/// A manually stepped log on an in-memory file system.
 struct LogFixture {
     let fileSystem: MemoryFileSystem
     var options: LogOptions
@@ -38,10 +38,10 @@ struct LogFixture {
     }
 }
 
-/// The payload that tests write for a slot under a ballot: telling, and of a length that varies.
+/// A recognizable test payload of varying length for a slot and ballot round.
 func payload(_ slot: UInt64, _ round: UInt64 = 1, count: Int? = nil) -> [UInt8] {
     let count = count ?? Int(20 + slot * 37 % 300)
-    // Mostly one byte, so that making and comparing it is quick; the front tells slot and round.
+    // Mostly one repeated byte, which is fast to build and compare. The first bytes encode the slot and the round.
     var bytes = [UInt8](repeating: UInt8(truncatingIfNeeded: slot &* 31 &+ round &* 7), count: count)
     for place in 0..<min(8, count) { bytes[place] = UInt8(truncatingIfNeeded: (slot &* 1000 &+ round) >> (place * 8)) }
     return bytes

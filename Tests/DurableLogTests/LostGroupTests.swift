@@ -5,10 +5,10 @@ import Testing
 
 @testable import DurableLog
 
-/// What readers make of groups that are gone, beside what recovery makes of them.
+/// Checks that readers and recovery agree about lost groups.
 @Suite("Lost groups")
 struct LostGroupTests {
-    @Test("what a lost group may have superseded is never read as whole, scanned at the start or later")
+    @Test("a record that a lost group may have superseded reads as uncertain, whenever it is scanned")
     func superseded() throws {
         let fixture = try LogFixture(policy: .cluster)
         let (log, _) = try fixture.open()
@@ -37,7 +37,7 @@ struct LostGroupTests {
         }
     }
 
-    @Test("of groups that are lost, a reader thinks as recovery does: what was known to be chosen before them is whole")
+    @Test("readers agree with recovery that slots chosen before lost groups are intact")
     func chosenBeforeLostGroups() throws {
         let fixture = try LogFixture(policy: .cluster)
         let (log, _) = try fixture.open()

@@ -23,7 +23,7 @@ struct OpeningTests {
         LogFixture.directory.appending(SegmentName.log(ordinal).string)
     }
 
-    @Test("an empty directory gets a log only if the caller says so")
+    @Test("a log is created in an empty directory only if the caller allows it")
     func mayCreate() throws {
         var fixture = try LogFixture()
         fixture.options.mayCreate = false
@@ -46,7 +46,7 @@ struct OpeningTests {
         #expect(try again.open(identity: mine).1.identity == mine)
     }
 
-    @Test("a segment that is missing between others is named")
+    @Test("a missing segment between two others is reported by name")
     func missingSegment() throws {
         let fixture = try make()
         var image = fixture.fileSystem.image
@@ -58,7 +58,7 @@ struct OpeningTests {
         }
     }
 
-    @Test("alone, first segments that were taken away show by the slots that are not there")
+    @Test("a standalone log detects removed first segments by their missing slots")
     func missingSlots() throws {
         let fixture = try make()
         var image = fixture.fileSystem.image
@@ -91,11 +91,11 @@ struct OpeningTests {
         #expect(error?.description.contains("size") == true)
     }
 
-    @Test("what the disk does not give is damage, and never an end")
+    @Test("an unreadable block counts as corruption, never as the end of the log")
     func unreadable() throws {
         let fixture = try make()
         let last = try fixture.fileSystem.list(LogFixture.directory).filter { $0.hasPrefix("log-") }.count
-        // A group in the middle, and the block behind the last group.
+        // Test a group in the middle, and then the block after the last group.
         fixture.fileSystem.inject(
             FaultInjection(.read, errno: .ioError, isPersistent: true, pathPart: path(2).string, offsets: 8192..<8193))
         #expect(throws: LogError.self) { _ = try fixture.inspect() }
@@ -119,20 +119,20 @@ struct OpeningTests {
                     .read, errno: .ioError, isPersistent: true, pathPart: endPath.string,
                     offsets: end.offset..<(end.offset + 1)))
             #expect(throws: LogError.self) { _ = try broken.inspect() }
-            // Behind a block that was never written there is nothing to be lost.
+            // No group can follow a block that was never written, so nothing is lost.
             broken.fileSystem.inject(
                 FaultInjection(
                     .read, errno: .ioError, isPersistent: true, pathPart: endPath.string,
                     offsets: (end.offset + 4_096)..<(end.offset + 4_097)))
             #expect(throws: Never.self) { _ = try broken.inspect() }
-            // Behind anything else may have stood what proves that a group was there, and durable.
+            // After any other block, the unreadable one may hold the proof of a durable group.
             let noise = [UInt8](repeating: 0x5A, count: 4_096)
             try broken.fileSystem.open(endPath, .write).write(noise.span.bytes, at: end.offset)
             #expect(throws: LogError.self) { _ = try broken.inspect() }
         }
     }
 
-    @Test("the next group may stand at the beginning of the next segment, where the disk does not give it")
+    @Test("an unreadable first block of the next segment may hide the next group")
     func unreadableNextSegment() throws {
         for policy in RecoveryPolicy.allCases {
             let fixture = try LogFixture(policy: policy)
@@ -144,7 +144,7 @@ struct OpeningTests {
                 log.flush()
                 while log.stepPreparer() {}
             } while log.status.segmentCount < 2
-            // The group behind it is destroyed, so that nothing says that there was one.
+            // Destroy the following group, so that nothing proves that the first one existed.
             let second = try LogFiles(fixture.fileSystem, LogFixture.directory, isSyncing: false).segments[1]
             var scan = SegmentScan(second.file, second.path, second.header)
             try scan.scan()
@@ -159,7 +159,7 @@ struct OpeningTests {
         }
     }
 
-    @Test("segments of another size are read, and new ones made as asked")
+    @Test("segments of another size are readable, and new segments have the configured size")
     func otherSize() throws {
         var fixture = try make()
         fixture.options.segmentByteCount = 131_072
@@ -176,7 +176,7 @@ struct OpeningTests {
         #expect(sizes.first == 65_536 && sizes.last == 131_072)
     }
 
-    @Test("files that are none of the log's are left alone")
+    @Test("unrelated files are left untouched")
     func foreignFiles() throws {
         let fixture = try make()
         for name in ["notes.txt", "log-1", "log-00000000000000zz", "cut-0000000000000001"] {

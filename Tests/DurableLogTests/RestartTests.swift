@@ -6,12 +6,12 @@ import Testing
 
 @testable import DurableLog
 
-/// A process ends and another one opens the log, and only then the machine goes: what the second one builds on must be
-/// on disk, and not only in what the system remembers.
+/// A process exits, another opens the log, and only then does the machine lose power. The second process must rely only
+/// on data that is on disk, not just in the page cache.
 @Suite("A restart, then a loss of power")
 struct RestartTests {
     @Test(
-        "what a failed sync left in memory only is not taken for durable",
+        "data that a failed sync left only in memory is not treated as durable",
         arguments: [SyncMode.dataSync, .syncCall, .direct], RecoveryPolicy.allCases)
     func failedSync(_ mode: SyncMode, _ policy: RecoveryPolicy) throws {
         let first = try LogFixture(mode: mode, policy: policy)
@@ -37,7 +37,7 @@ struct RestartTests {
         #expect(recovered.accepted.allSatisfy { $0.state == .whole } && recovered.report.damages.isEmpty)
     }
 
-    @Test("names that were made just before the process was killed are durable before they are built on")
+    @Test("file names created just before a kill are synced before recovery relies on them")
     func names() throws {
         let moments = Mutex<[DiskImage]>([])
         let first = try LogFixture()

@@ -16,9 +16,9 @@ struct SegmentCatalogTests {
         return PreparedSegment(header: header, path: FilePath("log-\(ordinal)"))
     }
 
-    /// It was, while the segment was taken and not yet among the live ones: the preparer could then rename a file over
-    /// the one that was being written to.
-    @Test("the ordinal of a segment that is being begun is not given out again")
+    /// Regression test: the ordinal was reused while the segment was neither prepared nor live. The preparer could then
+    /// rename a file over the active segment.
+    @Test("the ordinal of a segment that the writer is starting is not reused")
     func ordinalOfTakenSegment() {
         var catalog = SegmentCatalog()
         catalog.prepared = [prepared(7)]

@@ -5,10 +5,10 @@ import Testing
 
 @testable import DurableLog
 
-/// What the system has not got for the moment is waited for: reads go on, writes are refused meanwhile, and nothing ends.
-@Suite("What passes")
+/// The log waits out a transient shortage: reads continue, writes are refused meanwhile, and the log does not fail.
+@Suite("Transient shortages")
 struct ShortageTests {
-    /// Writes until a record is refused; gives the number of the first slot that was not taken.
+    /// Writes up to 100 records, until one is refused. Returns the first slot that was not written.
     private func fillUp(_ log: DurableLog, from first: UInt64) -> UInt64 {
         var slot = first
         while slot < first + 100, (try? log.accept(slot, count: 5_000)) != nil {
@@ -26,7 +26,7 @@ struct ShortageTests {
     }
 
     @Test(
-        "without a descriptor or memory the log waits, and goes on when there is one",
+        "the log waits out a lack of file descriptors or memory, and then continues",
         arguments: [Errno.tooManyOpenFiles, .tooManyOpenFilesInSystem, .noMemory])
     func descriptors(_ errno: Errno) throws {
         let fixture = try LogFixture()
@@ -49,7 +49,7 @@ struct ShortageTests {
     }
 
     @Test(
-        "a prepared segment that the file system has no room to write to refuses writes, and ends nothing",
+        "running out of space within a prepared segment refuses writes without failing the log",
         arguments: [SyncMode.direct, .dataSync, .syncCall], [Errno.noSpace, .diskQuotaExceeded])
     func copyOnWrite(_ mode: SyncMode, _ errno: Errno) throws {
         for shortByteCount in [0, 4_096, 8_192, .max] {
@@ -64,7 +64,7 @@ struct ShortageTests {
             #expect(refused == 102, "the record that met the full disk waits, and the next one is refused")
             #expect(log.failure == nil && log.status.isShortOfSpace && !log.hasRoom(forByteCount: 1))
             try expectAll(log, through: 101)
-            // Whatever a crash leaves of the attempts: what was acknowledged is there.
+            // Acknowledged data survives, whatever a crash leaves of the failed attempts.
             for survival in [DiskImage.Survival.lost, .kept, .torn(sectors: 0x0F)] {
                 let crashed = try LogFixture(fixture.fileSystem.image.crashed { _ in survival }, mode: mode)
                 #expect(try crashed.open().1.accepted.count >= 100)
@@ -78,7 +78,7 @@ struct ShortageTests {
         }
     }
 
-    @Test("where prepared segments have no room of their own, one is given up, and made again when there is plenty")
+    @Test("on a copy-on-write file system, a prepared segment is freed and later recreated")
     func givesRoom() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -98,12 +98,12 @@ struct ShortageTests {
         #expect(recovered.accepted.count == 101)
     }
 
-    @Test("a segment that cannot be begun for lack of room is begun later")
+    @Test("a segment that cannot be started for lack of space is started later")
     func beginning() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
         var slot: UInt64 = 1
-        // The first group of each segment stands behind its header.
+        // Each segment's first group follows the segment header.
         fixture.fileSystem.inject(
             FaultInjection(
                 .write, errno: .noSpace, isPersistent: true, pathPart: "log-0000000000000002", offsets: 4_096..<8_192))
@@ -116,7 +116,7 @@ struct ShortageTests {
         #expect(recovered.accepted.count == Int(slot) + 99)
     }
 
-    @Test("a file system that takes no direct write after all is written to through its cache, durably")
+    @Test("the log falls back to durable buffered writes if direct writes are rejected")
     func fallsBack() throws {
         for part in ["log-", ".new", "spare-"] {
             let fixture = try LogFixture()
@@ -130,7 +130,7 @@ struct ShortageTests {
         }
     }
 
-    @Test("a log opens on a disk without room for the probe, and takes promises", arguments: [0, 5_000, 30_000])
+    @Test("a log opens without space for the probe, and accepts promises", arguments: [0, 5_000, 30_000])
     func opensWithoutProbe(_ byteCountLeft: UInt64) throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -147,7 +147,7 @@ struct ShortageTests {
         #expect(!(try full.fileSystem.list(LogFixture.directory).contains("log-probe")))
     }
 
-    @Test("on a full disk there is room for the promises of many starts, whatever filled the log")
+    @Test("a full disk has space for the promises of many restarts")
     func startsWhileFull() throws {
         var fixture = try LogFixture()
         fixture.options.segmentByteCount = 262_144
@@ -155,7 +155,7 @@ struct ShortageTests {
         var (log, _) = try fixture.open()
         var next = fillUp(log, from: 1)
         #expect(next < 100)
-        // An eighth of the segment, and a start takes two blocks: its mark and its promise.
+        // The reserve is an eighth of the segment. Each start uses two blocks: a mark and a promise.
         for round in 2...5 as ClosedRange<UInt64> {
             let options = fixture.options
             fixture = try LogFixture(fixture.fileSystem.image.crashed { _ in .lost })

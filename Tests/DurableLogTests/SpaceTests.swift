@@ -40,7 +40,7 @@ struct SpaceTests {
         #expect(recovered.accepted.map(\.slot.rawValue) == Array(51...100))
     }
 
-    @Test("a segment whose first group is damaged still says which slots stand before it")
+    @Test("a segment with a corrupt first group still bounds the slots before it")
     func damagedFirstGroup() throws {
         let fixture = try LogFixture(policy: .cluster)
         let (log, _) = try fixture.open()
@@ -54,7 +54,7 @@ struct SpaceTests {
         let (reopened, recovered) = try LogFixture(image, policy: .cluster).open()
         // The first group restates the state, and holds no proposal.
         #expect(recovered.accepted.allSatisfy { $0.state == .whole } && recovered.report.damages.count == 2)
-        // Without a bound of its own the second segment would let the first one go.
+        // If the second segment had no bound, the first would be retired too early.
         reopened.retain(checkpoint: Slot(rawValue: 3), snapshot: Slot(rawValue: 3))
         while reopened.stepPreparer() {}
         for slot in 4...30 as ClosedRange<UInt64> {
@@ -65,7 +65,7 @@ struct SpaceTests {
         #expect(reopened.status.segmentCount == 1)
     }
 
-    @Test("nothing stands before the first segment of all, whether its first group is whole or not")
+    @Test("no slot precedes the very first segment, even if its first group is corrupt")
     func damagedFirstGroupOfAll() throws {
         let fixture = try LogFixture(policy: .cluster)
         let (log, _) = try fixture.open()
@@ -109,7 +109,7 @@ struct SpaceTests {
         #expect(try log.bytes(60) == nil)
     }
 
-    @Test("bytes of a segment's earlier life are never taken for its later one")
+    @Test("data from a segment's earlier generation is never mistaken for current groups")
     func generations() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -118,13 +118,13 @@ struct SpaceTests {
         while log.stepPreparer() {}
         try fill(log, 41...43)
         #expect(log.status.recycledSegmentCount > 0)
-        // Prepared segments are full of groups of their earlier lives.
+        // Recycled segments are full of groups from earlier generations.
         let recovered = try LogFixture(fixture.fileSystem.image.crashed { _ in .lost }).open(firstSlotNeeded: 37).1
         #expect(recovered.accepted.map(\.slot.rawValue) == Array(37...43))
         #expect(recovered.report.cut == nil)
     }
 
-    @Test("a full disk refuses what is accepted, keeps a segment for promises, and goes on when there is room")
+    @Test("a full disk refuses proposals, reserves a segment for promises, and resumes once space is free")
     func fullDisk() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -146,7 +146,7 @@ struct SpaceTests {
         #expect(!log.hasRoom(forByteCount: 5_000))
         #expect(log.status.isShortOfSpace && log.status.preparedCount == 1)
         #expect(log.failure == nil)
-        // Promises and chosen slots are still taken: as many as the rest of the segment and the reserve hold.
+        // Promises and chosen slots still succeed, as long as they fit in the rest of the segment and the reserve.
         for round in 2...14 as ClosedRange<UInt64> {
             let sequence = try log.append(promise: ballot(round))
             _ = try log.append(chosenThrough: Slot(rawValue: slot - 1), isUrgent: true)
@@ -164,7 +164,7 @@ struct SpaceTests {
         #expect(try log.bytes(slot)?.bytes == payload(slot, 14, count: 5_000))
     }
 
-    @Test("nothing is left behind of a segment for which there was no room")
+    @Test("a segment that ran out of space while being created leaves no file")
     func noRest() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()
@@ -176,7 +176,7 @@ struct SpaceTests {
         #expect(!log.status.isShortOfSpace)
     }
 
-    @Test("a directory without room for a first segment is refused with the reason")
+    @Test("opening fails with the reason if the first segment does not fit on the disk")
     func noFirstSegment() throws {
         let fixture = try LogFixture()
         fixture.fileSystem.limit(toByteCount: 10_000)
@@ -184,7 +184,7 @@ struct SpaceTests {
         #expect(error?.description.contains("free space") == true)
     }
 
-    @Test("a log opens on a full disk, and what it has is read")
+    @Test("a log opens on a full disk, and its records are readable")
     func opensFull() throws {
         let fixture = try LogFixture()
         let (log, _) = try fixture.open()

@@ -26,7 +26,7 @@ struct ThreadTests {
     }
 
     @Test(
-        "what is appended becomes durable, the driver is woken, and everything is there after reopening",
+        "appended records become durable, wake the driver, and survive reopening",
         arguments: [nil, .direct, .dataSync, .syncCall, .unsafeNoSync] as [SyncMode?])
     func writes(mode: SyncMode?) throws {
         let directory = try ScratchDirectory("threads")
@@ -100,7 +100,7 @@ struct ThreadTests {
         #expect(wrong.load(ordering: .relaxed) == 0)
     }
 
-    @Test("a failing disk ends the log, wakes the driver, and closing does not hang")
+    @Test("a disk failure stops the log and wakes the driver, and closing does not hang")
     func failure() throws {
         let fileSystem = MemoryFileSystem()
         try fileSystem.createDirectory("/log")
@@ -119,14 +119,14 @@ struct ThreadTests {
         log.close()
     }
 
-    @Test("after a moment of idleness the last group is followed by a mark, and then nothing more is written")
+    @Test("an idle log writes one mark after the last group, and then nothing more")
     func idleness() throws {
         let directory = try ScratchDirectory("idle")
         let (log, _) = try open(directory, options())
         let before = log.status.markCount
         try log.accept(1)
         log.submit()
-        // The mark comes by itself; nobody wakes anybody for it, so that its count is looked at again and again.
+        // Writing a mark wakes no thread, so poll the count.
         while log.status.markCount == before {}
         log.close()
         #expect(log.status.markCount == before + 2)

@@ -1,9 +1,9 @@
 package import PosixIO
 package import SystemPackage
 
-/// The files of a log that nobody has open.
+/// Operations on the files of a log that is not open.
 extension DurableLog {
-    /// Whose log lies in a directory, as its oldest segment says; nil if there is none.
+    /// Returns the identity in the oldest segment of a directory, or nil if the directory has no segments.
     package static func owner(
         fileSystem: any FileSystem, directory: FilePath
     ) throws(LogError) -> LogIdentity? {
@@ -17,8 +17,8 @@ extension DurableLog {
         return nil
     }
 
-    /// The newest membership that the log has noted, without reading more of it than that takes; nil if it has none, or if
-    /// what may be a newer one is damaged.
+    /// Returns the newest membership in the log, reading only as many segments as necessary. Returns nil if the log has
+    /// none, or if a record that may hold a newer one is corrupt.
     package static func newestMembership(
         fileSystem: any FileSystem, directory: FilePath
     ) throws(LogError) -> [UInt8]? {
@@ -37,9 +37,9 @@ extension DurableLog {
         return nil
     }
 
-    /// Writes anew each copy of a segment's header that is damaged, from the other one. Durable on return.
+    /// Rewrites each corrupt copy of a segment header from the intact copy. Durable on return.
     ///
-    /// - Returns: how many there were.
+    /// - Returns: the number of copies rewritten.
     package static func restoreHeaders(fileSystem: any FileSystem, directory: FilePath) throws(LogError) -> Int {
         var count = 0
         for segment in try LogFiles(fileSystem, directory, isSyncing: false).segments {
@@ -56,10 +56,10 @@ extension DurableLog {
         return count
     }
 
-    /// Removes a log's segments, and nothing else that lies beside them. Durable on return.
+    /// Removes the log's segments, and no other files in the directory. Durable on return.
     ///
-    /// The newest goes first, for good before the next one: so a crash leaves a log with a beginning. One without would
-    /// pass for damaged.
+    /// Removes the newest first and syncs each removal before the next, so that a crash leaves a prefix of the log. A
+    /// log without its beginning would look corrupt.
     package static func removeSegments(fileSystem: any FileSystem, directory: FilePath) throws(FileError) {
         for name in try fileSystem.list(directory).reversed() {
             guard case .log = SegmentName(name) else { continue }

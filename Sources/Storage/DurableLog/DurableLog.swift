@@ -3,24 +3,25 @@ package import PosixIO
 internal import Synchronization
 package import SystemPackage
 
-/// The log of one replica: what it promised and accepted, durable before it is acknowledged.
+/// The write-ahead log (WAL) of one replica. It makes promises and accepted proposals durable before they are
+/// acknowledged.
 ///
-/// One thread, the engine's, appends; the log's own thread makes durable what was appended, in groups, one durable write
-/// in flight and everything that arrives meanwhile joining the next one. Records become durable in the order in which
-/// they were appended: `durableSequence` says how far.
+/// Only the engine's thread appends. The writer thread syncs the appended records in groups: one durable write is in
+/// flight, and records that arrive meanwhile join the next group. Records become durable in append order, and
+/// `durableSequence` reports the progress.
 ///
-/// - Important: a failed write or sync is final: see `failure`. A full disk is not, nor a lack of descriptors or memory:
-///   see `LogRefusal.noSpace`.
+/// - Important: a failed write or sync is permanent; see `failure`. A lack of disk space, file descriptors or memory is
+///   transient; see `LogRefusal.noSpace`.
 package final class DurableLog: @unchecked Sendable {
-    // What changes is guarded by `LogShared.lock`; the writer and the preparer are confined to their threads, or to the
-    // one thread that steps them.
+    // `LogShared.lock` guards the mutable state. The writer and the preparer are confined to their own threads, or to
+    // the one thread that steps them.
 
     private let shared: LogShared
     private let writer: LogWriter
     private let preparer: SegmentPreparer
     private let probe: [SyncModeProbe.Result]
     private let reader: LogReader
-    /// Of the options, which are too large to be copied for each command.
+    /// Cached from the options, which are too large to copy for each command.
     private let usualRecordByteCountMax: Int
     private let isClosed = Atomic<Bool>(false)
     private let writerThread: DedicatedThread?
@@ -29,18 +30,18 @@ package final class DurableLog: @unchecked Sendable {
     private let archiverThread: DedicatedThread?
 
     private static let archiverPatienceNanoseconds: UInt64 = 3_000_000_000
-    /// Threads that never came back from an archive.
+    /// Archiver threads that were still blocked on the archive when their log closed.
     private static let stranded = Mutex<[DedicatedThread]>([])
 
-    /// Opens the log in a directory, which must exist and be locked by the caller, or makes one.
+    /// Opens or creates the log in a directory. The directory must exist, and the caller must have locked it.
     ///
-    /// What was recovered is durable on return, and so is every cut.
+    /// The recovered state and any truncation are durable on return.
     ///
     /// - Parameters:
-    ///   - identity: whose log it must be; nil takes what the segments say, or draws a new identity for a new log.
-    ///   - firstSlotNeeded: the slot after the store's checkpoint: older ones are not in `RecoveredLog.accepted`.
-    ///   - onProgress: called by the log's threads after each durable group, on failure, and when the disk has room again
-    ///     or none any more. It must not block and not call the log.
+    ///   - identity: the expected identity. Nil accepts the segments' identity, or generates one for a new log.
+    ///   - firstSlotNeeded: the slot after the store's checkpoint. `RecoveredLog.accepted` omits older slots.
+    ///   - onProgress: called by the log's threads after each durable group, on failure, and when the disk fills up or
+    ///     has space again. It must not block or call the log.
     package static func open(
         fileSystem: any FileSystem, directory: FilePath, options: LogOptions = LogOptions(),
         identity: LogIdentity? = nil, firstSlotNeeded: Slot, onProgress: @escaping @Sendable () -> Void
@@ -52,7 +53,7 @@ package final class DurableLog: @unchecked Sendable {
         return (DurableLog(parts), parts.recovered)
     }
 
-    /// Reads a log without changing anything, whether it is open or not; for tools.
+    /// Reads a log, open or not, without changing it. For tools.
     package static func inspect(
         fileSystem: any FileSystem, directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot
     ) throws(LogError) -> RecoveredLog {
@@ -85,33 +86,33 @@ package final class DurableLog: @unchecked Sendable {
 
     // MARK: Appending
 
-    /// Appends that this replica accepted a proposal; promises its ballot, too. Copies the payload once.
+    /// Records that this replica accepted a proposal, which also promises its ballot. Copies the payload once.
     ///
-    /// - Parameter writerCount: clients that wait for it.
-    /// - Complexity: O(payload), without allocation; tens of nanoseconds for a small one.
+    /// - Parameter writerCount: the number of clients that wait for this record.
+    /// - Complexity: O(payload), without allocation; tens of nanoseconds for a small payload.
     package func append(
         accepted slot: Slot, ballot: Ballot, payload: RawSpan, writerCount: Int = 1
     ) throws(LogRefusal) -> LogSequence {
         try append(.accepted, slot, ballot, payload, writerCount)
     }
 
-    /// Appends the chosen proposal of a slot, as learned from another replica: it stands above what was accepted.
+    /// Appends the chosen proposal of a slot, learned from another replica. It overrides any accepted proposal.
     package func append(chosen slot: Slot, ballot: Ballot, payload: RawSpan) throws(LogRefusal) -> LogSequence {
         try append(.chosen, slot, ballot, payload, 0)
     }
 
-    /// Promises a ballot, never a lower one than before.
+    /// Promises a ballot, which must not be lower than an earlier promise.
     package func append(promise ballot: Ballot) throws(LogRefusal) -> LogSequence {
         shared.lock.lock()
         defer { shared.lock.unlock() }
         try refuseIfEnded()
-        invariant(ballot >= shared.promised, "a promise goes back")
+        invariant(ballot >= shared.promised, "the promised ballot must not decrease")
         shared.promised = ballot
         return note(in: shared.openGroup(for: 0), 0)
     }
 
-    /// Notes that every slot up to one is chosen. The next group carries it; alone it is written after a moment of
-    /// idleness, or at once if it is urgent.
+    /// Records that every slot up to `slot` is chosen. The next group carries this. If no group follows, a mark carries
+    /// it after a short idle period. With `isUrgent`, it is written at once.
     @discardableResult
     package func append(chosenThrough slot: Slot, isUrgent: Bool = false) throws(LogRefusal) -> LogSequence {
         shared.lock.lock()
@@ -119,20 +120,20 @@ package final class DurableLog: @unchecked Sendable {
         try refuseIfEnded()
         shared.chosenThrough = max(shared.chosenThrough, slot)
         guard let group = isUrgent ? shared.openGroup(for: 0) : shared.pending.last else {
-            // Nothing waits for it: the next group or mark carries it.
+            // No caller waits for this, so the next group or mark carries it.
             return shared.lastSequence
         }
         group.chosenThrough = max(group.chosenThrough, slot)
         return note(in: group, 0)
     }
 
-    /// Notes the membership in force.
+    /// Records the active membership.
     package func append(membership: RawSpan) throws(LogRefusal) -> LogSequence {
         let copy = [UInt8](copying: membership)
         return try appendState(.membership, .none, membership) { shared.membership = copy }
     }
 
-    /// Notes that a snapshot is installed: what the state is up to its slot comes from there.
+    /// Records that a snapshot was installed. The state up to the snapshot's slot comes from the snapshot.
     package func append(base: LogBase) throws(LogRefusal) -> LogSequence {
         let description = base.description.span
         return try appendState(.base, base.slot, unsafe description.bytes) { shared.base = base }
@@ -171,7 +172,7 @@ package final class DurableLog: @unchecked Sendable {
         if shared.isClosing { throw .closed }
     }
 
-    /// Numbers what was just appended. Under the lock.
+    /// Assigns the next sequence number to the record just appended. The caller holds the lock.
     private func note(in group: GroupBuffer, _ writerCount: Int) -> LogSequence {
         shared.lastSequence = LogSequence(rawValue: shared.lastSequence.rawValue + 1)
         group.add(shared.lastSequence, writerCount: writerCount)
@@ -179,7 +180,7 @@ package final class DurableLog: @unchecked Sendable {
         return shared.lastSequence
     }
 
-    /// Lets the writer write what was appended, and wakes it if it sleeps.
+    /// Releases the appended records to the writer thread, and wakes it if necessary.
     package func submit() {
         let isDue = shared.locked {
             shared.submittedSequence = shared.lastSequence
@@ -188,12 +189,12 @@ package final class DurableLog: @unchecked Sendable {
         if isDue { shared.writerWake.signal() }
     }
 
-    /// As `submit`, but writes on the caller's thread what is due, if the log's thread is not at it: without the two
-    /// hops between threads, which cost a lonely writer as much as half of a fast disk's sync. Blocks for one durable
-    /// write; `onProgress` is not called for it.
+    /// Like `submit`, but writes the due group on the caller's thread unless the writer thread is busy. That avoids two
+    /// thread switches, which cost a single client as much as half a sync on a fast disk. Blocks for one durable write,
+    /// and does not call `onProgress` for it.
     ///
-    /// - Parameter writerCountMax: what more clients than this wait for is left to the log's thread.
-    /// - Returns: whether something was written.
+    /// - Parameter writerCountMax: if more clients than this are waiting, the writer thread does the write.
+    /// - Returns: whether a group was written.
     @discardableResult
     package func submitAndWrite(writerCountMax: Int = .max) -> Bool {
         let (isDue, isForFew) = shared.locked {
@@ -208,31 +209,31 @@ package final class DurableLog: @unchecked Sendable {
         let outcome = writer.writeGroup()
         let mustWake = outcome != .wrote || !writer.willMark || shared.locked { shared.isWorkDue }
         writer.writeLock.unlock()
-        // It goes on with what is left, or sees to the mark behind the last group.
+        // The writer thread writes the remaining groups, or the mark after the last group.
         if mustWake { shared.writerWake.signal() }
         return outcome == .wrote
     }
 
-    /// About how long a durable write takes, in nanoseconds; 0 before the first. Any thread.
+    /// The average duration of a durable write, in nanoseconds; 0 before the first write. Thread-safe.
     package var syncNanoseconds: UInt64 { shared.locked { shared.controller.syncNanoseconds } }
 
     // MARK: Progress
 
-    /// Everything up to here is durable; any thread.
+    /// All records up to this sequence number are durable. Thread-safe.
     package var durableSequence: LogSequence {
         LogSequence(rawValue: shared.durableSequence.load(ordering: .acquiring))
     }
 
-    /// Why the log ended, or nil; any thread. It stays.
+    /// The error that permanently stopped the log, or nil. Thread-safe.
     package var failure: LogFailure? {
         guard shared.hasFailed.load(ordering: .acquiring) else { return nil }
         return shared.locked { shared.failure }
     }
 
-    /// Would accepted records of so many bytes be refused for lack of space? To be asked before something is proposed.
+    /// Returns whether the log has space for `byteCount` bytes of accepted records. Call this before proposing.
     ///
-    /// - Parameter longest: the longest one among them. One that is longer than usual needs a segment of its own, which holds
-    ///   up what is appended behind it until it is made: so the disk is asked whether it has room for that.
+    /// - Parameter longest: the size of the longest record. An oversized record needs its own segment, and blocks later
+    ///   records until that segment exists. For such a record, this method checks the free disk space.
     package func hasRoom(forByteCount byteCount: Int, longest: Int = 0) -> Bool {
         if shared.hasShortage.load(ordering: .acquiring), !shared.locked({ shared.hasRoom(for: byteCount) }) {
             return false
@@ -243,14 +244,14 @@ package final class DurableLog: @unchecked Sendable {
         return (try? shared.fileSystem.freeByteCount(shared.directory)).map { $0 >= UInt64(needed) } ?? false
     }
 
-    /// Bytes that were appended and are not durable yet; any thread.
+    /// The number of bytes appended but not yet durable. Thread-safe.
     package var waitingByteCount: Int { shared.locked { shared.pendingByteCount } }
 
-    /// Bytes that were written since the opening, with all that fills blocks up; any thread.
+    /// The number of bytes written since the log was opened, including headers and padding. Thread-safe.
     package var writtenByteCount: UInt64 { shared.locked { shared.counters.writtenByteCount } }
 
-    /// Lets segments be recycled that nobody needs: those with no slot above the lower of the store's checkpoint and the
-    /// newest verified snapshot, except for a tail for peers.
+    /// Allows obsolete segments to be recycled. A segment is obsolete if none of its slots is above the lower of the
+    /// store's checkpoint and the newest verified snapshot. A tail of obsolete segments is kept for lagging peers.
     package func retain(checkpoint: Slot, snapshot: Slot) {
         shared.locked {
             shared.catalog.dropIndexes(through: checkpoint)
@@ -261,19 +262,19 @@ package final class DurableLog: @unchecked Sendable {
         shared.archiverWake.signal()
     }
 
-    /// Lets the thread that archives segments do something else with the archive; nothing happens if there is none.
+    /// Queues a job for the archiver thread. Does nothing if archiving is off.
     ///
-    /// - Parameter job: asks often whether the log is still open, and ends if it is not.
+    /// - Parameter job: must poll `isOpen` often, and return once the log is closed.
     package func withArchive(_ job: @escaping @Sendable (LogArchive, _ isOpen: () -> Bool) -> Void) {
         guard archiver != nil else { return }
         shared.locked { shared.archiverJobs.append(job) }
         shared.archiverWake.signal()
     }
 
-    /// The last sequence that was given out; any thread.
+    /// The last sequence number assigned. Thread-safe.
     package var lastSequence: LogSequence { shared.locked { shared.lastSequence } }
 
-    /// Every slot from here on that was ever accepted is in the log; any thread.
+    /// The log still holds every accepted slot from this one on. Thread-safe.
     package var firstRetainedSlot: Slot {
         shared.locked { () throws(Never) -> Slot in
             let before = shared.catalog.live.first?.highestSlotBefore ?? .none
@@ -281,7 +282,7 @@ package final class DurableLog: @unchecked Sendable {
         }
     }
 
-    /// What the log is doing; any thread.
+    /// The log's current state and counters. Thread-safe.
     package var status: LogStatus {
         shared.locked {
             let counters = shared.counters
@@ -304,11 +305,12 @@ package final class DurableLog: @unchecked Sendable {
 
     // MARK: Reading
 
-    /// Appends the proposal of a slot to a builder: the one of the highest ballot, or the chosen one, durable or not.
+    /// Appends a slot's proposal to a builder, durable or not: the chosen proposal, or else the one with the highest
+    /// ballot.
     ///
-    /// On the engine's thread; other threads take a `makeReader()`.
+    /// Call this on the engine's thread. Other threads use `makeReader()`.
     ///
-    /// - Returns: what was read, or nil if the log has nothing for the slot.
+    /// - Returns: the entry that was read, or nil if the log has no record of the slot.
     package func read(_ slot: Slot, into builder: ByteBuilder) throws(LogError) -> AcceptedEntry? {
         try reader.read(slot, into: builder)
     }
@@ -316,12 +318,12 @@ package final class DurableLog: @unchecked Sendable {
     /// A reader for another thread.
     package func makeReader() -> LogReader { LogReader(shared) }
 
-    /// Something that reads the whole log again to find damage, for a thread of low priority.
+    /// Creates a scrubber, which rereads the whole log to find corruption. Meant for a low-priority thread.
     package func makeScrub() -> LogScrub { LogScrub(shared) }
 
-    // MARK: The end
+    // MARK: Closing
 
-    /// Makes everything durable that was appended, writes a clean mark and stops the log's threads. Once is enough.
+    /// Syncs all appended records, writes a clean-stop mark and stops the log's threads. Idempotent.
     package func close() {
         if isClosed.exchange(true, ordering: .acquiringAndReleasing) { return }
         shared.locked {
@@ -337,16 +339,16 @@ package final class DurableLog: @unchecked Sendable {
         if archiver.ended.wait(nanoseconds: Self.archiverPatienceNanoseconds) {
             archiverThread.join()
         } else {
-            // The archive's file system hangs: everything of the log is durable, and nobody should wait for that.
+            // The archive's file system hangs. The log itself is durable, so do not wait for the archiver.
             Self.stranded.withLock { $0.append(archiverThread) }
         }
     }
 
-    // MARK: By hand
+    // MARK: Manual stepping
 
-    /// Does what the writer's thread would: writes one group. For a log without threads of its own.
+    /// Writes one group, as the writer thread would. For a log that runs without its own threads.
     ///
-    /// - Returns: whether something was written.
+    /// - Returns: whether a group was written.
     @discardableResult
     package func stepWriter() -> Bool {
         var outcome = writer.writeGroup()
@@ -360,13 +362,13 @@ package final class DurableLog: @unchecked Sendable {
         return outcome == .wrote
     }
 
-    /// Does what the preparer's thread would: one piece of work.
+    /// Does one step of the archiver's or the preparer's work, as their threads would.
     ///
-    /// - Returns: whether there may be more.
+    /// - Returns: whether more work may remain.
     @discardableResult
     package func stepPreparer() -> Bool { archiver?.step() == true || preparer.step() == .worked }
 
-    /// Does what the writer's thread would after idleness or, with `isCleanStop`, at the end.
+    /// Writes a mark, as the writer thread would when idle or, with `isCleanStop`, on close.
     @discardableResult
     package func stepMark(isCleanStop: Bool = false) -> Bool {
         guard isCleanStop || writer.needsMark else { return false }

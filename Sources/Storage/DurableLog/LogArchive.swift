@@ -2,15 +2,15 @@ package import CoreTypes
 package import PosixIO
 package import SystemPackage
 
-/// Copies of a log's full segments, so that its whole past can be read.
+/// Copies of a log's full segments, which preserve its complete history.
 ///
-/// One place may serve many servers: each incarnation has a folder of its own in it, since the numbers of segments begin anew
-/// with it. A file has its name only when it is whole and durable, and is never written over.
+/// Many servers can share one archive. Each incarnation has its own subdirectory, because segment numbers restart with
+/// each incarnation. A file gets its final name only when it is complete and durable, and is never overwritten.
 package struct LogArchive: Sendable {
     package let folder: FilePath
     private let fileSystem: any FileSystem
 
-    /// Small enough that a sync of the log, perhaps on the same disk, does not queue behind it for long.
+    /// Small enough that a WAL sync on the same disk does not queue behind an archive write for long.
     private static let pieceByteCount = 1 << 20
 
     package init(_ place: FilePath, _ incarnation: Incarnation, fileSystem: any FileSystem) {
@@ -18,13 +18,14 @@ package struct LogArchive: Sendable {
         self.fileSystem = fileSystem
     }
 
-    /// Copies a file that does not change any more, unless it is there already. Durable on return.
+    /// Copies an immutable file into the archive, unless an identical copy exists. Durable on return.
     ///
-    /// One of the same name and other bytes is of a time that was undone, by a copy of the directory that was put back, or by
-    /// damage that made the log go on in a segment that had been full: it gets another name.
+    /// An archived file with the same name but different contents is renamed and kept. It belongs to a history that was
+    /// undone: either an old copy of the data directory was put back, or corruption made the log continue in a segment
+    /// that had been full.
     ///
-    /// - Parameter goesOn: asked often; false gives up.
-    /// - Returns: false if it was given up.
+    /// - Parameter goesOn: polled often; returning false cancels the copy.
+    /// - Returns: false if the copy was cancelled.
     package func keep(_ source: FilePath, while goesOn: () -> Bool = { true }) throws(FileError) -> Bool {
         guard let name = source.lastComponent?.string else { return true }
         let target = folder.appending(name)
@@ -33,7 +34,7 @@ package struct LogArchive: Sendable {
             case nil: return false
             case true?: return true
             case false?:
-                // A source that was given up meanwhile may be another file by now.
+                // If the copy was cancelled meanwhile, the source may have been recycled.
                 guard goesOn() else { return false }
                 try fileSystem.rename(target, to: try formerName(name))
             }
@@ -49,7 +50,7 @@ package struct LogArchive: Sendable {
             }
             try fileSystem.rename(unfinished, to: target)
         } catch {
-            // Room that somebody may need.
+            // Free the space of the partial copy.
             try? fileSystem.remove(unfinished)
             throw error
         }
@@ -57,7 +58,7 @@ package struct LogArchive: Sendable {
         return true
     }
 
-    /// For what stands where something else is to be kept.
+    /// Returns an unused name for an archived file that must make way for a different file of the same name.
     private func formerName(_ name: String) throws(FileError) -> FilePath {
         var (path, number) = (folder.appending(name + ".former"), 2)
         while try fileSystem.exists(path) {
@@ -67,7 +68,7 @@ package struct LogArchive: Sendable {
         return path
     }
 
-    /// Nil if it was given up. What cannot be read of the other one is not the same.
+    /// Compares two files, or returns nil if cancelled. A read error in `other` counts as a difference.
     private func isSame(_ one: FilePath, _ other: FilePath, while goesOn: () -> Bool) throws(FileError) -> Bool? {
         let file = try fileSystem.open(one, [])
         guard let copy = try? fileSystem.open(other, []), try file.byteCount() == (try? copy.byteCount()) else {

@@ -2,22 +2,22 @@ package import CoreTypes
 package import PosixIO
 package import SystemPackage
 
-/// Why a log cannot be opened, or a slot not be read.
+/// An error from opening a log or reading a slot.
 package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
     case options(String)
     case file(FileError)
-    /// There is no log, and the caller said there must be one.
+    /// The directory has no log, and the caller requires one.
     case missing(directory: FilePath)
     case identityMismatch(path: FilePath, expected: LogIdentity, found: LogIdentity)
     case newerVersion(path: FilePath, version: UInt32)
-    /// Bytes that were acknowledged, or may have been, are damaged, and there is no other copy.
+    /// Data that was or may have been acknowledged is corrupt, and no other copy exists.
     case damaged(LogDamage)
-    /// Segments before and after this one are there.
+    /// A segment is missing between two existing segments.
     case missingSegment(path: FilePath)
-    /// Proposals that must be there are not: a segment was taken away or an older log put in its place.
+    /// Required proposals are missing, because a segment was removed or the log was replaced by an older one.
     case missingSlots(directory: FilePath, first: Slot, last: Slot)
 
-    /// Runs something that can fail as a file does.
+    /// Runs `body` and wraps any file error in a log error.
     static func mapping<Result>(_ body: () throws(FileError) -> Result) throws(LogError) -> Result {
         do throws(FileError) {
             return try body()
@@ -29,49 +29,50 @@ package enum LogError: Error, Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .options(let flaw):
-            return "log options: \(flaw)"
+            return "invalid transaction log options: \(flaw)"
         case .file(let error):
-            return "log: \(error)"
+            return "transaction log: \(error)"
         case .missing(let directory):
-            return "log: no segments in \(directory), but the store has a checkpoint that needs them; "
-                + "put the log back, or make a new directory of a snapshot: aviaryctl restore"
+            return "transaction log: no segments in \(directory), but the store's checkpoint needs them; "
+                + "put the log back, or restore a snapshot into a new directory with aviaryctl restore"
         case .identityMismatch(let path, let expected, let found):
-            return "log: \(path) belongs to cluster \(found.clusterID.value), incarnation \(found.incarnation.value), "
+            return "transaction log: \(path) belongs to cluster \(found.clusterID.value), "
+                + "incarnation \(found.incarnation.value), "
                 + "not to cluster \(expected.clusterID.value), incarnation \(expected.incarnation.value); "
                 + "use the directory that belongs to this configuration"
         case .newerVersion(let path, let version):
-            return "log: \(path) has format version \(version), and this software reads up to \(Layout.version); "
-                + "use the version that wrote it"
+            return "transaction log: \(path) has format version \(version), but this binary reads only up to "
+                + "\(Layout.version); use the version that wrote it"
         case .damaged(let damage):
-            return "log: \(damage); nothing was changed; run aviaryctl verify on the directory, "
-                + "then put back a copy of the log, or of the directory"
+            return "transaction log: \(damage); nothing was changed; run aviaryctl verify on the data directory, "
+                + "then restore the log or the data directory from a copy"
         case .missingSegment(let path):
-            return "log: \(path) is missing between its neighbours; nothing was changed; "
-                + "put it back, or a copy of the directory; aviaryctl verify says what is whole"
+            return "transaction log: segment \(path) is missing; nothing was changed; put it back, or restore the "
+                + "data directory from a copy; aviaryctl verify shows what is intact"
         case .missingSlots(let directory, let first, let last):
-            return
-                "log: \(directory) has no proposals for slots \(first.rawValue) to \(last.rawValue), which the store "
-                + "needs; put the missing segments back, or a copy of the directory; aviaryctl verify says what is whole"
+            return "transaction log: \(directory) has no proposals for slots \(first.rawValue) to \(last.rawValue), "
+                + "which the store needs; put the missing segments back, or restore the data directory from a copy; "
+                + "aviaryctl verify shows what is intact"
         }
     }
 }
 
-/// The failure that ended the life of a log: what is not durable yet never will be, and the file is not touched again.
+/// The error that permanently stopped a log. Pending records never become durable, and the file is not written again.
 package struct LogFailure: Error, Equatable, Sendable, CustomStringConvertible {
     package var error: FileError
 
     package var description: String {
-        "the log takes no more writes, because after this nobody knows what is on disk: \(error); "
-            + "see to the disk, then restart"
+        "the transaction log accepts no more writes, because its state on disk is unknown after an I/O failure: "
+            + "\(error); check the disk, then restart"
     }
 }
 
-/// Why a record was not taken. Nothing of it was written.
+/// The reason why an append was rejected. No part of the record was written.
 package enum LogRefusal: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The disk is full, or descriptors or memory are: no segment can be prepared or written. Passes when there is room;
-    /// `LogStatus.shortage` says what is missing.
+    /// No segment can be prepared or written, for lack of disk space, file descriptors or memory. The condition is
+    /// transient, and `LogStatus.shortage` gives the cause.
     case noSpace
-    /// A write or sync failed earlier; final for this life of the log.
+    /// An earlier write or sync failed. This is permanent until the log is reopened.
     case failed
     /// The payload is longer than `Limits.proposalByteCountMax`.
     case tooLarge
@@ -79,22 +80,22 @@ package enum LogRefusal: Error, Equatable, Sendable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .noSpace: "the disk is full: free space on the log's file system; writes go on by themselves then"
-        case .failed: "the log failed earlier and takes nothing more: look at its status, then restart"
-        case .tooLarge: "the record is longer than any may be: send less at once"
-        case .closed: "the log was closed"
+        case .noSpace: "the disk is full; free space on the transaction log's file system, and writes will resume"
+        case .failed: "the transaction log accepts no writes after an I/O failure; check the status, then restart"
+        case .tooLarge: "the record exceeds the maximum size; send a smaller request"
+        case .closed: "the transaction log is closed"
         }
     }
 }
 
-/// A place in the log whose bytes are not what was written there.
+/// The location and kind of corruption in the log.
 package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
     package enum Part: Hashable, Sendable {
-        /// One of the two copies of a segment's header; the other one is whole.
+        /// One of the two copies of a segment header. The other copy is intact.
         case oneSegmentHeader
         case segmentHeader
         case fileSize
-        /// Groups whose headers are gone, by their numbers.
+        /// A range of groups whose headers are lost, by group number.
         case groups(first: UInt64, last: UInt64)
         case recordTable
         case payload(Slot)
@@ -103,22 +104,22 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
     package var path: FilePath
     package var offset: UInt64
     package var part: Part
-    /// Does a later group prove that these bytes were durable once?
+    /// Whether a later group proves that these bytes had been synced.
     package var wasDurable: Bool
 
     package var description: String {
-        "\(path), offset \(offset): \(partDescription)\(wasDurable ? ", which was durable once" : "")"
+        "\(path), offset \(offset): \(partDescription)\(wasDurable ? " (it had been synced)" : "")"
     }
 
     private var partDescription: String {
         switch part {
-        case .oneSegmentHeader: "one of two copies of the segment header is damaged"
-        case .segmentHeader: "both copies of the segment header are damaged"
-        case .fileSize: "the file has not the size that its header names"
-        case .groups(let first, let last) where first == last: "group \(first) is damaged"
-        case .groups(let first, let last): "groups \(first) to \(last) are damaged"
-        case .recordTable: "the table of records is damaged"
-        case .payload(let slot): "the record of slot \(slot.rawValue) is damaged"
+        case .oneSegmentHeader: "one of two copies of the segment header is corrupt"
+        case .segmentHeader: "both copies of the segment header are corrupt"
+        case .fileSize: "the file size differs from the size in its header"
+        case .groups(let first, let last) where first == last: "group \(first) is corrupt"
+        case .groups(let first, let last): "groups \(first) to \(last) are corrupt"
+        case .recordTable: "the record table is corrupt"
+        case .payload(let slot): "the record of slot \(slot.rawValue) is corrupt"
         }
     }
 }

@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// Whose log it is; every segment carries it.
+/// The cluster and incarnation that own a log. Every segment header carries them.
 package struct LogIdentity: Hashable, Sendable {
     package var clusterID: ClusterID
     package var incarnation: Incarnation
@@ -10,17 +10,17 @@ package struct LogIdentity: Hashable, Sendable {
         self.incarnation = incarnation
     }
 
-    /// Draws a new cluster and a new incarnation.
+    /// Generates a random cluster ID and incarnation.
     package init(using generator: inout some RandomNumberGenerator) {
         clusterID = ClusterID(Identifier128(using: &generator))
         incarnation = Incarnation(Identifier128(using: &generator))
     }
 }
 
-/// A snapshot that was installed: everything up to its slot comes from there and not from the log.
+/// An installed snapshot. The state up to its slot comes from the snapshot instead of the log.
 package struct LogBase: Hashable, Sendable {
     package var slot: Slot
-    /// What the layer above wants to know of it: its name, digest, zxid.
+    /// Opaque bytes in which the engine describes the snapshot: its name, digest and zxid.
     package var description: [UInt8]
 
     package init(slot: Slot, description: [UInt8]) {
@@ -29,7 +29,7 @@ package struct LogBase: Hashable, Sendable {
     }
 }
 
-/// The number of a record in this life of the log, from 1. What is durable is a prefix of it.
+/// The number of a record since the log was opened, starting at 1. The durable records are always a prefix.
 @usableFromInline
 package struct LogSequence: RawRepresentable, Hashable, Comparable, Sendable {
     @usableFromInline package var rawValue: UInt64
@@ -44,7 +44,7 @@ package struct LogSequence: RawRepresentable, Hashable, Comparable, Sendable {
     @inlinable
     package static func < (left: LogSequence, right: LogSequence) -> Bool { left.rawValue < right.rawValue }
 
-    // Written out, as for `Slot`.
+    // Implemented explicitly, for the same reason as in `Slot`.
     @inlinable
     package static func == (left: LogSequence, right: LogSequence) -> Bool { left.rawValue == right.rawValue }
 

@@ -2,14 +2,14 @@ package import CoreTypes
 package import PosixIO
 package import SystemPackage
 
-/// Where everything in a log's files lies, whole or not: for whoever looks at them, or damages them on purpose.
+/// The file positions of a log's groups and records, intact or not. For inspection tools and corruption tests.
 ///
-/// A group whose header is destroyed is not in it, and neither is one that was cut.
+/// The map omits groups whose header is destroyed, and groups that recovery truncated.
 package struct LogMap: Sendable {
     package struct Record: Sendable {
         package var slot: Slot
         package var ballot: Ballot
-        /// Of the file.
+        /// The payload's byte range in the file.
         package var bytes: Range<UInt64>
         package var isWhole: Bool
     }
@@ -17,29 +17,29 @@ package struct LogMap: Sendable {
     package struct Group: Sendable {
         package var path: FilePath
         package var ordinal: UInt64
-        /// All its bytes in the file, padding included.
+        /// The group's byte range in the file, including padding.
         package var bytes: Range<UInt64>
         package var header: Range<UInt64>
         package var table: Range<UInt64>
-        /// It opens its segment.
+        /// Whether this is the first group of its segment.
         package var isFirst: Bool
         package var isTableWhole: Bool
-        /// What it may hold records of, under which ballot at most; `none` if of nothing.
+        /// The slot range and the highest ballot of the group's proposals; `none` if it has no proposals.
         package var lowestSlot: Slot
         package var highestSlot: Slot
         package var ballot: Ballot
-        /// Its proposals, as far as the table is whole.
+        /// The group's proposals; empty if the record table is corrupt.
         package var records: [Record]
     }
 
     package struct Segment: Sendable {
         package var path: FilePath
         package var byteCount: UInt64
-        /// Both copies of its header are whole.
+        /// Whether both copies of the segment header are intact.
         package var isHeaderWhole: Bool
     }
 
-    /// In the order of the log.
+    /// The segments, in log order.
     package private(set) var segments: [Segment] = []
     package private(set) var groups: [Group] = []
 

@@ -2,59 +2,61 @@ internal import CoreTypes
 internal import PosixIO
 package import SystemPackage
 
-/// How a log is opened. The defaults are those of a server.
+/// Options for opening a log. The defaults suit a server.
 package struct LogOptions: Sendable {
-    /// Bytes of a new segment: a multiple of 4096, at least 64 KiB. Segments of another size are read as they are.
+    /// The size of a new segment: a multiple of 4096, at least 64 KiB. Existing segments of other sizes remain
+    /// readable.
     package var segmentByteCount = 32 * 1_048_576
-    /// How groups are made durable; nil takes the fastest way that this file system supports.
+    /// How groups are synced. Nil selects the fastest mode that the file system supports.
     package var syncMode: SyncMode?
     package var policy = RecoveryPolicy.alone
-    /// Whether a directory without a log gets one. A caller whose store has a checkpoint says no.
+    /// Whether to create a log if the directory has none. Must be false if the caller's store has a checkpoint.
     package var mayCreate = true
-    /// Bytes of segments below the retained slot that are kept for peers that are a little behind.
+    /// The number of bytes of obsolete segments to keep for slightly lagging peers.
     package var retainedTailByteCount = 64 * 1_048_576
-    /// Retired segments kept for use again; more are removed.
+    /// The number of retired segments to keep for reuse. Any others are removed.
     package var spareCountMax = 2
-    /// The same while the disk has room for sixteen times as many. A snapshot retires many segments at once; each that is removed must
-    /// be made anew, of zeros, and so its bytes are written twice.
+    /// The limit on spare segments while the disk has free space for sixteen times that many. A snapshot retires many
+    /// segments at once. Each removed segment must later be recreated and zero-filled, which doubles the bytes written.
     package var spareCountMaxWithRoom = 2
-    /// Where segments are copied once they are full; nil for nowhere. See `LogArchive`.
+    /// The directory to which full segments are copied; nil disables archiving. See `LogArchive`.
     package var archive: FilePath?
-    /// Idleness after which the last group gets a mark behind it.
+    /// The idle time after which the writer appends a mark to the last group.
     package var markDelayMilliseconds: UInt64 = 50
-    /// How long each group waits for more, in place of `GroupCommitController`'s own choice: to compare that with.
+    /// A fixed time that each group waits for more records. Overrides `GroupCommitController`, for comparison with it.
     package var groupWaitMicroseconds: UInt64?
-    /// Bytes at which a group is closed; a longer record has a group of its own.
+    /// The size at which a group is closed. A longer record gets its own group.
     package var groupByteCountMax = Limits.groupByteCountSoftMax
     /// Whether the log has threads of its own; if not, `stepWriter` and `stepPreparer` do their work.
     package var runsOwnThreads = true
-    /// Seeds the generations of segments and a new identity, for tests and simulation; nil draws from the system.
+    /// Seeds segment generations and a new identity, for tests and simulation. Nil uses the system's random generator.
     package var randomSeed: UInt64?
 
     package init() {}
 
-    /// Bytes of membership and base together that a segment's first group can restate.
+    /// The maximum combined size of membership and base, which the first group of each segment restates.
     package var stateByteCountMax: Int { min(65_536, segmentByteCount / 8) }
 
-    /// Bytes that accepted records leave to promises when no further segment can be had.
+    /// The space that is reserved for promises when no further segment is available. Accepted records cannot use it.
     var reservedByteCount: Int {
         min(1_048_576, segmentByteCount / 8) / Layout.blockByteCount * Layout.blockByteCount
     }
 
-    /// What a segment needs beside its longest record.
+    /// The space that a segment needs in addition to its longest record.
     private var overheadByteCount: Int { 4 * Layout.blockByteCount + stateByteCountMax }
 
-    /// The longest payload for which there is room in every segment. A longer one, up to `Limits.proposalByteCountMax`, gets
-    /// a segment that is made for it.
+    /// The longest payload that fits in every segment. A longer one, up to `Limits.proposalByteCountMax`, gets an
+    /// oversized segment.
     package var usualRecordByteCountMax: Int { segmentByteCount - overheadByteCount }
 
-    /// Bytes of a segment with room for a payload, and behind a long one for promises, should the disk be full then.
+    /// Returns the segment size needed for a payload. An oversized segment includes a reserve for promises, in case the
+    /// disk is full by then.
     func segmentByteCount(forRecordOf byteCount: Int) -> Int {
         if byteCount <= usualRecordByteCountMax { return segmentByteCount }
         return AlignedBuffer.roundUp(overheadByteCount + byteCount + reservedByteCount)
     }
 
-    /// Says what is wrong with the options, or nil.
+    /// A description of the first invalid option, or nil.
     var flaw: String? {
         if segmentByteCount < 65_536 || segmentByteCount > 1 << 30 || segmentByteCount % Layout.blockByteCount != 0 {
             return "segmentByteCount is \(segmentByteCount); use a multiple of 4096 from 64 KiB to 1 GiB"
@@ -66,7 +68,7 @@ package struct LogOptions: Sendable {
     }
 }
 
-/// The source of generations.
+/// The random generator for segment generations.
 enum LogRandom: RandomNumberGenerator {
     case system
     case seeded(SplitMix64)
@@ -88,13 +90,13 @@ enum LogRandom: RandomNumberGenerator {
 
 /// How a group is made durable.
 package enum SyncMode: String, Sendable, CaseIterable {
-    /// `O_DIRECT | O_DSYNC`: past the page cache, one call.
+    /// `O_DIRECT | O_DSYNC`: one system call that bypasses the page cache.
     case direct = "O_DIRECT|O_DSYNC"
     /// `O_DSYNC`: through the page cache, one call.
     case dataSync = "O_DSYNC"
     /// A write, then `fdatasync`.
     case syncCall = "fdatasync"
-    /// Not at all: what was acknowledged is lost with the machine. For comparison only.
+    /// No sync: a machine crash loses acknowledged writes. For benchmark comparisons only.
     case unsafeNoSync = "UNSAFE: no sync"
 
     var fileOptions: FileOptions {
@@ -105,15 +107,16 @@ package enum SyncMode: String, Sendable, CaseIterable {
         }
     }
 
-    /// Is nothing ever known durable?
+    /// Whether the mode never syncs.
     package var isUnsafe: Bool { self == .unsafeNoSync }
 }
 
-/// What to do about damage to what may have been acknowledged.
+/// How recovery handles corruption of data that may have been acknowledged.
 package enum RecoveryPolicy: Sendable, CaseIterable {
-    /// No other replica has a copy: damage that was acknowledged for certain refuses to open, and a last group that is
-    /// damaged after its header is cut and reported.
+    /// No other replica has a copy. Recovery refuses to open the log if acknowledged data is corrupt. It truncates and
+    /// reports a last group that has an intact header but corrupt records.
     case alone
-    /// Other replicas have copies: damaged slots are reported as faulty, and nothing that could be repaired is cut.
+    /// Other replicas have copies. Recovery reports corrupt slots as faulty, and truncates nothing that peers can
+    /// repair.
     case cluster
 }

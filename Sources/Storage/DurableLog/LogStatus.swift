@@ -1,24 +1,24 @@
 package import CoreTypes
 package import PosixIO
 
-/// What a log is doing, for status output and metrics. Taken at one moment.
+/// A consistent snapshot of the log's state and counters, for status output and metrics.
 package struct LogStatus: Sendable {
     /// How groups are made durable.
     package var syncMode: SyncMode
-    /// Acknowledged writes are lost with the machine: every status output says so.
+    /// Whether a machine crash loses acknowledged writes. Every status output reports this.
     package var isUnsafeNoSync: Bool { syncMode.isUnsafe }
-    /// Median time of a durable write of 4 KiB by mode, as measured when the log was opened; modes that this file system
-    /// does not support are missing, and so are all when the mode was given.
+    /// The time of a 4 KiB durable write in each mode, measured when the log was opened. Omits modes that the file
+    /// system does not support. Empty if the options specified the mode.
     package var probe: [SyncModeProbe.Result]
 
     package var groupCount: UInt64
     package var markCount: UInt64
     package var recordCount: UInt64
-    /// Bytes of payloads, and of groups with headers and padding.
+    /// The bytes of payloads only; `writtenByteCount` also includes headers and padding.
     package var payloadByteCount: UInt64
     package var writtenByteCount: UInt64
     package var syncTime: TimeHistogram
-    /// What the group commit controller believes.
+    /// The group commit controller, with its current estimates.
     package var controller: GroupCommitController
 
     package var segmentCount: Int
@@ -34,18 +34,18 @@ package struct LogStatus: Sendable {
     package var chosenThrough: Slot
     package var lastSequence: LogSequence
     package var durableSequence: LogSequence
-    /// Records that wait to be durable take so many bytes.
+    /// The size of the records that are not yet durable.
     package var pendingByteCount: Int
-    /// What the log waits for: room on the disk, a descriptor, memory. Accepted records are refused when what was prepared
-    /// before is used up, or cannot be written to either.
+    /// The transient error that the log is waiting out: a lack of disk space, file descriptors or memory. Accepted
+    /// records are refused once the prepared segments are used up or cannot be written.
     package var shortage: FileError?
-    /// Why full segments wait to be archived; nil as a rule.
+    /// The error that currently blocks archiving; normally nil.
     package var archiveFailure: FileError?
     package var isShortOfSpace: Bool { shortage != nil }
     package var failure: LogFailure?
 }
 
-/// What the log's threads count. Guarded by the lock of the log's shared state.
+/// Counters that the log's threads update. Guarded by `LogShared.lock`.
 struct LogCounters: Sendable {
     var groupCount: UInt64 = 0
     var markCount: UInt64 = 0

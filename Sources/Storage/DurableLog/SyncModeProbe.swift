@@ -2,27 +2,27 @@ internal import CoreTypes
 package import PosixIO
 package import SystemPackage
 
-/// Finds out which ways of making a group durable a file system supports, and how fast they are.
+/// Finds the sync modes that a file system supports, and measures their speed.
 package enum SyncModeProbe {
     package struct Result: Sendable, Equatable {
         package var mode: SyncMode
         /// Median time of a durable write of 4 KiB.
         package var medianNanoseconds: UInt64
-        /// The shortest time: what the mode costs when nobody else uses the disk.
+        /// The shortest time, which approximates the cost on an otherwise idle disk.
         package var bestNanoseconds: UInt64
     }
 
-    /// A name that nobody else's file has: one that is there is removed.
+    /// The name of the probe file. It must not clash with other files, because an existing file is removed.
     private static let name = "log-probe"
     private static let roundCounts = 6...64
-    /// Beyond this time two rounds are enough.
+    /// Once the probe has taken this long, it stops, provided that it has completed two rounds.
     private static let budgetNanoseconds: UInt64 = 60_000_000
     private static let modes = [SyncMode.direct, .dataSync, .syncCall]
 
-    /// Writes to a small file of its own in a directory, and removes it.
+    /// Times writes to a small temporary file in a directory.
     ///
-    /// - Returns: the modes that work, in the order of preference; none if there is no room to find out, or no descriptor:
-    ///   a log that is there is opened all the same.
+    /// - Returns: the supported modes, in order of preference. Empty if the probe lacks disk space or a file
+    ///   descriptor, so that an existing log can still be opened.
     package static func run(_ fileSystem: any FileSystem, _ directory: FilePath) throws(FileError) -> [Result] {
         let path = directory.appending(name)
         if try fileSystem.exists(path) { try fileSystem.remove(path) }
@@ -52,7 +52,8 @@ package enum SyncModeProbe {
             guard let file = files[index] else { return nil }
             return try ifSupported { () throws(FileError) in
                 let before = MonotonicClock.nanoseconds
-                // A block for each: a direct write would pay for dropping what another mode has left in the page cache.
+                // Each mode has its own block. Otherwise a direct write would pay for evicting another mode's cached
+                // page.
                 try file.write(block.bytes(0..<Layout.blockByteCount), at: UInt64(index * Layout.blockByteCount))
                 if modes[index] == .syncCall { try file.sync() }
                 return MonotonicClock.nanoseconds - before
@@ -69,11 +70,11 @@ package enum SyncModeProbe {
         }
     }
 
-    /// The modes take turns, so that a disk that is busy for a moment is busy for all of them. Rounds go on while the preferred
-    /// one is behind: the choice is for life, and a start is when others use the disk most.
+    /// Times the modes in alternation, so that a briefly busy disk affects all of them. Adds rounds while the preferred
+    /// mode is losing, because the choice lasts until the log is closed, and the disk is busiest at startup.
     ///
-    /// - Parameter write: makes a block durable in the mode of that place in the order of preference, and says how long it took;
-    ///   nil if the mode does not work.
+    /// - Parameter write: durably writes one block in the mode with the given index in the preference order. Returns
+    ///   the duration, or nil if the mode is unsupported.
     static func compare(_ write: (Int) throws(FileError) -> UInt64?) throws(FileError) -> [Result] {
         var times: [[UInt64]?] = modes.map { _ in [] }
         var (results, spent) = ([Result](), UInt64(0))
@@ -93,8 +94,9 @@ package enum SyncModeProbe {
         return results
     }
 
-    /// The most preferred mode that is within a fifth of the fastest, by its best time or by its median: either alone is at the
-    /// mercy of a few writes. Where none was measured, the most preferred: the writer finds out whether it works.
+    /// Returns the most preferred mode whose best or median time is within 20% of the fastest. Either measure on its
+    /// own is too sensitive to a few writes. Without results, returns the most preferred mode; the writer then detects
+    /// whether it works.
     package static func choose(_ results: [Result]) -> SyncMode {
         func keepsUp(_ result: Result, by time: (Result) -> UInt64) -> Bool {
             results.allSatisfy { time(result) <= time($0) + time($0) / 5 }

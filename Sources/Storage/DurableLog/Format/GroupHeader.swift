@@ -1,16 +1,17 @@
 internal import CoreTypes
 internal import PosixIO
 
-/// The first 160 bytes of a group: where it belongs, what it holds, and what was true when it was written.
+/// The first 160 bytes of a group: its position, a summary of its records, and the acceptor's state when it was
+/// written.
 struct GroupHeader: Equatable, Sendable {
     var generation: Identifier128
     /// The number of the group in the log, from 1, without gaps.
     var ordinal: UInt64
-    /// Where it stands in its file: a group that the disk put elsewhere is noticed.
+    /// The group's offset in its file. Reveals a misdirected write.
     var offset: UInt64
-    /// Bytes of all records' payloads, which follow the header.
+    /// The total size of the payloads, which follow the header.
     var payloadByteCount: UInt32
-    /// Entries of the record table, which follows the payloads.
+    /// The number of entries in the record table, which follows the payloads.
     var recordCount: UInt32
     var tableChecksum: UInt32
     /// `chainValue` of the group before it.
@@ -69,10 +70,12 @@ struct GroupHeader: Equatable, Sendable {
         return Self.chainValue(buffer.bytes(0..<Layout.groupHeaderByteCount))
     }
 
-    /// What the next group says of this one: a hash of its header, which covers its table and so its payloads.
+    /// Computes the value that the next group stores as `chain`: a hash of the header, which covers the table and the
+    /// payloads.
     static func chainValue(_ header: RawSpan) -> UInt64 { hash64(header) }
 
-    /// Reads a header from the front of any bytes; nil if they are none, or one of another place or life.
+    /// Decodes a header from the start of untrusted bytes. Returns nil if it is invalid, or has another offset or
+    /// generation.
     init?(decoding bytes: RawSpan, generation: Identifier128, at offset: UInt64, groupsEnd: UInt64) {
         guard bytes.byteCount >= Layout.groupHeaderByteCount,
             bytes.integer(at: 0, UInt32.self) == Layout.groupMagic,
@@ -137,31 +140,31 @@ extension RawSpan {
     }
 }
 
-/// What a group is besides a carrier of records.
+/// Flags that give a group a role in addition to carrying records.
 struct GroupFlags: OptionSet, Hashable, Sendable {
     let rawValue: UInt8
 
     /// The first group of a segment: it restates the log's state.
     static let first = GroupFlags(rawValue: 1)
-    /// A mark: written after a moment of idleness, so that the group before it is followed by one.
+    /// A mark: an empty group, written when the log is idle, that proves that the previous group was synced.
     static let mark = GroupFlags(rawValue: 2)
-    /// The log was closed in order after this one.
+    /// The log was closed cleanly after this group.
     static let cleanStop = GroupFlags(rawValue: 4)
-    /// Written without waiting for the disk: nothing that a reader finds was ever known durable.
+    /// The group was written without a sync, so it proves nothing about durability.
     static let unsafeNoSync = GroupFlags(rawValue: 8)
 
     static let known: GroupFlags = [.first, .mark, .cleanStop, .unsafeNoSync]
 }
 
-/// Which slots a group may hold and under which ballot at most: what its successor repeats of it, so that a group
-/// whose own header was destroyed still says what it took along.
+/// The slot range and highest ballot of a group. The next group repeats them, so that recovery knows what was lost if
+/// this group's header is destroyed.
 struct GroupSummary: Equatable, Sendable {
     /// The lowest and highest slot of its accepted records; 0 for both if it has none.
     var lowestSlot: Slot = .none
     var highestSlot: Slot = .none
     /// The highest ballot of its accepted records.
     var ballot: Ballot = .none
-    /// Does it hold records of membership, base or state?
+    /// Whether the group holds a membership, base or state record.
     var holdsState = false
 
     var isEmpty: Bool { highestSlot == .none }

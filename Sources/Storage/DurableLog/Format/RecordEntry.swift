@@ -1,15 +1,14 @@
 internal import CoreTypes
 internal import PosixIO
 
-/// One line of a group's record table: what a record is and where its payload lies. Trivial: copied freely.
+/// One entry of a group's record table: the record's identity and the position of its payload. A trivial value type.
 ///
-/// The table stands apart from the payloads and has a checksum of its own, so that a damaged payload still has a
-/// trusted name.
+/// The table is separate from the payloads and has its own checksum, so it still identifies a corrupt payload.
 struct RecordEntry: Equatable, Sendable {
     var slot: Slot
     var ballot: Ballot
     var kind: RecordKind
-    /// From the start of the group.
+    /// The payload's offset from the start of the group.
     var payloadOffset: UInt32
     var byteCount: UInt32
 
@@ -32,7 +31,7 @@ struct RecordEntry: Equatable, Sendable {
         self.byteCount = UInt32(byteCount)
     }
 
-    /// Reads an entry from any bytes; nil if its kind is unknown or its payload lies outside the group's.
+    /// Decodes an entry from untrusted bytes. Returns nil if its kind is unknown or its payload is out of bounds.
     init?(decoding bytes: RawSpan, at offset: Int, header: GroupHeader) {
         guard let kind = RecordKind(rawValue: bytes.byte(at: offset + 29)) else { return nil }
         self.kind = kind
@@ -47,28 +46,28 @@ struct RecordEntry: Equatable, Sendable {
         else { return nil }
     }
 
-    /// The payload's checksum, as an entry's bytes say it.
+    /// Reads the payload checksum from an encoded entry.
     static func checksum(decoding bytes: RawSpan, at offset: Int) -> UInt32 {
         bytes.integer(at: offset + 24, UInt32.self)
     }
 
-    /// The payload's place in the group.
+    /// The payload's byte range in the group.
     var payloadRange: Range<Int> { Int(payloadOffset)..<(Int(payloadOffset) + Int(byteCount)) }
 }
 
-/// What a record says. 0 is never written, so that zeros are no record.
+/// The type of a record. The value 0 is unused, so that zeros never decode as a record.
 enum RecordKind: UInt8, Sendable {
     /// This replica accepted a proposal for a slot under a ballot.
     case accepted = 1
-    /// A slot's chosen proposal, learned: it stands above whatever was accepted for the slot.
+    /// A slot's chosen proposal, learned from a peer. It overrides any accepted proposal for the slot.
     case chosen = 2
-    /// The membership in force, as bytes of the layer above.
+    /// The active membership, as opaque bytes from the engine.
     case membership = 3
-    /// A snapshot was installed: the state up to a slot comes from there.
+    /// A snapshot was installed, and provides the state up to the record's slot.
     case base = 4
-    /// Everything that is not in a group header, restated by the first group of a segment.
+    /// The log's state that is not in group headers. The first group of each segment restates it.
     case state = 5
 
-    /// Is it about a slot whose payload is a proposal?
+    /// Whether the payload is a slot's proposal.
     var isProposal: Bool { self == .accepted || self == .chosen }
 }

@@ -1,21 +1,22 @@
 internal import CoreTypes
 internal import PosixIO
 
-/// What a segment file says of itself, in its first block and again in its last one.
+/// The header of a segment file, stored in its first block and again in its last block.
 struct SegmentHeader: Equatable, Sendable {
-    /// The place of the segment in the log, from 1; its file is named after it.
+    /// The segment's number in the log, starting at 1. The file is named after it.
     var ordinal: UInt64
-    /// Drawn anew for every life of the file: bytes of an earlier life, or of a client, cannot pass for a group.
+    /// A new random value each time the file is prepared. It prevents old contents or client data from passing as a
+    /// group.
     var generation: Identifier128
-    /// Bytes of the file.
+    /// The file size.
     var segmentByteCount: UInt64
     var clusterID: ClusterID
     var incarnation: Incarnation
 
-    /// Why bytes are no segment header.
+    /// The reason why a segment header cannot be decoded.
     enum Flaw: Error, Equatable {
         case damaged
-        /// Whole, and written by a later version of this software.
+        /// The header is intact, but has a later format version.
         case newerVersion(UInt32)
     }
 
@@ -41,7 +42,7 @@ struct SegmentHeader: Equatable, Sendable {
         self.incarnation = identity.incarnation
     }
 
-    /// Reads a header from the front of any bytes.
+    /// Decodes a header from the start of untrusted bytes.
     init(decoding bytes: RawSpan) throws(Flaw) {
         guard bytes.byteCount >= Layout.segmentHeaderByteCount,
             bytes.integer(at: 0, UInt64.self) == Layout.segmentMagic,
@@ -70,12 +71,12 @@ extension RawSpan {
     }
 }
 
-/// Names of the log's files.
+/// The names of the log's files. Ordinals have 16 hexadecimal digits, so that names sort in order.
 ///
-/// `log-<ordinal>`: a segment of the log, or one prepared for it; its headers were durable before it got this name.
-/// `spare-<ordinal>`: a segment that was retired and waits to be prepared again. `spare-<ordinal>.new`: one being made.
-/// `cut-<ordinal>`: a segment that recovery took out of the log, kept to be looked at; nothing removes it.
-/// Ordinals have 16 hexadecimal digits, so that names sort.
+/// - `log-<ordinal>`: a live or prepared segment. Its headers were durable before it got this name.
+/// - `spare-<ordinal>`: a retired segment that waits to be prepared again.
+/// - `spare-<ordinal>.new`: a segment being created.
+/// - `cut-<ordinal>`: a segment that recovery truncated from the log. It is kept for inspection and never removed.
 enum SegmentName: Equatable {
     case log(UInt64)
     case spare(UInt64)
@@ -91,7 +92,7 @@ enum SegmentName: Equatable {
         }
     }
 
-    /// Reads exactly what `string` writes; nil for any other name.
+    /// Parses exactly the names that `string` produces. Returns nil for any other name.
     init?(_ name: String) {
         guard let dash = name.firstIndex(of: "-") else { return nil }
         let rest = name[name.index(after: dash)...]
@@ -107,15 +108,15 @@ enum SegmentName: Equatable {
     }
 }
 
-/// Sizes and offsets of a segment file. The article *SegmentFormat* shows them as a ruler.
+/// Sizes and offsets in a segment file. The article *SegmentFormat* has diagrams.
 enum Layout {
-    /// The unit of every write, and what a torn write tears.
+    /// The unit of every write, and the granularity of torn writes.
     static let blockByteCount = AlignedBuffer.alignment
-    /// Bytes at the front of the file that hold the segment header; a copy stands in the last block.
+    /// The size of the segment header at the start of the file. The last block holds a copy.
     static let segmentHeaderByteCount = 128
     static let groupHeaderByteCount = 160
     static let recordEntryByteCount = 32
-    /// The first group's place in every segment.
+    /// The offset of the first group in every segment.
     static let firstGroupOffset = UInt64(blockByteCount)
 
     /// "AviaryLg", read as a little-endian number.
@@ -124,10 +125,10 @@ enum Layout {
     static let groupMagic: UInt32 = 0x7247_7641
     static let version: UInt32 = 1
 
-    /// Where the groups of a segment end at the latest: the copy of the header is behind it.
+    /// The end of the area for groups. The copy of the segment header follows it.
     static func groupsEnd(segmentByteCount: UInt64) -> UInt64 { segmentByteCount - UInt64(blockByteCount) }
 
-    /// Bytes that a group takes on disk, padding included; nil if the counts cannot be true.
+    /// The size of a group on disk, including padding.
     static func groupByteCount(payloadByteCount: Int, recordCount: Int) -> Int {
         AlignedBuffer.roundUp(groupHeaderByteCount + payloadByteCount + recordCount * recordEntryByteCount)
     }

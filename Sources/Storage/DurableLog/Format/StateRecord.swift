@@ -6,7 +6,7 @@ internal import PosixIO
 /// u64 lowest, u64 highest slot of the segment before | u32 membership byte count | membership
 /// | u64 base slot (0: no base) | u32 description byte count | description
 struct StateRecord: Equatable, Sendable {
-    /// The proposals of the segment before this one; lowest above highest if it has none.
+    /// The slot range of the previous segment's proposals. The lowest exceeds the highest if it has none.
     var previousLowestSlot: Slot
     var previousHighestSlot: Slot
     var membership: [UInt8]
@@ -30,7 +30,7 @@ struct StateRecord: Equatable, Sendable {
         self.base = base
     }
 
-    /// Reads it from any bytes; nil if they are none.
+    /// Decodes a state record from untrusted bytes. Returns nil if they are malformed.
     init?(decoding bytes: RawSpan) {
         var reader = ByteReader(bytes)
         do throws(ByteReader.EndOfBytes) {

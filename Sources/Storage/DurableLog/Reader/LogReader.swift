@@ -2,26 +2,28 @@ package import CoreTypes
 internal import PosixIO
 internal import SystemPackage
 
-/// Reads proposals back, verified. One thread at a time; several readers may read at once, while the log is written.
+/// Reads proposals and verifies their checksums. A reader is not thread-safe, but several readers may run concurrently
+/// with each other and with the writer.
 ///
-/// Slots that follow one another are read in large pieces.
+/// Consecutive slots are read in large chunks.
 package final class LogReader {
     private static let pieceByteCount = 256 * 1024
 
     private let shared: LogShared
     private var buffer = AlignedBuffer(byteCount: Layout.blockByteCount)
-    /// What the buffer holds: bytes of a segment, none of them beyond what was durable when they were read.
+    /// The segment whose bytes are in the buffer. Only bytes that were durable when they were read are valid.
     private var bufferedSegment: LiveSegment?
     private var bufferedOffset: UInt64 = 0
     private var bufferedCount = 0
-    /// Where the last record ended: one that begins there is read with those behind it.
+    /// The end of the last record read. A read that continues from there triggers read-ahead.
     private var nextOffset: UInt64 = 0
 
     init(_ shared: LogShared) { self.shared = shared }
 
     /// Appends the proposal of a slot to a builder.
     ///
-    /// - Returns: what was read, or nil if the log has nothing for the slot. A faulty entry comes without bytes.
+    /// - Returns: the entry that was read, or nil if the log has no record of the slot. A faulty entry appends no
+    ///   bytes.
     package func read(_ slot: Slot, into builder: ByteBuilder) throws(LogError) -> AcceptedEntry? {
         while true {
             if let entry = readPending(slot, into: builder) { return entry }
@@ -41,13 +43,13 @@ package final class LogReader {
                 }
                 return entry
             }
-            // Other bytes than were written: damage, unless the segment was recycled in the meantime.
+            // The checksum does not match. That is corruption, unless the segment was recycled meanwhile.
             bufferedSegment = nil
             if shared.locked({ shared.catalog.live.contains { $0 === segment } }) { return entry }
         }
     }
 
-    /// Looks among what is not durable yet.
+    /// Searches the groups that are not yet durable.
     private func readPending(_ slot: Slot, into builder: ByteBuilder) -> AcceptedEntry? {
         shared.lock.lock()
         defer { shared.lock.unlock() }
@@ -58,8 +60,8 @@ package final class LogReader {
         return read(slot, in: group, into: builder)
     }
 
-    /// The last record of a slot in a group. It stands above all before it, as ballots only rise; except that what is
-    /// only accepted does not push out what is chosen, and has the same value then.
+    /// Reads a slot's last record in a group. It supersedes all earlier ones, because ballots only rise. An accepted
+    /// record does not supersede a chosen one, but in that case both have the same value.
     private func read(_ slot: Slot, in group: GroupBuffer, into builder: ByteBuilder) -> AcceptedEntry? {
         guard slot >= group.summary.lowestSlot, slot <= group.summary.highestSlot,
             let entry = group.entries.last(where: { $0.slot == slot && $0.kind.isProposal })
@@ -71,10 +73,11 @@ package final class LogReader {
             isChosen: entry.kind == .chosen)
     }
 
-    /// The record that stands for a slot. A whole one in the youngest segment that has any is it; behind a damaged one an
-    /// older segment may have a whole copy.
+    /// Finds the effective record of a slot. That is the record in the newest segment that has one, if it is intact. If
+    /// it is corrupt, an older segment may have an intact copy.
     ///
-    /// - Returns: also the highest ballot that a record can have had which was lost behind it; `none` if none was.
+    /// - Returns: the record, its segment, and the highest ballot that a later, lost record can have had (`none` if no
+    ///   record was lost).
     private func locate(_ slot: Slot) throws(LogError) -> (LiveSegment, LocatedRecord, lostBallot: Ballot)? {
         var found: (LiveSegment, LocatedRecord, lostBallot: Ballot)?
         while true {
@@ -105,11 +108,11 @@ package final class LogReader {
         }
     }
 
-    /// Reads where the proposals of an old segment lie.
+    /// Builds the index of an old segment by scanning its file.
     private func loadIndex(_ segment: LiveSegment) throws(LogError) -> SegmentIndex {
         var scan = SegmentScan(segment.file, segment.path, segment.header)
         try LogError.mapping { () throws(FileError) in try scan.scan() }
-        // Groups with the numbers of the next segment's were cut before it was begun.
+        // Groups whose numbers recur in the next segment were truncated before that segment was started.
         let next = shared.locked { shared.catalog.live.first { $0.ordinal == segment.ordinal + 1 } }
         guard let next, let end = next.firstGroup else { return SegmentIndex(scan, before: .max, next: nil) }
         var nextScan = SegmentScan(next.file, next.path, next.header)
@@ -136,9 +139,9 @@ package final class LogReader {
         return bufferedCount >= Int(located.byteCount) && isWhole(located)
     }
 
-    /// Reads bytes from where the buffer begins.
+    /// Fills the buffer from `bufferedOffset`.
     ///
-    /// - Returns: how many there are; 0 if the disk does not give them all: then a smaller piece may be had.
+    /// - Returns: the number of bytes read, or 0 after an I/O error. A smaller read may then still succeed.
     private func fill(_ count: Int) throws(LogError) -> Int {
         do throws(FileError) {
             let buffer = self.buffer

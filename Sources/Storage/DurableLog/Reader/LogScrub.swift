@@ -1,10 +1,10 @@
 internal import CoreTypes
 internal import PosixIO
 
-/// Reads the whole log again, segment by segment, to find damage before it is needed. For a thread of low priority;
-/// one thread at a time; the log may be written meanwhile.
+/// Rereads the whole log, one segment at a time, to find corruption before the data is needed. Meant for one
+/// low-priority thread. The log may be written concurrently.
 package final class LogScrub {
-    /// What was found in one segment.
+    /// The result of scrubbing one segment.
     package struct Finding: Sendable, Equatable {
         package var segmentOrdinal: UInt64
         package var byteCount: UInt64
@@ -17,9 +17,9 @@ package final class LogScrub {
 
     init(_ shared: LogShared) { self.shared = shared }
 
-    /// Reads the next segment, oldest first; nil when a round is done, and the next call begins another one.
+    /// Scrubs the next segment, oldest first. Returns nil at the end of a pass, and the next call starts a new pass.
     ///
-    /// - Complexity: reads a segment once, in pieces of a megabyte.
+    /// - Complexity: reads one segment once, in chunks of 1 MiB.
     package func step() throws(LogError) -> Finding? {
         let (found, end) = shared.locked { target }
         guard let segment = found else {
@@ -42,12 +42,12 @@ package final class LogScrub {
         try LogError.mapping { () throws(FileError) in try scan.scan() }
         finding.byteCount = scan.scannedByteCount
         finding.damages += damages(in: scan, of: segment, before: end)
-        // What was retired in the meantime may be overwritten, and is nobody's loss.
+        // A segment that was retired meanwhile may have been overwritten, which loses nothing.
         if !shared.locked({ shared.catalog.live.contains { $0 === segment } }) { finding.damages = [] }
         return finding
     }
 
-    /// The next segment, and the number of the first group behind those that it must have. Under the lock.
+    /// The next segment to scrub, and the number of the first group after those that it must hold. Requires the lock.
     private var target: (LiveSegment?, UInt64) {
         let live = shared.catalog.live
         guard let place = live.firstIndex(where: { $0.ordinal > lastOrdinal }) else { return (nil, 0) }

@@ -2,49 +2,49 @@ package import CoreTypes
 package import PosixIO
 package import SystemPackage
 
-/// A log that nobody has open, for those who look at it. Changes nothing.
+/// Read-only access to a log that is not open, for tools.
 ///
-/// Damage does not keep it from being read: what is whole is there, and `recovered.report` names the rest.
+/// A corrupt log can still be read: its intact records are available, and `recovered.report` lists the corruption.
 package final class StoppedLog {
     /// A file of the log.
     package struct Segment: Sendable {
         package var path: FilePath
         package var byteCount: UInt64
-        /// A bound of all slots that the segments before it hold.
+        /// An upper bound on the slots in all earlier segments.
         package var highestSlotBefore: Slot
     }
 
-    /// A proposal as it was written, which need not be what stands for its slot in the end.
+    /// A proposal as it was written. A later record may supersede it.
     package struct WrittenRecord: Sendable {
         package var slot: Slot
         package var ballot: Ballot
-        /// It was written down as the chosen one, and not as one that was accepted.
+        /// Whether the record was written as chosen rather than as accepted.
         package var isChosen: Bool
         package var isDamaged: Bool
-        /// The number of the group that it shares a durable write with.
+        /// The number of the record's group.
         package var group: UInt64
         package var groupByteCount: Int
         package var path: FilePath
-        /// In the file, of the proposal's first byte.
+        /// The file offset of the proposal's first byte.
         package var offset: UInt64
     }
 
     package let recovered: RecoveredLog
     /// Oldest first.
     package let segments: [Segment]
-    /// Whether there are segments behind those that were read.
+    /// Whether more segments follow those that were read.
     package let hasMore: Bool
     private let shared: LogShared
     private let files: [LiveSegment]
-    /// The number behind that of the last group.
+    /// The number of the last group, plus one.
     private let endGroup: UInt64
 
     /// - Parameters:
-    ///   - policy: whether damage is refused (`alone`) or said in the report.
-    ///   - firstSlotNeeded: older ones are not in `recovered.accepted`.
-    ///   - archive: where older segments of it lie, to be read with it.
-    ///   - segmentCountMax: so many are read, from that slot on; that bounds the memory that it takes.
-    ///   - skipsDamagedFront: begins behind the last segment that cannot be used at all, or is missing.
+    ///   - policy: whether corruption throws an error (`alone`) or is listed in the report.
+    ///   - firstSlotNeeded: `recovered.accepted` omits older slots.
+    ///   - archive: a directory of older, archived segments to read along with the log.
+    ///   - segmentCountMax: the number of segments to read from that slot on, which bounds memory use.
+    ///   - skipsDamagedFront: whether to start after the last segment that is missing or unusable.
     package init(
         fileSystem: any FileSystem, directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot,
         archive: FilePath? = nil, segmentCountMax: Int = .max, skipsDamagedFront: Bool = false
@@ -66,20 +66,20 @@ package final class StoppedLog {
             recovered: recovery.log, catalog: catalog, onProgress: {})
     }
 
-    /// Reads what stands for a slot.
+    /// Creates a reader that returns the effective record of each slot.
     package func makeReader() -> LogReader { LogReader(shared) }
 
-    /// Calls `body` with the proposals of a segment in the order in which they were written, until it returns false.
+    /// Calls `body` with each proposal of a segment in write order, until it returns false.
     ///
-    /// - Parameter body: gets no bytes of a damaged record.
-    /// - Returns: whether it went to the end.
+    /// - Parameter body: receives an empty span for a corrupt record.
+    /// - Returns: whether all records were visited.
     package func forEachRecord(
         in segment: Int, _ body: (WrittenRecord, RawSpan) -> Bool
     ) throws(LogError) -> Bool {
         let live = files[segment]
         var scan = SegmentScan(live.file, live.path, live.header)
         try LogError.mapping { () throws(FileError) in try scan.scan() }
-        // Groups with the numbers of the next segment's were cut before it was begun.
+        // Groups whose numbers recur in the next segment were truncated before that segment was started.
         let end = files.dropFirst(segment + 1).lazy.compactMap(\.firstGroup).first ?? endGroup
         var buffer = AlignedBuffer(byteCount: 1 << 20)
         for group in scan.groups where group.header.ordinal < end {
@@ -91,7 +91,7 @@ package final class StoppedLog {
                     var span = held.mutableBytes(0..<count)
                     return try live.file.read(into: &span, at: group.header.offset)
                 } catch {
-                    // What the disk does not give is damaged.
+                    // Treat unreadable records as corrupt.
                     guard error.errno == .ioError else { throw error }
                     return 0
                 }

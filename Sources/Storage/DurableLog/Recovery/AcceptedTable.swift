@@ -1,16 +1,16 @@
 package import CoreTypes
 
-/// The acceptor's entries by slot, built in the order of the log. Source: Lamport, *Paxos Made Simple*, §2.2: of what
-/// was accepted for a slot, the highest ballot stands.
+/// The acceptor's entries by slot, built in log order. Among a slot's accepted proposals, the highest ballot wins
+/// (Lamport, *Paxos Made Simple*, §2.2).
 struct AcceptedTable {
-    /// Slots below are not kept.
+    /// The table ignores slots below this one.
     let firstSlot: Slot
     /// Ascending by slot.
     private(set) var entries: [AcceptedEntry] = []
 
     init(firstSlot: Slot) { self.firstSlot = firstSlot }
 
-    /// A record, whole or not.
+    /// Adds a record, intact or corrupt.
     mutating func add(_ record: LocatedRecord) {
         let entry = AcceptedEntry(
             slot: record.slot, ballot: record.ballot, byteCount: Int(record.byteCount),
@@ -18,16 +18,16 @@ struct AcceptedTable {
         put(entry)
     }
 
-    /// No destroyed group spans more slots than this; bounds that do are not believed one by one.
+    /// No real group spans this many slots. A wider range of lost slots is not listed slot by slot.
     private static let spanMax: UInt64 = 1 << 20
 
-    /// Records are gone that may have been of any of these slots, under any ballot up to one.
+    /// Notes lost records that may have had any slot in the range, and any ballot up to `ballot`.
     ///
-    /// A whole entry under that ballot or a higher one stands: one ballot has one value for a slot. One under a lower
-    /// ballot becomes uncertain. Where nothing stood, something may have been.
+    /// An intact entry with that ballot or a higher one remains valid, because a ballot has only one value per slot. An
+    /// intact entry with a lower ballot becomes uncertain. A slot without an entry gets a faulty one.
     ///
-    /// - Parameter isTorn: the records were in a torn group.
-    /// - Returns: false if the slots are too many to be listed.
+    /// - Parameter isTorn: whether the records were in a torn group.
+    /// - Returns: false if the range has too many slots to list.
     @discardableResult
     mutating func addLost(_ first: Slot, through last: Slot, _ ballot: Ballot, isTorn: Bool = false) -> Bool {
         var slot = max(first, firstSlot)
@@ -50,7 +50,7 @@ struct AcceptedTable {
     private mutating func lose(_ place: Int, _ ballot: Ballot, isTorn: Bool) {
         let wasOnlyTorn = entries[place].state == .whole || entries[place].isTorn
         if !isTorn { entries[place].isTorn = false }
-        // What is chosen stays chosen.
+        // A chosen entry stays chosen.
         guard !entries[place].isChosen, ballot > entries[place].ballot else { return }
         entries[place].isTorn = isTorn && wasOnlyTorn
         switch entries[place].state {
@@ -75,7 +75,7 @@ struct AcceptedTable {
         }
     }
 
-    /// The place of a slot, or where it would be. Slots mostly ascend, so that the end is looked at first.
+    /// Returns the index or insertion point of a slot. Checks the end first, because slots mostly ascend.
     private func place(of slot: Slot) -> Int {
         guard let last = entries.last, slot <= last.slot else { return entries.count }
         var low = 0
@@ -88,40 +88,40 @@ struct AcceptedTable {
     }
 }
 
-/// What the log has for one slot: the entry of the highest ballot, or the chosen one.
+/// The log's entry for one slot: the chosen proposal, or else the one with the highest ballot.
 package struct AcceptedEntry: Hashable, Sendable {
     package enum State: Hashable, Sendable {
-        /// Its payload can be read.
+        /// The payload is intact.
         case whole
-        /// Something was accepted here, or may have been, under this ballot or a lower one, and its bytes are damaged.
-        /// To say "nothing" for such a slot would be a lie.
+        /// A proposal was or may have been accepted under this or a lower ballot, but its payload is corrupt or lost.
+        /// The replica must not report the slot as empty.
         case faulty
-        /// Its payload can be read, and a later record of a higher ballot may have been lost: something else may have been
-        /// accepted after it.
+        /// The payload is intact, but a later record with a higher ballot, and possibly another value, may have been
+        /// lost.
         case uncertain
     }
 
     package var slot: Slot
-    /// For a faulty entry: the highest that it can have been.
+    /// The ballot. For a faulty entry, this is an upper bound.
     package var ballot: Ballot
-    /// Bytes of the payload; 0 for a faulty entry whose size is not known.
+    /// The payload size; 0 for a faulty entry of unknown size.
     package var byteCount: Int
     package var state: State
-    /// It was appended as chosen and not only as accepted.
+    /// Whether the record was appended as chosen rather than only as accepted.
     package var isChosen: Bool
     /// For an uncertain entry: the highest ballot that a lost record can have had.
     package var lostBallot: Ballot = .none
     /// Every lost record of this slot was in a torn group, so it was probably never acknowledged. Only recovery sets this.
     package var isTorn = false
 
-    /// Whether this was read, and is the record that recovery found: which judges more exactly what may be lost behind it.
+    /// Returns whether this entry was read successfully and is the record that recovery found. Recovery's entry is more
+    /// precise about later records that may be lost.
     package func isRecord(of found: AcceptedEntry) -> Bool {
         state != .faulty && ballot == found.ballot && byteCount == found.byteCount
     }
 
     var claim: RecordClaim { RecordClaim(ballot: ballot, isChosen: isChosen, isWhole: state == .whole) }
 
-    /// The entry tells of records that were lost, and only what they can have been: whatever stands behind them in the
-    /// log was accepted later.
+    /// Whether the entry only bounds lost records. Any record that follows them in the log was accepted later.
     var tellsOfLostRecords: Bool { state == .uncertain || state == .faulty && byteCount == 0 }
 }

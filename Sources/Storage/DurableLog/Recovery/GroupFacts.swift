@@ -1,37 +1,38 @@
-/// What is known of the group that should come next, or of the place where it should stand.
+/// The inputs to recovery's decision about the next expected group.
 struct GroupFacts: Hashable, Sendable {
     enum Header: Hashable, Sendable, CaseIterable {
         case whole
-        /// The bytes are there and are no header of this place, life and chain.
+        /// The bytes are readable, but are not a header with this offset, generation and chain value.
         case bad
-        /// The disk does not give them.
+        /// The disk reports a read error.
         case unreadable
     }
 
     var header: Header
-    /// Table and payloads agree with their checksums; has no meaning without a header.
+    /// Whether the table and the payloads match their checksums. Meaningless without an intact header.
     var areRecordsWhole: Bool
-    /// A later group says that this one was durable when it was written: a mark, or any other.
+    /// Whether a later group or mark proves that this group was durable.
     var wasDurable: Bool
-    /// The next segment begins with this group's number: what stands here was cut before.
+    /// Whether the next segment begins with this group's number, which means that an earlier recovery truncated this
+    /// group.
     var isSuperseded: Bool
     var policy: RecoveryPolicy
 }
 
-/// What recovery does about it.
+/// Recovery's decision about a group.
 enum GroupVerdict: Hashable, Sendable, CaseIterable {
-    /// Takes its records.
+    /// Keep the group's records.
     case take
-    /// Goes on in the next segment.
+    /// Continue in the next segment.
     case endOfSegment
-    /// The log ends before it; it was never acknowledged.
+    /// Truncate the log before the group, which was never acknowledged.
     case cut
-    /// The log ends before it; it may have been acknowledged, which is reported.
+    /// Truncate the log before the group, and report that it may have been acknowledged.
     case cutPossiblyAcknowledged
-    /// Takes its whole records; the others, or the slots that it named, are faulty.
+    /// Keep the intact records. Mark the corrupt records, or the group's slot range, as faulty.
     case takeAsFaulty
-    /// It was acknowledged and there is no other copy, or it may have held a promise that nobody else knows: the log is
-    /// not opened.
+    /// Refuse to open the log. Either the group was acknowledged and has no other copy, or it may have held a promise
+    /// that is recorded nowhere else.
     case refuse
 }
 

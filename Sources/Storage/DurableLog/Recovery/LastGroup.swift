@@ -2,27 +2,28 @@ internal import CoreTypes
 internal import PosixIO
 internal import SystemPackage
 
-/// The last group that recovery took, and whether it is on disk.
+/// Ensures that the last group that recovery kept is really on disk.
 ///
-/// **Invariant: what recovery builds on is on disk**, so that the mark behind it may vouch for it. Syncing the segment
-/// before it is read is not enough: after a sync that failed the system takes the pages for clean, whether the disk has
-/// them or not, and later syncs say nothing of them, in this process or the next.
+/// **Invariant: recovery relies only on data that is on disk**, so the mark that follows may declare it durable.
+/// Syncing the segment before reading it is not enough. After a failed sync, the kernel marks the pages as clean
+/// whether or not they reached the disk, and later syncs ignore them, in this process and in the next.
 ///
-/// It is enough to look at the last group and at the block behind it. One write is in flight, and the next group is begun
-/// only after that write succeeded; so every group with another one behind it is durable by a success of its own. What is
-/// behind the last one was never acknowledged, and its first block decides that the log ends here.
+/// It is enough to check the last group and the block after it. Only one write is in flight, and the next group starts
+/// only after that write has succeeded. Every group that has a successor is therefore durable through its own
+/// successful write. Data after the last group was never acknowledged, and its first block determines that the log ends
+/// there.
 ///
-/// These blocks are read again past the page cache, and where the disk has something else, what was read before is written
-/// to it. That changes no block that holds acknowledged bytes: one that does is the same on disk, and is left alone; one
-/// that is not the same was never durable, or is damaged, and has nothing to lose. A crash in between leaves the group torn
-/// or not, as the write did that failed.
+/// `settle` rereads these blocks with direct I/O. Where the disk differs from the cache, it writes the cached block.
+/// That never changes a block with acknowledged data, because such a block is identical on disk and is skipped. A block
+/// that differs was never durable or is corrupt, so overwriting it loses nothing. A crash during this step leaves the
+/// group torn or intact, just as the failed write did.
 struct LastGroup: Sendable {
     let segment: SegmentHeader
     let path: FilePath
-    /// Where it stands in its file.
+    /// The group's byte range in its file.
     let bytes: Range<UInt64>
 
-    /// Makes the disk agree with what was read. Where the file system has no way past its cache, the cache is believed.
+    /// Makes the disk match the data that recovery read. Trusts the page cache if the file system has no direct I/O.
     func settle(_ fileSystem: any FileSystem) throws(FileError) {
         let end = min(bytes.upperBound + UInt64(Layout.blockByteCount), segment.segmentByteCount)
         let known = SegmentWindow(try fileSystem.open(path, []), byteCount: end)

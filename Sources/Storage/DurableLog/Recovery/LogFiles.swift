@@ -2,13 +2,13 @@ internal import CoreTypes
 internal import PosixIO
 internal import SystemPackage
 
-/// The files of a log as they are found: names, headers, nothing judged but what makes a header a header.
+/// The files of a log and their segment headers. Validates the headers, but not the groups.
 struct LogFiles {
     struct Segment {
         var header: SegmentHeader
         var path: FilePath
         var file: any File
-        /// The offset of a copy of the header that is damaged while the other one is whole.
+        /// The offset of a corrupt copy of the header, if the other copy is intact.
         var damagedHeaderOffset: UInt64?
     }
 
@@ -18,13 +18,15 @@ struct LogFiles {
     /// Files that a preparation left unfinished.
     private(set) var unfinished: [FilePath] = []
 
-    /// Lists a directory and reads all headers. With `isSyncing`, the directory is synced before it is listed and every
-    /// segment before it is read, so that nothing is acted on that only the system's memory knows: neither a name that a
-    /// process gave just before it was killed, nor bytes. What a sync says nothing of any more, see `LastGroup`.
+    /// Lists a directory and reads all segment headers.
+    ///
+    /// With `isSyncing`, syncs the directory before listing it and each segment before reading it. Recovery then never
+    /// relies on names or data that a killed process left only in the kernel's cache. `LastGroup` handles pages whose
+    /// sync failed earlier.
     ///
     /// - Parameters:
-    ///   - archive: where older segments lie that this log once had; those are taken that lead up to its own.
-    ///   - skipsDamagedFront: goes on behind the last segment that cannot be used at all, or is missing.
+    ///   - archive: a directory of archived segments. Those that directly precede the log's own are included.
+    ///   - skipsDamagedFront: whether to start after the last segment that is missing or unusable.
     init(
         _ fileSystem: any FileSystem, _ directory: FilePath, isSyncing: Bool, archive: FilePath? = nil,
         skipsDamagedFront: Bool = false
@@ -56,7 +58,7 @@ struct LogFiles {
         }
     }
 
-    /// The archived segments without a gap before the first one of a log, ascending.
+    /// Returns the consecutive archived segments that directly precede the log's first segment, in ascending order.
     private static func archived(
         _ fileSystem: any FileSystem, _ archive: FilePath, before names: [String]
     ) throws(LogError) -> [(FilePath, ordinal: UInt64)] {
@@ -88,7 +90,7 @@ struct LogFiles {
         segments.append(try Self.read(file, path, ordinal))
     }
 
-    /// Reads both copies of a header; one that is whole is enough.
+    /// Reads both copies of a segment header. One intact copy is enough.
     static func read(_ file: any File, _ path: FilePath, _ ordinal: UInt64) throws(LogError) -> Segment {
         let byteCount = try LogError.mapping { () throws(FileError) in try file.byteCount() }
         let copies = [0, Layout.groupsEnd(segmentByteCount: max(byteCount, UInt64(Layout.blockByteCount)))]

@@ -3,8 +3,8 @@ internal import PosixIO
 internal import Synchronization
 internal import SystemPackage
 
-/// Opens a log: acts on what recovery found, so that everything it was decided upon is durable before the first record
-/// is taken.
+/// Opens a log. Applies the decisions of recovery, and makes the state that they rely on durable before the first
+/// append.
 struct LogOpening {
     let fileSystem: any FileSystem
     let directory: FilePath
@@ -12,7 +12,7 @@ struct LogOpening {
     let firstSlotNeeded: Slot
     let onProgress: @Sendable () -> Void
 
-    /// What an open log consists of.
+    /// The components of an open log.
     struct Parts {
         var shared: LogShared
         var writer: LogWriter
@@ -46,7 +46,7 @@ struct LogOpening {
         }
     }
 
-    /// What a log holds, without changing anything.
+    /// Returns the recovered state of a log without changing its files.
     static func inspect(
         _ fileSystem: any FileSystem, _ directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot
     ) throws(LogError) -> RecoveredLog {
@@ -56,7 +56,7 @@ struct LogOpening {
         return log
     }
 
-    /// Finds out what there is and acts on nothing.
+    /// Runs the analysis phase of recovery, without changing any file.
     static func recover(
         _ fileSystem: any FileSystem, _ directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot,
         archive: FilePath? = nil, segmentCountMax: Int = .max, skipsDamagedFront: Bool = false
@@ -70,7 +70,7 @@ struct LogOpening {
         return recovery
     }
 
-    /// Whose log it is: all segments agree, and with what the caller expects.
+    /// Returns the log's identity, after checking that all segments agree with each other and with `expected`.
     private static func owner(of files: LogFiles, expected: LogIdentity?) throws(LogError) -> LogIdentity? {
         var owner = expected
         for segment in files.segments {
@@ -83,7 +83,7 @@ struct LogOpening {
         return owner
     }
 
-    /// Alone, slots have no gaps: one that is missing was taken away.
+    /// Checks that no slot is missing. A standalone log has no gaps, so a gap means that data was removed.
     private func checkSlots(_ log: RecoveredLog) throws(LogError) {
         var next = max(firstSlotNeeded, Slot(rawValue: 1), (log.base?.slot ?? .none).next)
         for entry in log.accepted where entry.slot >= next {
@@ -95,8 +95,9 @@ struct LogOpening {
         if log.highestSlot >= next { throw .missingSlots(directory: directory, first: next, last: log.highestSlot) }
     }
 
-    /// Makes the block zero in which the next group will begin, durable before anything else, so that no rest of an
-    /// unfinished group is ever read again. Says what was cut if it looks like a group of this place.
+    /// Zeroes and syncs the block in which the next group will begin, before any append, so that the remains of an
+    /// unfinished group are never read again. Reports a truncation if the block resembled a group header for this
+    /// position.
     private func cutTail(_ position: WriterPosition) throws(FileError) -> RecoveryReport.Cut? {
         guard let segment = position.segment else { return nil }
         let end = Layout.groupsEnd(segmentByteCount: segment.header.segmentByteCount)
@@ -135,7 +136,7 @@ struct LogOpening {
         catalog.live = recovery.live
         catalog.spares = files.spares
         catalog.prepared = recovery.prepared
-        // Segments that were prepared with another size are made anew, the last one first, so that no gap shows.
+        // Turn prepared segments of another size back into spares, newest first, so that a crash leaves no gap.
         while let last = catalog.prepared.last, last.header.segmentByteCount != UInt64(options.segmentByteCount) {
             catalog.spares.append(try rename(last.path, .spare(last.header.ordinal)))
             catalog.prepared.removeLast()
@@ -160,7 +161,7 @@ struct LogOpening {
         return target
     }
 
-    /// Writes a mark, so that what recovery found is followed by a group: from here on, damage to it shows as damage.
+    /// Writes a mark after the recovered groups, so that any later corruption of them is recognized as corruption.
     private func begin(
         _ writer: LogWriter, _ preparer: SegmentPreparer, _ shared: LogShared, isMarked: Bool
     ) throws(FileError) {
@@ -170,7 +171,8 @@ struct LogOpening {
             outcome = writer.writeMark(isCleanStop: false, mayTakeReserve: true)
         }
         if let failure = shared.locked({ shared.failure }) { throw failure.error }
-        // A full disk and a full segment: an old log can be opened and read, a new one cannot be begun.
+        // If both the disk and the segment are full, an existing log can still be opened and read, but a new one cannot
+        // be created.
         if outcome != .wrote, shared.catalog.live.isEmpty {
             throw shared.shortage ?? FileError(.allocate, directory, errno: .noSpace)
         }

@@ -2,35 +2,35 @@ internal import CoreTypes
 internal import PosixIO
 internal import SystemPackage
 
-/// Finds out what a log holds and where it goes on. Reads only; `LogOpening` acts on it.
+/// Determines the contents of a log and the position at which it continues. Only reads; `LogOpening` applies the
+/// result.
 ///
 /// 1. Read the headers of all segments (`LogFiles`).
-/// 2. Begin with the last segment before which no slot is that the caller needs; its first group says so.
-/// 3. Collect every whole group header from there on (`SegmentScan`).
-/// 4. Walk through them by number. For each group, and for each gap between two numbers, the decision table
-///    (`GroupFacts.verdict`) says what to do.
-/// 5. Where the log ends, say how it goes on: behind the last group if nothing but garbage is there, else in a new
-///    segment, so that what was cut stays to be looked at and can never come back.
+/// 2. Start at the last segment that no needed slot precedes, according to its first group.
+/// 3. Collect every intact group header from there on (`SegmentScan`).
+/// 4. Walk the groups in number order. Apply the decision table (`GroupFacts.verdict`) to each group and each gap.
+/// 5. Choose the write position. It follows the last group if only garbage comes after that. Otherwise it is in a new
+///    segment, so that the truncated groups remain available for inspection and can never reappear.
 struct LogRecovery {
     let policy: RecoveryPolicy
     let firstSlotNeeded: Slot
-    /// So many segments are read; what is behind them counts as not written yet. A log is sound at every moment of its life,
-    /// so each of its beginnings is, too.
+    /// The maximum number of segments to read. Later segments are treated as not yet written. That is safe because the
+    /// log is consistent at every point in time, so each prefix is consistent too.
     private let segmentCountMax: Int
-    /// Whether there are more.
+    /// Whether `segmentCountMax` left segments unread.
     private(set) var hasMore = false
 
     private(set) var log: RecoveredLog
     private(set) var live: [LiveSegment] = []
     private(set) var prepared: [PreparedSegment] = []
-    /// Segments with groups that were cut; they must be retired before the first append.
+    /// Segments that hold truncated groups. They must be renamed before the first append.
     private(set) var cutSegments: [LogFiles.Segment] = []
     private(set) var position = WriterPosition()
-    /// The last group that was taken.
+    /// The last group that recovery kept.
     private(set) var lastGroup: LastGroup?
 
     private var table: AcceptedTable
-    /// The number of the group that comes next; nil before the first one of a log whose beginning was recycled.
+    /// The number of the next expected group. Nil before the first group of a log whose beginning was recycled.
     private var expected: UInt64?
     private var previous: ScannedGroup?
     private var isCut = false
@@ -67,7 +67,7 @@ struct LogRecovery {
         if segments[start].header.ordinal == 1 { expected = 1 }
         try walk(scans)
         if previous == nil, lowest != 1, !isCut {
-            // The first segments were recycled, so that a later one was written to; and it has nothing.
+            // The first segments were recycled, so a later one must have been written. But it has no groups.
             let first = segments[start]
             throw .damaged(
                 LogDamage(
@@ -77,7 +77,7 @@ struct LogRecovery {
         finish(segments, start, scans)
     }
 
-    /// The place of the segment to begin with. Also makes the segments before it known.
+    /// Returns the index of the segment at which to start. Also adds all segments to `live`.
     private mutating func choose(_ segments: [LogFiles.Segment]) throws(LogError) -> Int {
         var start = 0
         for place in segments.indices {
@@ -98,8 +98,8 @@ struct LogRecovery {
         return start
     }
 
-    /// A segment whose first group is damaged does not say how high the slots before it go: no higher than its next
-    /// whole group says, or the next segment.
+    /// Bounds the slots that precede each segment whose first group is corrupt. The bound comes from the segment's next
+    /// intact group, or from the next segment.
     private mutating func boundFormerSlots(_ start: Int, _ scans: [SegmentScan]) {
         var bound = Slot(rawValue: .max)
         for place in live.indices.reversed() {
@@ -111,7 +111,7 @@ struct LogRecovery {
         }
     }
 
-    /// Judges every group and every gap, in the order of the log.
+    /// Applies the decision table to every group and every gap, in log order.
     private mutating func walk(_ scans: [SegmentScan]) throws(LogError) {
         let proofs = Proofs(scans)
         for place in scans.indices {
@@ -124,7 +124,7 @@ struct LogRecovery {
                 if let last = previous, last.header.ordinal + 1 == group.header.ordinal,
                     last.chainValue != group.header.chain
                 {
-                    // A header that follows by its number and not by its chain is none of this log: it stays a gap.
+                    // A header with the next number but the wrong chain value is not from this log. It counts as a gap.
                     continue
                 }
                 let next = scans[place].groups.dropFirst(number + 1).first { $0.header.ordinal < end }
@@ -137,7 +137,7 @@ struct LogRecovery {
             let isLast = proofs.nextOrdinal[place] == nil
             guard isLast else { continue }
             if let offset = scans[place].unreadableOffset { try judgeUnreadableEnd(scans[place], offset) }
-            // The next group may have found no room there.
+            // The next group may not have fit in this segment, so check the start of the next one.
             if place + 1 < scans.count, scans[place + 1].unreadableOffset == Layout.firstGroupOffset {
                 try judgeUnreadableEnd(scans[place + 1], Layout.firstGroupOffset)
             }
@@ -145,7 +145,7 @@ struct LogRecovery {
         }
     }
 
-    /// Groups whose numbers are missing before a group.
+    /// Applies the decision table to the missing group numbers before `group`, if any.
     private mutating func judgeGap(
         before group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64
     ) throws(LogError) {
@@ -172,11 +172,12 @@ struct LogRecovery {
         }
     }
 
-    /// Several groups in a row are gone, of which only the last one is described by its successor.
+    /// Notes the loss of several consecutive groups. Their successor describes only the last of them.
     ///
-    /// What they held was accepted after the last group before them and before this one. An acceptor writes nothing down
-    /// for a slot that it knows to be chosen and has whole, so no slot up to `chosenThrough` is concerned; nor one
-    /// above the highest slot of all, nor a ballot above the promise, which stands before the first record under it.
+    /// Their records were accepted after the last intact group and before `header`. An acceptor writes no record for a
+    /// slot that it knows to be chosen and holds intact, so no slot up to `chosenThrough` is affected. Nor is any slot
+    /// above the header's highest slot. No lost ballot exceeds the header's promise, because a promise precedes the
+    /// first record under its ballot.
     private mutating func loseGroups(before header: GroupHeader) {
         if !table.addLost(log.chosenThrough.next, through: header.highestSlot, header.promised) {
             log.mayMissRecords = true
@@ -184,7 +185,7 @@ struct LogRecovery {
         log.isMembershipUncertain = true
     }
 
-    /// The records of one group are gone.
+    /// Notes the loss of one group's records.
     private mutating func lose(_ summary: GroupSummary, isTorn: Bool = false) {
         if summary.holdsState { log.isMembershipUncertain = true }
         guard !summary.isEmpty else { return }
@@ -193,7 +194,7 @@ struct LogRecovery {
         }
     }
 
-    /// A group whose header is whole and which comes next.
+    /// Applies the decision table to the next group, whose header is intact.
     private mutating func judge(
         _ group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64, isTorn: Bool
     ) throws(LogError) {
@@ -215,7 +216,7 @@ struct LogRecovery {
         }
     }
 
-    /// Nothing whole follows, and the disk does not give what stands there.
+    /// Applies the decision table to an unreadable block that no intact group follows.
     private func judgeUnreadableEnd(_ scan: SegmentScan, _ offset: UInt64) throws(LogError) {
         let facts = GroupFacts(
             header: .unreadable, areRecordsWhole: false, wasDurable: false, isSuperseded: false, policy: policy)
@@ -232,7 +233,7 @@ struct LogRecovery {
             wasDurable: facts.wasDurable)
     }
 
-    /// Takes what a group says.
+    /// Adds a group's records and header state to the recovered log.
     private mutating func take(_ group: ScannedGroup, _ scan: SegmentScan, isTorn: Bool) {
         let header = group.header
         log.promised = max(log.promised, header.promised)
@@ -295,7 +296,7 @@ struct LogRecovery {
             path: path, offset: offset, group: ordinal, mayHaveBeenAcknowledged: header != nil, slots: slots)
     }
 
-    /// Says how the log goes on, and fills in the report.
+    /// Determines where the log continues, and completes the report.
     private mutating func finish(_ segments: [LogFiles.Segment], _ start: Int, _ scans: [SegmentScan]) {
         log.accepted = table.entries
         log.report.segmentCount = segments.count
@@ -315,7 +316,7 @@ struct LogRecovery {
                 cutSegments.append(segments[start + place])
             }
         }
-        // What stands behind a segment that was cut goes with it: its number is needed.
+        // Segments after a truncated segment are removed with it, because its ordinal will be reused.
         if let first = cutSegments.first?.header.ordinal {
             cutSegments = segments.filter { $0.header.ordinal >= first }
             prepared.removeAll { $0.header.ordinal >= first }

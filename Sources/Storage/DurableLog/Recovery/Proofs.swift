@@ -1,4 +1,4 @@
-/// What the groups of a log say about the groups before them.
+/// The evidence that each group gives about the durability of earlier groups.
 struct Proofs {
     /// For each scan: the number of the first group in the segments after it, if there is one.
     private(set) var nextOrdinal: [UInt64?] = []
@@ -12,7 +12,7 @@ struct Proofs {
             nextOrdinal.append(next)
             var values: [UInt64] = [known]
             for group in scan.groups.reversed() {
-                // A group that was cut before, and superseded by the next segment, proves nothing.
+                // A group that an earlier recovery truncated, and that the next segment supersedes, proves nothing.
                 if next.map({ group.header.ordinal < $0 }) ?? true { known = max(known, group.header.provenThrough) }
                 values.append(known)
             }
@@ -23,7 +23,8 @@ struct Proofs {
         durable.reverse()
     }
 
-    /// The highest group that was known durable by the group of this number in this scan, or by a later one.
+    /// Returns the highest group that is proven durable by the group at index `group` of scan `place`, or by a later
+    /// group.
     func durable(from place: Int, _ group: Int) -> UInt64 { durable[place][group] }
 }
 

@@ -1,7 +1,7 @@
 package import CoreTypes
 package import SystemPackage
 
-/// What a log knows when it is opened: the acceptor's state and what it accepted.
+/// The state that recovery found when a log was opened: the acceptor's promise and its accepted proposals.
 package struct RecoveredLog: Sendable {
     package var identity: LogIdentity
     /// The highest ballot that was ever promised.
@@ -16,10 +16,10 @@ package struct RecoveredLog: Sendable {
     package var accepted: [AcceptedEntry] = []
     /// The highest slot that was ever accepted, whether it is still in the log or not.
     package var highestSlot: Slot = .none
-    /// Groups were destroyed that may have held more slots than can be listed: any slot that is not chosen, up to
-    /// `highestSlot`, may have been accepted there, and must be treated as faulty.
+    /// Whether destroyed groups may have held too many slots to list. If so, any unchosen slot up to `highestSlot` may
+    /// have been accepted in them, and must be treated as faulty.
     package var mayMissRecords = false
-    /// A later record of the membership may be among what is damaged: what stands here can be outdated.
+    /// Whether a newer membership record may be among the corrupt data, so that `membership` may be stale.
     package var isMembershipUncertain = false
     package var report = RecoveryReport()
 
@@ -28,53 +28,54 @@ package struct RecoveredLog: Sendable {
         report.cut?.mayHaveBeenAcknowledged == true || accepted.contains { $0.isTorn && $0.state != .whole }
     }
 
-    /// How far the log stands: no store of its directory stands beyond it. The record of the last base may be damaged; the
-    /// headers of the groups behind it tell its slot, too.
+    /// The highest slot that the log has reached. The store in the same data directory is never ahead of it. This holds
+    /// even if the last base record is corrupt, because later group headers repeat the base's slot.
     package var reachedSlot: Slot { max(highestSlot, baseSlot) }
 }
 
-/// What opening a log found and did.
+/// The findings and actions of recovery.
 package struct RecoveryReport: Equatable, Sendable {
-    /// A place behind which the log was cut.
+    /// The position at which recovery truncated the log.
     package struct Cut: Equatable, Sendable {
         package var path: FilePath
         package var offset: UInt64
-        /// The number of the first group that is gone.
+        /// The number of the first truncated group.
         package var group: UInt64
-        /// Its header was whole: it may have been acknowledged before it was damaged. False: it never was.
+        /// True if the group's header was intact, so that it may have been acknowledged before it was corrupted. False
+        /// if it was never acknowledged.
         package var mayHaveBeenAcknowledged: Bool
-        /// The slots that it named.
+        /// The slot range in the group's header.
         package var slots: ClosedRange<UInt64>?
     }
 
     /// There was no log before.
     package var isNew = false
-    /// The last life of the log was ended in order.
+    /// Whether the log was last closed cleanly.
     package var wasCleanStop = false
     package var cut: Cut?
     package var damages: [LogDamage] = []
-    /// Segments that belong to the log, and those of them that were read.
+    /// The number of segments in the log; `scannedSegmentCount` is the number that recovery read.
     package var segmentCount = 0
     package var scannedSegmentCount = 0
     package var scannedByteCount: UInt64 = 0
     package var groupCount = 0
     package var recordCount = 0
     package var durationNanoseconds: UInt64 = 0
-    /// Part of the log was written without syncs: what was acknowledged then may be missing.
+    /// Whether part of the log was written without syncs, so that acknowledged writes may be missing.
     package var wasUnsafeNoSync = false
 
     package init() {}
 
-    /// One line for people.
+    /// A one-line summary for operators.
     package var summary: String {
         var parts = [
-            isNew ? "new log" : wasCleanStop ? "after a clean stop" : "after an unclean end",
+            isNew ? "new log" : wasCleanStop ? "after a clean stop" : "after an unclean stop",
             "\(scannedSegmentCount) of \(segmentCount) segments read", "\(recordCount) records in \(groupCount) groups",
             "\(durationNanoseconds / 1_000_000) ms",
         ]
         if let cut {
             let fate = cut.mayHaveBeenAcknowledged ? "POSSIBLY ACKNOWLEDGED" : "never acknowledged"
-            parts.append("cut group \(cut.group) at \(cut.path), offset \(cut.offset) (\(fate))")
+            parts.append("truncated group \(cut.group) at \(cut.path), offset \(cut.offset) (\(fate))")
         }
         parts += damages.map(\.description)
         if wasUnsafeNoSync { parts.append("UNSAFE: written without syncs") }

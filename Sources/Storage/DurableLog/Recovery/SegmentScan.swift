@@ -2,22 +2,23 @@ internal import CoreTypes
 internal import PosixIO
 internal import SystemPackage
 
-/// Everything in one segment file that has a whole group header, in the order of the file.
+/// The groups of one segment file that have an intact header, in file order.
 ///
-/// Reads only; judges nothing. Groups are looked for one behind the other, and where no header stands, at every block
-/// from there on: generation, own offset and checksum tell a header from anything else.
+/// A scan only reads, and makes no recovery decisions. It expects each group directly after the previous one. If no
+/// header is there, it tries every following block. The generation, offset and checksum distinguish a header from other
+/// data.
 struct SegmentScan {
     let header: SegmentHeader
     let path: FilePath
     let file: any File
     private(set) var groups: [ScannedGroup] = []
     private(set) var records: [LocatedRecord] = []
-    /// The first block behind the last group that the disk does not give and in which a group may have stood, or nil.
+    /// The first unreadable block after the last group, if a group may have been there; otherwise nil.
     private(set) var unreadableOffset: UInt64?
     private(set) var scannedByteCount: UInt64 = 0
 
-    /// How far is looked for groups in a segment that does not begin with one: beyond the first group, which restates
-    /// the state, and one of the usual size behind it.
+    /// How far to search for groups in a segment that does not begin with one. This covers the first group, which
+    /// restates the state, and one following group of normal size.
     private static let searchByteCount: UInt64 = 2 * 1_048_576
 
     init(_ file: any File, _ path: FilePath, _ header: SegmentHeader) {
@@ -46,9 +47,11 @@ struct SegmentScan {
         try findUnreadable(behind: groups.last?.end ?? Layout.firstGroupOffset, end, window)
     }
 
-    /// Groups stand without gaps: if the block behind the last one was never written in this life of the segment, nothing
-    /// was behind it. Else a group may have stood there whose header is destroyed, and in what cannot be read the proof
-    /// that it was durable.
+    /// Sets `unreadableOffset` if an unreadable block may hide a group.
+    ///
+    /// Groups are contiguous. If the block after the last group was never written in this generation, no group follows.
+    /// Otherwise that block may be a destroyed header, and the unreadable blocks may hold the proof that its group was
+    /// durable.
     private mutating func findUnreadable(behind: UInt64, _ end: UInt64, _ window: SegmentWindow) throws(FileError) {
         guard let first = window.unreadableBlocks.first(where: { $0 >= behind }) else { return }
         if first > behind, try window.load(behind, Layout.blockByteCount) {
@@ -63,7 +66,7 @@ struct SegmentScan {
         unreadableOffset = first
     }
 
-    /// Reads the first group only, with its records; nil if its header is not whole.
+    /// Reads only the first group and its records. Returns nil if its header is not intact.
     mutating func scanFirstGroup() throws(FileError) -> ScannedGroup? {
         let window = SegmentWindow(file, byteCount: min(header.segmentByteCount, 2 * UInt64(Layout.blockByteCount)))
         guard try window.load(Layout.firstGroupOffset, Layout.blockByteCount) else { return nil }
@@ -95,7 +98,7 @@ struct SegmentScan {
         return group
     }
 
-    /// Numbers rise, and a group that is next by its number is next by its chain value.
+    /// Checks that group numbers rise, and that a group with the next number also has the matching chain value.
     private func follows(_ header: GroupHeader) -> Bool {
         guard let last = groups.last else { return true }
         if header.ordinal == last.header.ordinal + 1 { return header.chain == last.chainValue }
@@ -113,7 +116,7 @@ struct SegmentScan {
         for place in 0..<Int(header.recordCount) {
             let at = header.tableOffset + place * Layout.recordEntryByteCount
             guard let entry = RecordEntry(decoding: bytes, at: at, header: header) else {
-                // A table that agrees with its checksum and makes no sense was not written by this software.
+                // Aviary never writes a table that has a valid checksum but invalid entries.
                 group.firstDamage = .recordTable
                 records.removeSubrange(first...)
                 group.stateChanges = []
@@ -144,9 +147,9 @@ struct SegmentScan {
     }
 }
 
-/// A group whose header is whole, as a scan found it.
+/// A group with an intact header, as found by a scan.
 struct ScannedGroup {
-    /// What a record says that is not about a slot.
+    /// The contents of a record that is not a proposal.
     enum StateChange: Equatable {
         case membership([UInt8])
         case base(LogBase)
@@ -158,10 +161,10 @@ struct ScannedGroup {
     /// What the next group's chain value must be.
     var chainValue: UInt64
     var isTableWhole: Bool
-    /// Its proposals, by their places in the scan's records.
+    /// The indexes of the group's proposals in the scan's records.
     var records: Range<Int>
     var stateChanges: [StateChange]
-    /// A record that is not whole, for the report.
+    /// The first corrupt part of the group, for the report.
     var firstDamage: LogDamage.Part?
 
     var areRecordsWhole: Bool { firstDamage == nil }

@@ -2,7 +2,7 @@ internal import CoreTypes
 internal import PosixIO
 internal import SystemPackage
 
-/// Reads a file in large pieces. What the disk does not give reads as zeros and is remembered.
+/// Reads a file in large chunks. Unreadable blocks read as zeros, and their offsets are recorded.
 final class SegmentWindow {
     static let usualByteCount = 1_048_576
 
@@ -20,7 +20,7 @@ final class SegmentWindow {
         buffer = AlignedBuffer(byteCount: Int(min(UInt64(pieceByteCount), max(byteCount, 1))))
     }
 
-    /// Brings bytes into memory; false if the file ends before them. They stay until the next call.
+    /// Loads a range into memory, where it stays until the next call. Returns false if the range exceeds the file.
     func load(_ offset: UInt64, _ wanted: Int) throws(FileError) -> Bool {
         guard offset <= byteCount, UInt64(wanted) <= byteCount - offset else { return false }
         if offset >= start, offset + UInt64(wanted) <= start + UInt64(count) { return true }
@@ -38,16 +38,16 @@ final class SegmentWindow {
         return true
     }
 
-    /// Loaded bytes.
+    /// Returns bytes from the range that was last loaded.
     @_lifetime(borrow self)
     func bytes(_ offset: UInt64, _ wanted: Int) -> RawSpan {
         let from = Int(offset - start)
         let buffer = self.buffer
-        // The buffer lives as long as the window, unless a load replaces it: then these bytes are gone by contract.
+        // The buffer lives as long as the window, unless a load replaces it. By contract, a load invalidates the span.
         return unsafe _overrideLifetime(buffer.bytes(from..<(from + wanted)), borrowing: self)
     }
 
-    /// Is a block among those that the disk did not give?
+    /// Returns whether the block that contains `offset` was unreadable.
     func isUnreadable(_ offset: UInt64) -> Bool {
         unreadableBlocks.contains(offset / UInt64(Layout.blockByteCount) * UInt64(Layout.blockByteCount))
     }
@@ -60,7 +60,7 @@ final class SegmentWindow {
         if got < range.count { buffer.fillWithZeros((range.lowerBound + got)..<range.upperBound) }
     }
 
-    /// Reads block by block what could not be read at once.
+    /// Retries a failed read block by block.
     private func readBlockwise() throws(FileError) {
         var at = 0
         while at < count {

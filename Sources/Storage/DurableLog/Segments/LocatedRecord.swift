@@ -1,13 +1,13 @@
 internal import CoreTypes
 
-/// Where the payload of a proposal lies in its segment. Trivial: segments keep arrays of it.
+/// The position of a proposal's payload in its segment. A trivial value type, because segments keep arrays of it.
 struct LocatedRecord: Sendable {
     var slot: Slot
     var ballot: Ballot
     var kind: RecordKind
-    /// Recovery found its payload damaged.
+    /// Whether recovery found the payload corrupt.
     var isDamaged: Bool
-    /// From the start of the file.
+    /// The payload's offset from the start of the file.
     var offset: UInt64
     var byteCount: UInt32
     var checksum: UInt32
@@ -25,17 +25,17 @@ struct LocatedRecord: Sendable {
     var claim: RecordClaim { RecordClaim(ballot: ballot, isChosen: kind == .chosen, isWhole: !isDamaged) }
 }
 
-/// What decides which of a slot's records stands for it. There is one rule, for the recovery, which says what there is, and
-/// for readers, who must find just that.
+/// The attributes that decide which of a slot's records is effective. Recovery and readers share this rule, so that
+/// readers find exactly the records that recovery reported.
 struct RecordClaim {
     var ballot: Ballot
     var isChosen: Bool
     var isWhole: Bool
 
-    /// Does a record stand for the slot instead of an earlier one?
+    /// Returns whether this record supersedes an earlier record of the same slot.
     ///
-    /// A chosen record stands above accepted ones, a higher ballot above a lower one, and a later record above an
-    /// earlier one of the same ballot, which has the same value: so a whole copy answers for a damaged one.
+    /// A chosen record beats accepted ones, and a higher ballot beats a lower one. With equal ballots the values are
+    /// equal, so the later record wins, except that an intact copy beats a corrupt one.
     func replaces(_ earlier: RecordClaim) -> Bool {
         if !isWhole, earlier.isWhole {
             if earlier.isChosen { return false }

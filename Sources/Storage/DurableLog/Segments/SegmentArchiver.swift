@@ -2,25 +2,25 @@ internal import CoreTypes
 internal import PosixIO
 internal import SystemPackage
 
-/// Copies each segment to the archive as soon as nothing more is written to it, so that whoever loses the machine loses
-/// little, and at the latest before its file is used again.
+/// Copies each segment to the archive as soon as it is full, so that losing the machine loses little data. At the
+/// latest, a segment is copied before its file is reused.
 ///
-/// It has a thread of its own: a place that is slow, or hangs, never keeps the writer waiting. A segment that cannot be copied
-/// stays in the log, which grows, until the preparer needs its room.
+/// The archiver has its own thread, so a slow or hung archive never blocks the writer. A segment that cannot be copied
+/// stays in the log, which grows until the preparer needs the space.
 final class SegmentArchiver: Sendable {
     private let shared: LogShared
     let archive: LogArchive
 
-    /// Nil if nobody wants an archive.
+    /// Returns nil if archiving is off.
     init?(_ shared: LogShared) {
         guard let place = shared.options.archive else { return nil }
         self.shared = shared
         archive = LogArchive(place, shared.identity.incarnation, fileSystem: shared.fileSystem)
     }
 
-    /// Copies one segment, or does one job that somebody left for it.
+    /// Copies one segment, or runs one queued job.
     ///
-    /// - Returns: false if there is nothing to do, or not now.
+    /// - Returns: false if there is no work, or if the copy failed and must be retried later.
     func step() -> Bool {
         let (next, job) = shared.locked {
             let next = shared.catalog.firstFull(after: shared.archivedOrdinal)
@@ -32,7 +32,8 @@ final class SegmentArchiver: Sendable {
             return true
         }
         guard let segment = next else { return false }
-        // Its file is written to again only after it was given up: who is still wanted behind the last read was read whole.
+        // The file is reused only after its archiving was abandoned. So if the segment is still wanted after the last
+        // read, the copy is intact.
         let isWanted = {
             self.shared.locked { !self.shared.isClosing && self.shared.archivedOrdinal < segment.ordinal }
         }
@@ -53,7 +54,7 @@ final class SegmentArchiver: Sendable {
 
     private var isOpen: Bool { !shared.locked { shared.isClosing } }
 
-    /// Given once the thread has come to its end.
+    /// Signalled when the thread finishes.
     let ended = WakeSignal()
 
     /// Runs until the log is closed.

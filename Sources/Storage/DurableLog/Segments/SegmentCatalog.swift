@@ -6,31 +6,31 @@ internal import SystemPackage
 struct SegmentCatalog {
     /// The segments of the log, ascending; the last one is written to.
     var live: [LiveSegment] = []
-    /// Ready to be gone on in, ascending.
+    /// Segments that are ready for the writer, in ascending order.
     var prepared: [PreparedSegment] = []
-    /// To be retired by the preparer, oldest first; not part of the log any more.
+    /// Segments that have left the log and wait for the preparer to retire them, oldest first.
     var retiring: [LiveSegment] = []
     /// Files that can be prepared again.
     var spares: [FilePath] = []
 
-    /// The ordinal of the prepared segment that was taken last: it is on its way to `live`.
+    /// The ordinal of the prepared segment that the writer took last. It may not be in `live` yet.
     private var takenOrdinal: UInt64 = 0
 
-    /// The ordinal of the next segment to be prepared: above that of every segment there is, wherever it is on its way,
-    /// since preparing one of a used ordinal would put an empty file in the place of one that is written to.
+    /// The ordinal of the next segment to prepare. It exceeds that of every existing segment, including one between
+    /// `prepared` and `live`. Reusing an ordinal would replace the active segment with an empty file.
     var nextOrdinal: UInt64 {
         max(prepared.last?.header.ordinal ?? 0, live.last?.ordinal ?? 0, takenOrdinal) + 1
     }
 
-    /// Takes the oldest prepared segment, to go on in.
+    /// Removes and returns the oldest prepared segment, for the writer.
     mutating func takePrepared() -> PreparedSegment {
         let segment = prepared.removeFirst()
         takenOrdinal = segment.header.ordinal
         return segment
     }
 
-    /// Takes the oldest segments out of the log whose slots are all up to `slot`, as long as the younger ones hold
-    /// `tailByteCount` bytes. The segment that is written to stays.
+    /// Retires the oldest segments that have no slot above `slot`, as long as the newer full segments still hold
+    /// `tailByteCount` bytes. Never retires the active segment.
     mutating func retire(through slot: Slot, tailByteCount: Int) {
         while live.count > 1, live[1].highestSlotBefore <= slot {
             let kept = live.dropFirst().dropLast().reduce(UInt64(0)) { $0 + $1.header.segmentByteCount }
@@ -39,12 +39,13 @@ struct SegmentCatalog {
         }
     }
 
-    /// The oldest segment above an ordinal that nothing more is written to: the next one begins with a durable group.
+    /// Returns the oldest full segment above an ordinal. A segment is full once its successor has a durable first
+    /// group.
     func firstFull(after ordinal: UInt64) -> LiveSegment? {
         retiring.first { $0.ordinal > ordinal } ?? live.dropLast().first { $0.ordinal > ordinal }
     }
 
-    /// Forgets where the proposals of segments lie that a checkpoint has overtaken: they are seldom read.
+    /// Drops the indexes of segments that a checkpoint covers, because those segments are rarely read.
     mutating func dropIndexes(through slot: Slot) {
         for place in live.indices.dropLast() where live[place + 1].highestSlotBefore <= slot {
             live[place].index = nil
@@ -54,7 +55,7 @@ struct SegmentCatalog {
 
 /// A segment that belongs to the log.
 ///
-/// What changes in it is guarded by the lock of the log's shared state.
+/// `LogShared.lock` guards its mutable state.
 final class LiveSegment: @unchecked Sendable {
     // Guarded by `LogShared.lock`.
 
@@ -62,15 +63,15 @@ final class LiveSegment: @unchecked Sendable {
     let path: FilePath
     /// For reading, from any thread.
     let file: any File
-    /// The highest slot of all segments before this one, or a bound of it.
+    /// An upper bound on the slots in all earlier segments.
     var highestSlotBefore: Slot
-    /// The number of its first group; nil if that one is damaged.
+    /// The number of the segment's first group; nil if that group is corrupt.
     let firstGroup: UInt64?
-    /// Its lowest and highest proposal, as far as that is known: lowest above highest if it has none. Not kept while the
-    /// segment is written to; its index says it then.
+    /// The slot range of the segment's proposals, as far as it is known. The lowest exceeds the highest if it has none.
+    /// For the active segment, only the index has the range.
     var lowestSlot = Slot.none
     var highestSlot = Slot(rawValue: .max)
-    /// Where its proposals lie; nil when that is not in memory and must be read from the file.
+    /// The positions of the segment's proposals; nil if they are not in memory and must be read from the file.
     var index: SegmentIndex?
 
     init(
@@ -87,7 +88,7 @@ final class LiveSegment: @unchecked Sendable {
 
     var ordinal: UInt64 { header.ordinal }
 
-    /// Can it hold a proposal for a slot? False is certain.
+    /// Returns whether the segment may hold a proposal for a slot. There are no false negatives.
     func mayHold(_ slot: Slot) -> Bool {
         if let index { return slot >= index.lowestSlot && slot <= index.highestSlot }
         return slot >= lowestSlot && slot <= highestSlot

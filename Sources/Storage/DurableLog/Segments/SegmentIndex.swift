@@ -5,18 +5,18 @@ struct SegmentIndex: Sendable {
     private(set) var records: [LocatedRecord] = []
     private(set) var lowestSlot = Slot(rawValue: .max)
     private(set) var highestSlot = Slot.none
-    /// Each slot is higher than the one before it, so that a search can halve.
+    /// Whether the slots ascend strictly, which allows binary search.
     private var isAscending = true
     private var lost: [LostRecords] = []
 
     init() {}
 
-    /// From what a scan found.
+    /// Builds the index from a scan.
     ///
     /// - Parameters:
-    ///   - end: groups from this number on were cut, or stand in the next segment.
-    ///   - previous: the last whole header before the segment, if it is known.
-    ///   - next: the first whole header behind the segment.
+    ///   - end: groups from this number on were truncated, or are in the next segment.
+    ///   - previous: the last intact header before the segment, if known.
+    ///   - next: the first intact header after the segment.
     init(_ scan: SegmentScan, before end: UInt64, previous: GroupHeader? = nil, next: GroupHeader?) {
         let groups = scan.groups.prefix { $0.header.ordinal < end }
         var last = previous
@@ -33,8 +33,8 @@ struct SegmentIndex: Sendable {
         if let next, next.ordinal == end { noteGap(after: last, before: next, offset: .max) }
     }
 
-    /// Groups may be missing between two headers. The last of them is described by the second one; what several held is not
-    /// known, but that no slot is concerned which was known to be chosen before them, as in `LogRecovery`.
+    /// Notes any groups that are missing between two headers. The second header describes the last missing group. If
+    /// several are missing, they may have held any slot that was not yet known to be chosen, as in `LogRecovery`.
     private mutating func noteGap(after last: GroupHeader?, before header: GroupHeader, offset: UInt64? = nil) {
         let expected = last.map { $0.ordinal + 1 }
         if expected == header.ordinal { return }
@@ -54,7 +54,8 @@ struct SegmentIndex: Sendable {
         highestSlot = max(highestSlot, records.highestSlot)
     }
 
-    /// The highest ballot under which a record of a slot may be lost that stood behind an offset; `none` if none is.
+    /// Returns the highest ballot that a slot's lost record after `offset` can have had, or `none` if no such record
+    /// was lost.
     func lostBallot(of slot: Slot, behind offset: UInt64) -> Ballot {
         lost.reduce(.none) { highest, records in
             let isConcerned =
@@ -74,9 +75,9 @@ struct SegmentIndex: Sendable {
         highestSlot = max(highestSlot, record.slot)
     }
 
-    /// The record that stands for a slot in this segment.
+    /// Returns the slot's effective record in this segment.
     ///
-    /// - Complexity: O(log n) while slots ascend, which is the rule; else O(n).
+    /// - Complexity: O(log n) if the slots ascend, as they usually do; otherwise O(n).
     func record(of slot: Slot) -> LocatedRecord? {
         guard slot >= lowestSlot, slot <= highestSlot else { return nil }
         if isAscending { return ascendingRecord(of: slot) }
@@ -99,13 +100,13 @@ struct SegmentIndex: Sendable {
     }
 }
 
-/// Proposals that stood in a segment and are gone: what they can have been.
+/// Bounds on proposals that were in a segment and are lost.
 private struct LostRecords: Sendable {
     var lowestSlot: Slot
     var highestSlot: Slot
-    /// The highest that they can have had.
+    /// The highest ballot that the lost proposals can have had.
     var ballot: Ballot
-    /// They stood before this offset.
+    /// The lost proposals were before this file offset.
     var end: UInt64
 
     init(_ record: LocatedRecord) {

@@ -3,39 +3,39 @@ internal import PosixIO
 internal import Synchronization
 internal import SystemPackage
 
-/// Prepares segments ahead of the writer and retires those that nobody needs. Confined to the preparer's thread, or to
-/// whoever steps it by hand.
+/// Prepares segments ahead of the writer, and retires obsolete ones. Confined to the preparer thread, or to the thread
+/// that steps it manually.
 ///
-/// What it does to a file is durable before the file gets its next name, so that a `log-` file is always whole:
+/// Each change to a file is durable before the file gets its next name, so a `log-` file is always complete:
 ///
-/// 1. retire: once `SegmentArchiver` has a copy of it, if anybody wants one, rename `log-n` to `spare-n`, sync the directory;
-/// 2. make: create `spare-n.new`, reserve its blocks, write zeros, sync;
-/// 3. prepare: write both headers with a new generation, sync, rename to `log-n`, sync the directory.
+/// 1. Retire: wait for `SegmentArchiver` if archiving is on, rename `log-n` to `spare-n`, sync the directory.
+/// 2. Create: create `spare-n.new`, reserve its blocks, write zeros, sync.
+/// 3. Prepare: write both headers with a new generation, sync, rename to `log-n`, sync the directory.
 ///
-/// Whatever failed for want of something that passes (room, a descriptor, memory) is done again: a step begins by looking
-/// at what the last attempt left, and writes anew all that it syncs.
+/// A step that fails for a transient lack of disk space, file descriptors or memory is retried. The retry first checks
+/// what the last attempt left, and rewrites all data that it syncs.
 final class SegmentPreparer: @unchecked Sendable {
-    // Confined to the preparer's thread; what it shares is guarded by `LogShared.lock`.
+    // Confined to the preparer thread. `LogShared.lock` guards the shared state.
 
     enum Outcome: Equatable {
         case worked
         case idle
-        /// The disk is full, or descriptors or memory are; worth trying again later.
+        /// Disk space, file descriptors or memory ran out. Retry later.
         case shortOfSpace
         case failed
     }
 
-    /// Segments that are to be ready: one to go on in, and one in reserve.
+    /// The number of segments to keep prepared: one for the writer, and one in reserve.
     static let preparedCountWanted = 2
-    /// Zeros are written in pieces, so that the writer's syncs do not queue behind them.
+    /// Zeros are written in small chunks, so that the writer's syncs do not queue behind them.
     private static let pieceByteCount = 128 * 1024
 
     private let shared: LogShared
     private let isSyncing: Bool
     private var random: LogRandom
-    /// It has its name, which is not durable yet.
+    /// A segment that has been renamed, but whose directory entry is not yet synced.
     private var named: (segment: PreparedSegment, isRecycled: Bool)?
-    /// A prepared segment was given up for room, and none was made since.
+    /// Whether a prepared segment was removed to free space, and none has been prepared since.
     private var hasGivenRoom = false
 
     init(_ shared: LogShared, random: LogRandom) {
@@ -101,7 +101,7 @@ final class SegmentPreparer: @unchecked Sendable {
         return .shortOfSpace
     }
 
-    /// What was lacking is there again.
+    /// Clears the preparer's shortage, and reports that it has ended.
     private func noteRoom() {
         let wasShort = shared.locked {
             defer { shared.preparerShortage = nil }
@@ -110,9 +110,11 @@ final class SegmentPreparer: @unchecked Sendable {
         if wasShort { shared.onProgress() }
     }
 
-    /// A file to be given up, once the writer found no room in a segment that has its blocks: a copy-on-write file system
-    /// takes new ones for every write. So it finds some for promises, sessions and the rest of this segment, as elsewhere. And
-    /// a long segment is made of the room of spares, where there is no other.
+    /// Picks a file to remove in order to free space. Requires the lock.
+    ///
+    /// On a copy-on-write file system, every write needs new blocks, so the writer can run out of space within a
+    /// preallocated segment. Removing a file gives it space for promises, sessions and the rest of the segment, as on
+    /// other file systems. Spares are also removed if an oversized segment cannot be created otherwise.
     private func takeForRoom() -> FilePath? {
         if shared.lacksLongSegment, shared.preparerShortage != nil, let spare = shared.catalog.spares.popLast() {
             return spare
@@ -125,7 +127,7 @@ final class SegmentPreparer: @unchecked Sendable {
         return shared.catalog.prepared.removeLast().path
     }
 
-    /// What was given up is not taken back while somebody needs it.
+    /// Throws while the space that was freed is still needed, so that the preparer does not take it back.
     private func refuseWithoutRoom() throws(FileError) {
         let isWriterShort = shared.locked { shared.writerShortage != nil }
         let needed = 3 * UInt64(shared.options.segmentByteCount)
@@ -145,9 +147,10 @@ final class SegmentPreparer: @unchecked Sendable {
         return shared.locked { shared.catalog.spares.popLast() }
     }
 
-    /// The oldest segment whose file may be used for something else. Under the lock.
+    /// Returns the oldest segment whose file may be reused. Requires the lock.
     ///
-    /// One that is not archived yet waits, unless clients could write no more without its room: the archive has a gap then.
+    /// A segment that is not yet archived waits, unless clients cannot write without its space. In that case the
+    /// archive gets a gap.
     private func takeForRetirement() -> LiveSegment? {
         guard let segment = shared.catalog.retiring.first else { return nil }
         if shared.options.archive == nil || segment.ordinal <= shared.archivedOrdinal { return segment }
@@ -158,7 +161,7 @@ final class SegmentPreparer: @unchecked Sendable {
 
     private func retire(_ segment: LiveSegment) throws(FileError) {
         let spare = shared.directory.appending(SegmentName.spare(segment.ordinal).string)
-        // It has the new name already when the directory could not be synced the last time.
+        // The file is already renamed if the previous attempt failed to sync the directory.
         if try shared.fileSystem.exists(segment.path) { try shared.fileSystem.rename(segment.path, to: spare) }
         try syncDirectory()
         shared.locked {
@@ -187,7 +190,7 @@ final class SegmentPreparer: @unchecked Sendable {
         noteRoom()
     }
 
-    /// Makes the next segment and gives it its name.
+    /// Creates or recycles the next segment, and renames it to its final name.
     private func makeNext() throws(FileError) -> (PreparedSegment, isRecycled: Bool) {
         let (ordinal, spare, byteCount) = shared.locked {
             (shared.catalog.nextOrdinal, shared.catalog.spares.first, shared.nextSegmentByteCount)
@@ -211,9 +214,9 @@ final class SegmentPreparer: @unchecked Sendable {
         return (PreparedSegment(header: header, path: path), isRecycled)
     }
 
-    /// Has a spare the size that new segments have? One that has not is removed.
+    /// Returns whether a spare has the size of a new segment. Removes it if not.
     private func isWhole(_ spare: FilePath) throws(FileError) -> Bool {
-        // Somebody may have taken it away to make room.
+        // An operator may have deleted the spare to free space.
         if try shared.fileSystem.exists(spare) {
             let byteCount = try shared.fileSystem.open(spare, []).byteCount()
             if byteCount == UInt64(shared.options.segmentByteCount) { return true }
@@ -223,14 +226,14 @@ final class SegmentPreparer: @unchecked Sendable {
         return false
     }
 
-    /// Makes a file of zeros whose blocks are on disk.
+    /// Creates a zero-filled file whose blocks are on disk.
     private func make(_ ordinal: UInt64, _ byteCount: Int) throws(FileError) -> FilePath {
         let path = shared.directory.appending(SegmentName.new(ordinal).string)
         if try shared.fileSystem.exists(path) { try shared.fileSystem.remove(path) }
         do throws(FileError) {
             try fill(path, byteCount)
         } catch {
-            // What was reserved is given back: on a full disk somebody needs it.
+            // Release the reserved blocks, because the disk may be full.
             if error.isPassing, try shared.fileSystem.exists(path) { try shared.fileSystem.remove(path) }
             throw error
         }
@@ -261,8 +264,8 @@ final class SegmentPreparer: @unchecked Sendable {
         }
     }
 
-    /// Writes something, durable on return: past the page cache, since nobody reads zeros, and they would push out what is
-    /// read; or through it where the file system takes no direct writes.
+    /// Runs a write that is durable on return. Uses direct I/O, because the zeros are never read and would evict useful
+    /// pages from the cache. Falls back to buffered I/O if the file system rejects direct writes.
     private func write(
         _ path: FilePath, _ body: (any File, _ isDirect: Bool) throws(FileError) -> Void
     ) throws(FileError) {
@@ -287,8 +290,8 @@ final class SegmentPreparer: @unchecked Sendable {
     }
 }
 
-/// A segment whose blocks, headers and name are durable and that holds no group yet: the writer may go on in it without
-/// any change to the file system's metadata.
+/// An empty segment whose blocks, headers and name are durable. The writer can use it without changing any file system
+/// metadata.
 struct PreparedSegment: Sendable {
     var header: SegmentHeader
     var path: FilePath

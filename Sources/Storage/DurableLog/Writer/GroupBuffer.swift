@@ -1,28 +1,28 @@
 internal import CoreTypes
 internal import PosixIO
 
-/// A group being filled: payloads are copied once, to where the disk write takes them from.
+/// A group that is being filled. Each payload is copied once, directly into the write buffer.
 ///
-/// Filled under the lock of the log's shared state. From the moment the writer takes it, payloads and entries do not
-/// change, so that others may read them under the lock; what closing adds is the writer's alone.
+/// Appends hold `LogShared.lock`. Once the writer takes the group, its payloads and entries no longer change, so other
+/// threads may read them under the lock. Only the writer accesses the data that `close` adds.
 final class GroupBuffer {
-    // Its methods call nobody, so that no accesses overlap: checking that at run time only costs.
+    // The methods call no outside code, so accesses never overlap and run-time exclusivity checks are unnecessary.
     let memory: AlignedBuffer
     @safe @exclusivity(unchecked) private(set) var entries: [RecordEntry] = []
     /// CRC-32C of each entry's payload, once the group is closed. Only the writer looks at them.
     @safe @exclusivity(unchecked) private(set) var checksums: [UInt32] = []
     @safe @exclusivity(unchecked) private(set) var summary = GroupSummary()
     private var payloadEnd = Layout.groupHeaderByteCount
-    /// The first and last of the sequences that are durable when it is.
+    /// The first and last sequence numbers that become durable with this group.
     private(set) var firstSequence = LogSequence.none
     private(set) var lastSequence = LogSequence.none
     /// Every slot up to here was known to be chosen, by records of this group or earlier ones.
     var chosenThrough = Slot.none
     /// The slot of the last base in it.
     private(set) var baseSlot = Slot.none
-    /// Only a segment of so many bytes has room for it; 0 if all have.
+    /// The minimum size of a segment that can hold this group; 0 if any segment can.
     var segmentByteCountMin = 0
-    /// Clients that wait for its records.
+    /// The number of clients that wait for the group's records.
     private(set) var writerCount = 0
 
     init(byteCount: Int) {
@@ -41,7 +41,7 @@ final class GroupBuffer {
         payloadEnd + byteCount + (entries.count + 1) * Layout.recordEntryByteCount <= memory.byteCount
     }
 
-    /// Copies a record in. The caller has asked whether it fits.
+    /// Copies a record into the group. The caller must have checked that it fits.
     func append(_ kind: RecordKind, _ slot: Slot, _ ballot: Ballot, _ payload: RawSpan) {
         memory.copy(payload, at: payloadEnd)
         entries.append(
@@ -52,7 +52,7 @@ final class GroupBuffer {
         if kind == .base { baseSlot = max(baseSlot, slot) }
     }
 
-    /// Counts a record, or something else that its header will make durable.
+    /// Registers the sequence number of a record, or of a state change that the header carries.
     func add(_ sequence: LogSequence, writerCount added: Int) {
         if firstSequence == .none { firstSequence = sequence }
         lastSequence = sequence
@@ -76,7 +76,7 @@ final class GroupBuffer {
         return header.encode(into: memory)
     }
 
-    /// Makes it empty and keeps the memory.
+    /// Empties the group and keeps its memory.
     func removeAll() {
         chosenThrough = .none
         baseSlot = .none

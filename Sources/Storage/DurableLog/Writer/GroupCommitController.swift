@@ -1,53 +1,55 @@
 /// Decides how long the log writer waits for more records before it writes a group.
 ///
-/// A writer that never waits is best while a sync is shorter than the time a client takes to come back: what arrives
-/// during a sync forms the next group by itself. On a slower disk the clients split into two cohorts, and each waits
-/// for the other's sync; waiting for those whom the last sync released joins them again. So the controller
+/// Not waiting is best while a sync is shorter than a client's turnaround time, because the records that arrive during
+/// a sync form the next group. On a slower disk, the clients split into two cohorts, and each waits for the other's
+/// sync. Waiting for the clients that the last sync released merges the cohorts again. So the controller:
 ///
-/// 1. never waits when nine tenths of those are back, and so never with one writer;
-/// 2. never waits on a fast disk, nor unless they are reliably back in about half a sync: to wait for clients that come whenever
-///    they like only lengthens the tail;
-/// 3. never waits when the group is so large that more bytes would cost more time;
-/// 4. waits otherwise, until twice the usual time or half a sync has passed since the release.
+/// 1. never waits once 90% of the released clients are back, and therefore never with a single client;
+/// 2. never waits on a fast disk, or unless the clients reliably return within about half a sync, because waiting for
+///    irregular clients only increases tail latency;
+/// 3. never waits if the group is so large that more bytes would make the write slower;
+/// 4. otherwise waits until twice the usual turnaround time or half a sync has passed since the release.
 ///
-/// It counts for itself: nobody else knows of clients that have their answer and are about to come back.
+/// The controller counts the clients itself, because no other component knows which clients have a response and are
+/// about to send again.
 ///
-/// A value without clock: whoever owns it measures. Times are nanoseconds.
+/// It has no clock; the caller passes in all times, in nanoseconds.
 package struct GroupCommitController: Sendable, Equatable {
-    /// A sync below this is fast: a wait would cost more than it brings.
+    /// A sync faster than this makes waiting cost more than it saves.
     package static let fastSyncNanoseconds: UInt64 = 200_000
-    /// A group of this many bytes gains nothing by more.
+    /// A group of this size gains nothing from more records.
     package static let fullByteCount = 256 * 1024
 
-    /// The time of a sync, averaged over the last ones; 0 before the first.
+    /// The moving average of the sync time; 0 before the first sync.
     package private(set) var syncNanoseconds: UInt64 = 0
-    /// The time from the end of a sync until nine tenths of the writers it released were back; 0 before it is known.
+    /// The time from the end of a sync until 90% of the clients that it released were back; 0 until it is known.
     package private(set) var turnaroundNanoseconds: UInt64 = 0
-    /// How far single times lie from that, on average.
+    /// The mean deviation of the turnaround time.
     private var deviationNanoseconds: UInt64 = 0
     private var releasedAt: UInt64 = 0
-    /// Writers that must still arrive for that.
+    /// The number of clients that must still return to reach 90%.
     private var missingCount = 0
 
     private let fixedNanoseconds: UInt64?
-    /// With a fixed wait: when that of the next group is over.
+    /// With a fixed wait, the time at which the next group's wait ends.
     private var fixedEnd: UInt64?
 
-    /// - Parameter fixedNanoseconds: each group waits so long, whatever the rules say.
+    /// - Parameter fixedNanoseconds: a fixed wait for each group, which overrides the rules.
     package init(fixedNanoseconds: UInt64? = nil) { self.fixedNanoseconds = fixedNanoseconds }
 
-    /// A sync took so long.
+    /// Records the duration of a sync.
     package mutating func noteSync(nanoseconds: UInt64) {
         syncNanoseconds = Self.average(syncNanoseconds, nanoseconds)
     }
 
-    /// A sync has ended and released some writers. Those of the one before took at least until now, if they are not back.
+    /// Records that a sync has ended and released `count` clients. If the previous sync's clients are not back yet, the
+    /// time until now counts as their turnaround time.
     mutating func released(_ count: Int, at now: UInt64) {
         if missingCount > 0 { noteTurnaround(at: now) }
         (releasedAt, missingCount, fixedEnd) = (now, count - count / 10, nil)
     }
 
-    /// Writers have arrived; the clock is asked once a group.
+    /// Records that clients have sent new writes. Reads the clock at most once per group.
     mutating func arrived(_ count: Int, now: () -> UInt64) {
         guard missingCount > 0 else { return }
         missingCount -= count
@@ -68,7 +70,7 @@ package struct GroupCommitController: Sendable, Equatable {
         return end - min(end, now)
     }
 
-    /// A pause of the clients must not be remembered for long.
+    /// Records a turnaround time, capped so that a pause of the clients does not distort the average for long.
     private mutating func noteTurnaround(at now: UInt64) {
         let time = min(now - min(now, releasedAt), 2 * syncNanoseconds)
         if turnaroundNanoseconds > 0 {
@@ -78,7 +80,7 @@ package struct GroupCommitController: Sendable, Equatable {
         turnaroundNanoseconds = Self.average(turnaroundNanoseconds, max(time, 1))
     }
 
-    /// An average that forgets: an eighth of the new value, seven eighths of the old one.
+    /// An exponential moving average that gives the new value a weight of 1/8.
     private static func average(_ old: UInt64, _ new: UInt64) -> UInt64 {
         old == 0 ? new : old - old / 8 + new / 8
     }

@@ -3,12 +3,12 @@ internal import PosixIO
 internal import Synchronization
 internal import SystemPackage
 
-/// Where the thread that appends, the writer and the preparer meet.
+/// The state that the appending thread, the writer and the preparer share.
 ///
-/// Everything that changes is guarded by `lock`, which is held for a copy at most and never for a call of the file
-/// system; except the atomics.
+/// `lock` guards all mutable state except the atomics. It is held for at most a memory copy, and never during a file
+/// system call.
 final class LogShared: @unchecked Sendable {
-    // Guarded by `lock`, which excludes overlapping accesses: what each write touches is not checked for them once more.
+    // `lock` prevents overlapping accesses, so the properties on the write path skip run-time exclusivity checks.
 
     let fileSystem: any FileSystem
     let directory: FilePath
@@ -26,14 +26,15 @@ final class LogShared: @unchecked Sendable {
     let durableSequence = Atomic<UInt64>(0)
     /// Set once, after `failure`.
     let hasFailed = Atomic<Bool>(false)
-    /// Whether there is a `shortage`: each command asks, and need not take the lock away from the writer for that.
+    /// Whether `shortage` is set. Atomic, so that the check for each command does not contend with the writer for the
+    /// lock.
     let hasShortage = Atomic<Bool>(false)
 
     /// Groups that wait to be written, oldest first; the last one is still being filled.
     @safe @exclusivity(unchecked) var pending: [GroupBuffer] = []
-    /// The group that the writer is busy with.
+    /// The group that is being written.
     @safe @exclusivity(unchecked) var inFlight: GroupBuffer?
-    /// Buffers for use again.
+    /// Buffers for reuse.
     @safe @exclusivity(unchecked) private var free: [GroupBuffer] = []
 
     @safe @exclusivity(unchecked) var lastSequence = LogSequence.none
@@ -51,21 +52,21 @@ final class LogShared: @unchecked Sendable {
     var durableGroup: UInt64 = 0
     /// How groups are made durable.
     var syncMode: SyncMode
-    /// Bytes that the writer's segment has left.
+    /// The free space in the active segment.
     var activeByteCountLeft: UInt64 = 0
-    /// The size of the segment that a long record waits for; 0 for none.
+    /// The size of the segment that an oversized record waits for; 0 if none waits.
     var longSegmentByteCount = 0
-    /// Why no segment could be prepared: something that passes. Nil once one could.
+    /// The transient error that prevents preparing a segment; nil once the preparer succeeds.
     var preparerShortage: FileError? { didSet { noteShortage() } }
-    /// Why the oldest retired segment could not be archived. Nil once it was.
+    /// The error that prevents archiving the oldest unarchived segment; nil once it is archived.
     var archiveFailure: FileError?
-    /// Up to here they were, or were given up.
+    /// Segments up to this ordinal have been archived or skipped.
     var archivedOrdinal: UInt64 = 0
-    /// What else is to be archived.
+    /// Other jobs for the archiver thread.
     var archiverJobs: [@Sendable (LogArchive, _ isOpen: () -> Bool) -> Void] = []
-    /// Why the oldest group could not be written: something that passes. Nil once it was.
+    /// The transient error that prevents writing the oldest group; nil once it is written.
     var writerShortage: FileError? { didSet { noteShortage() } }
-    /// A write to a prepared segment found no room: some is to be made.
+    /// Set when a write to a prepared segment ran out of space. Asks the preparer to free some.
     var lacksRoom = false
     var isClosing = false
     var failure: LogFailure?
@@ -102,7 +103,7 @@ final class LogShared: @unchecked Sendable {
         return try body()
     }
 
-    /// Ends the life of the log; the first failure stays. Without the lock.
+    /// Stops the log permanently, and keeps the first failure. The caller must not hold the lock.
     func fail(_ error: FileError) {
         locked {
             if failure == nil { failure = LogFailure(error: error) }
@@ -114,7 +115,7 @@ final class LogShared: @unchecked Sendable {
     }
 }
 
-/// The queue of groups. Under the lock.
+/// The queue of groups. All members require the lock.
 extension LogShared {
     /// The group that the next record goes into.
     func openGroup(for byteCount: Int) -> GroupBuffer {
@@ -135,7 +136,7 @@ extension LogShared {
         return group
     }
 
-    /// Is there a group of which something may be written?
+    /// Whether the oldest pending group has a submitted record.
     var isWorkDue: Bool {
         guard let first = pending.first else { return false }
         return first.firstSequence <= submittedSequence
@@ -148,7 +149,7 @@ extension LogShared {
         return group
     }
 
-    /// Takes a group back that could not be written yet; false if there was none.
+    /// Requeues the in-flight group after it could not be written. Returns false if no group was in flight.
     func putBackGroup() -> Bool {
         guard let group = inFlight else { return false }
         inFlight = nil
@@ -166,18 +167,19 @@ extension LogShared {
         pending.reduce(inFlight?.byteCount ?? 0) { $0 + $1.byteCount }
     }
 
-    /// What the log waits for, writer or preparer; nil as a rule.
+    /// The transient error that blocks the writer or the preparer; normally nil.
     var shortage: FileError? { writerShortage ?? preparerShortage }
 
-    /// Bytes at the end of the writer's segment that accepted records leave to promises and chosen slots: none as long as
-    /// a prepared segment is there for them. So each start on a full disk finds room for its promise.
+    /// The space at the end of the active segment that is reserved for promises and chosen slots. It is 0 while a
+    /// prepared segment can take them. The reserve lets every start on a full disk write its promise.
     var reservedByteCount: Int { catalog.prepared.isEmpty ? options.reservedByteCount : 0 }
 
-    /// Is there room for an accepted record outside the reserve? Always, as long as segments can be prepared and written.
+    /// Returns whether an accepted record fits without using the reserve. Always true while segments can be prepared
+    /// and written.
     func hasRoom(for byteCount: Int) -> Bool {
         if writerShortage != nil { return false }
         guard preparerShortage != nil else { return true }
-        // A long record needs a segment of its own, and one that waits for it blocks the promises behind it.
+        // An oversized record needs its own segment, and blocks later promises while it waits for that.
         if pending.contains(where: { $0.segmentByteCountMin > 0 }) { return false }
         let spare = max(catalog.prepared.count - 1, 0)
         let body = options.segmentByteCount - 4 * Layout.blockByteCount - options.stateByteCountMax
@@ -189,53 +191,53 @@ extension LogShared {
     /// The size of the next segment to be prepared.
     var nextSegmentByteCount: Int { lacksLongSegment ? longSegmentByteCount : options.segmentByteCount }
 
-    /// Does a long record wait for a segment that is not prepared yet?
+    /// Whether an oversized record waits for a segment that is not yet prepared.
     var lacksLongSegment: Bool {
         longSegmentByteCount > 0 && !catalog.prepared.contains { $0.header.segmentByteCount >= longSegmentByteCount }
     }
 
-    /// The next prepared segment on the way to one with room for a long record; nil until that is prepared. Segments have no
-    /// gaps, so those before it are begun, too, and hold nothing but the state. It takes the reserve with it: a long segment
-    /// has one of its own.
+    /// Takes the next prepared segment once an oversized segment for the record is prepared; until then, returns nil.
+    /// Segment ordinals have no gaps, so the writer also starts the normal segments before it, which then hold only the
+    /// state record. This may use up the reserve, because an oversized segment has its own.
     func takePrepared(forLongRecordIn byteCount: Int) -> PreparedSegment? {
         longSegmentByteCount = byteCount
         if lacksLongSegment { return nil }
         return takeNextPrepared()
     }
 
-    /// Whoever takes a long segment ends the wait for it; a record that still needs one asks again. Else one after the other
-    /// would be made for nobody.
+    /// Takes the next prepared segment. Taking an oversized segment clears the request for it, and a record that still
+    /// needs one asks again. Otherwise the preparer would keep creating oversized segments.
     private func takeNextPrepared() -> PreparedSegment {
         let segment = catalog.takePrepared()
         if segment.header.segmentByteCount >= longSegmentByteCount { longSegmentByteCount = 0 }
         return segment
     }
 
-    /// The next prepared segment. The last one is a reserve for promises and chosen slots, which others may take only
-    /// when no further one can be prepared: what was accepted before that was known must not block the promises behind
-    /// it.
+    /// Takes the next prepared segment. The last one is reserved for promises and chosen slots. Other records may take
+    /// it only when no further segment can be prepared, so that records accepted before the shortage was known do not
+    /// block later promises.
     func takePrepared(_ mayTakeReserve: Bool) -> PreparedSegment? {
         guard catalog.prepared.count > (mayTakeReserve || preparerShortage != nil ? 0 : 1) else { return nil }
         return takeNextPrepared()
     }
 }
 
-/// Where the log goes on: what recovery tells the writer.
+/// The position at which the log continues. Recovery passes it to the writer.
 struct WriterPosition: Sendable {
-    /// The segment to go on in; nil when the first group opens a new one.
+    /// The active segment; nil if the next group starts a new one.
     var segment: PreparedSegment?
-    /// Where the next group stands in it.
+    /// The offset of the next group in the segment.
     var offset: UInt64 = Layout.firstGroupOffset
     /// The number of the next group.
     var groupOrdinal: UInt64 = 1
-    /// The chain value for it.
+    /// The chain value for the next group.
     var chain: UInt64 = 0
-    /// The summary of the group before it.
+    /// The summary of the previous group.
     var previous = GroupSummary()
     var highestSlot = Slot.none
     /// The slot of the last base.
     var baseSlot = Slot.none
-    /// The group before it is a mark, and nothing is known chosen that it does not say.
+    /// Whether the previous group is a mark that records every slot known to be chosen.
     var isMarked = false
     /// The next group must record that its predecessor is torn; see `ScannedGroup.isTorn(before:)`.
     var followsTornGroup = false

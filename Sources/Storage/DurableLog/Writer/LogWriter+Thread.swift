@@ -1,7 +1,7 @@
 internal import PosixIO
 internal import Synchronization
 
-/// The log's own thread: when it writes, when it waits for more, when it sleeps.
+/// The writer thread's loop, which decides when to write, wait for more records or sleep.
 extension LogWriter {
     /// Runs until the log is closed or has failed.
     func run(_ shared: LogShared) {
@@ -33,14 +33,15 @@ extension LogWriter {
         writeLock.lock()
     }
 
-    /// Sleeps, and writes the mark behind the last group once the log was idle for as long as the options say.
+    /// Sleeps until there is work. Writes a mark after the last group once the log has been idle for the configured
+    /// delay.
     private func sleepUntilWork(_ shared: LogShared) {
         willMark = false
         guard needsMark else { return sleep(shared) }
         let idleness = MonotonicClock.nanoseconds - lastWriteNanoseconds
         let delay = shared.options.markDelayMilliseconds * 1_000_000
         if idleness >= delay {
-            // Without room the mark waits for the next segment; the group before it is durable anyway.
+            // Without space, the mark waits for the next segment. The previous group is durable regardless.
             if writeMark(isCleanStop: false) == .stalled { sleep(shared) }
         } else {
             willMark = true
@@ -50,7 +51,7 @@ extension LogWriter {
 
     /// Waits for the next segment.
     ///
-    /// - Returns: false if the log is closed, with no room for what is pending.
+    /// - Returns: false if the log is closing and has no space for the pending groups.
     private func waitForSegment(_ shared: LogShared) -> Bool {
         let isClosing = shared.locked {
             shared.counters.stallCount += 1

@@ -3,23 +3,25 @@ internal import PosixIO
 internal import Synchronization
 internal import SystemPackage
 
-/// Makes groups durable, one after the other. Used by the thread that holds `writeLock`: the log's own,
-/// one that appends and writes by itself (`submitAndWrite`), or a test that steps it by hand.
+/// Makes groups durable, one at a time. The caller holds `writeLock`, and is the writer thread, an appending thread in
+/// `submitAndWrite`, or a test that steps the log manually.
 ///
-/// **A write that failed is final, unless what it lacked passes** (room on a copy-on-write file system, a descriptor,
-/// memory): then the same group is written again, whole, over the same blocks of the same file, opened anew. Why that is
-/// sound, where after an error of the disk it is not:
+/// **A failed write is permanent, unless its cause is transient**: a lack of space on a copy-on-write file system, of
+/// file descriptors or of memory. In that case the writer reopens the file and rewrites the whole group over the same
+/// blocks. That is safe, unlike a retry after a disk error, for these reasons:
 ///
-/// 1. One write is in flight, and the next one begins after it succeeded. So every group before this one is durable by a
-///    success of its own, and the failure concerns blocks that hold nothing acknowledged.
-/// 2. A failed sync makes the system take pages for clean that are not on disk. Nothing rests on these: every byte of
-///    the group is written again, so its pages are dirty again, and the sync that succeeds covers them all.
-/// 3. A crash between the attempts leaves some mixture of them in this place: what a torn write leaves, too. The checksums
-///    tell, and what is whole was submitted.
-/// 4. Once a first group was tried in the next segment, nothing more is written to the one before: recovery may find that
-///    group, whose number supersedes there everything from the same number on.
+/// 1. Only one write is in flight, and the next starts after it has succeeded. Every earlier group is therefore durable
+///    through its own successful write, and the failure affects only blocks without acknowledged data.
+/// 2. After a failed sync, the kernel marks pages as clean although they are not on disk. Nothing relies on those
+///    pages: the retry rewrites every byte of the group, which dirties them again, so the successful sync covers them
+///    all.
+/// 3. A crash between attempts leaves a mixture of the attempts at this position, just like a torn write. The checksums
+///    detect that, and any intact group holds only submitted records.
+/// 4. Once the writer has tried to write the first group of the next segment, it never writes to the previous segment
+///    again. Recovery may find that first group, which supersedes all groups in the previous segment from its number
+///    on.
 final class LogWriter: @unchecked Sendable {
-    // Guarded by `writeLock`; what it shares is guarded by `LogShared.lock`, which is taken after it.
+    // Guarded by `writeLock`. `LogShared.lock` guards the shared state, and is acquired second.
 
     /// Held during writes, and never by a thread that sleeps.
     let writeLock = Lock()
@@ -30,7 +32,7 @@ final class LogWriter: @unchecked Sendable {
         case wrote
         /// There was nothing to write.
         case idle
-        /// The group does not fit into the segment, and no other one is prepared; or the system lacks what a write takes.
+        /// The group does not fit in the segment and no other is prepared, or the write hit a transient shortage.
         case stalled
         case failed
     }
@@ -38,11 +40,11 @@ final class LogWriter: @unchecked Sendable {
     private let shared: LogShared
     private var mode: SyncMode
     @safe @exclusivity(unchecked) private var position: WriterPosition
-    /// The segment at the position; nil until something is written to it, and after a write that failed.
+    /// The open file of the active segment; nil before the first write to it, and after a failed write.
     private var file: (any File)?
-    /// The next segment, since its first group was tried and until it is durable.
+    /// The next segment, from the first attempt to write its first group until that group is durable.
     private var beginning: PreparedSegment?
-    /// Groups of the writer itself: marks and states.
+    /// The buffer for the marks that the writer generates.
     private let own: GroupBuffer
     private var chosenThroughWritten: Slot
     private(set) var lastWriteNanoseconds: UInt64
@@ -59,7 +61,7 @@ final class LogWriter: @unchecked Sendable {
         shared.activeByteCountLeft = position.byteCountLeft
     }
 
-    /// Is the last group without a mark, or does the last mark not know what is chosen?
+    /// Whether the last group lacks a mark, or more slots have been chosen since the last write.
     var needsMark: Bool {
         !position.isMarked || shared.locked { shared.chosenThrough } != chosenThroughWritten
     }
@@ -82,7 +84,7 @@ final class LogWriter: @unchecked Sendable {
         return .wrote
     }
 
-    /// Writes a mark behind the last group, if there is room for it: a mark alone is not worth the reserve.
+    /// Writes a mark after the last group, if it fits. By default, a mark does not use the reserve.
     func writeMark(isCleanStop: Bool, mayTakeReserve: Bool = false) -> Outcome {
         if shared.hasFailed.load(ordering: .acquiring) { return .failed }
         do throws(FileError) {
@@ -91,7 +93,7 @@ final class LogWriter: @unchecked Sendable {
                 if shared.pending.isEmpty, shared.inFlight == nil { own.chosenThrough = shared.chosenThrough }
             }
             guard try makeRoom(for: own, mayTakeReserve: mayTakeReserve) else { return .stalled }
-            // What waits for a group of its own is not in the mark; what was only to be known by and by is.
+            // The mark covers deferred updates of the chosen slot, but not records that wait in a pending group.
             let covered = shared.locked { shared.pending.isEmpty ? shared.lastSequence : nil }
             try write(own, isCleanStop ? [.mark, .cleanStop] : .mark)
             if let covered { shared.durableSequence.store(covered.rawValue, ordering: .releasing) }
@@ -105,14 +107,14 @@ final class LogWriter: @unchecked Sendable {
         return .wrote
     }
 
-    /// What a write, or what belongs to it, failed with: waited for if it passes, and else the end of the log.
+    /// Handles a write error: stalls if it is transient, and otherwise stops the log permanently.
     private func note(_ error: FileError) -> Outcome {
         file = nil
         guard error.isPassing else {
             shared.fail(error)
             return .failed
         }
-        // A mark that could not be written holds nobody up.
+        // A mark that could not be written blocks no client, so it does not count as a shortage.
         let isNew = shared.locked {
             shared.lacksRoom = error.isOutOfSpace
             guard shared.putBackGroup() else { return false }
@@ -124,7 +126,7 @@ final class LogWriter: @unchecked Sendable {
         return .stalled
     }
 
-    /// Goes on in the next segment if a group does not fit into this one; false if there is none.
+    /// Switches to the next segment if the group does not fit in the active one. Returns false if none is available.
     private func makeRoom(for group: GroupBuffer, mayTakeReserve: Bool) throws(FileError) -> Bool {
         if beginning == nil {
             let reserved = mayTakeReserve ? 0 : shared.locked { shared.reservedByteCount }
@@ -191,7 +193,7 @@ final class LogWriter: @unchecked Sendable {
             summary: group.summary, flags: mode.isUnsafe ? flags.union(.unsafeNoSync) : flags)
         shared.locked {
             header.promised = shared.promised
-            // Never ahead of the records that say what was chosen: they may be in a group behind this one.
+            // Must not get ahead of the records of the chosen slots, which may be in a later group.
             header.chosenThrough = max(chosenThroughWritten, group.chosenThrough)
         }
         header.chain = position.chain
@@ -229,8 +231,8 @@ final class LogWriter: @unchecked Sendable {
         do throws(FileError) {
             try putOnce(group, in: segment)
         } catch {
-            // Some file systems open a file for direct writes and then take none, or not every one. `O_DSYNC` alone is as
-            // durable, and the group is written again as a whole.
+            // Some file systems open a file for direct I/O, but then reject some or all writes. Plain `O_DSYNC` is
+            // equally durable, and the whole group is rewritten.
             guard mode == .direct, error.errno == .invalidArgument else { throw error }
             mode = .dataSync
             shared.locked { shared.syncMode = .dataSync }
@@ -270,7 +272,7 @@ final class LogWriter: @unchecked Sendable {
     func waitNanoseconds() -> UInt64? {
         shared.locked { () throws(Never) -> UInt64? in
             guard shared.isWorkDue else { return nil }
-            // A full group, or the end of the log, does not wait.
+            // Do not wait if a group is full or the log is closing.
             guard shared.pending.count == 1, !shared.isClosing else { return 0 }
             return shared.controller.waitNanoseconds(
                 pendingByteCount: shared.pending[0].byteCount, now: MonotonicClock.nanoseconds)
