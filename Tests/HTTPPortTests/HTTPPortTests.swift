@@ -3,9 +3,9 @@ import NIOCore
 import NIOPosix
 import Testing
 
-@Suite("HTTP for probes and people")
+@Suite("The HTTP port")
 struct HTTPPortTests {
-    @Test("paths and parameters are decoded, and what makes no sense is refused")
+    @Test("paths and parameters are decoded, and invalid targets are refused")
     func questions() throws {
         let question = try #require(HTTPQuestion(target: "/tree%20a?path=/x%2Fy%3F+z&empty&a=b=c"))
         #expect(question.path == "/tree a")
@@ -16,7 +16,7 @@ struct HTTPPortTests {
         }
     }
 
-    /// What a server that answers with the path says to these bytes, until it closes.
+    /// Sends raw bytes to a server that echoes the path, and returns everything it sends before it closes.
     private func answer(to bytes: String) async throws -> String {
         let group = MultiThreadedEventLoopGroup.singleton
         let listener = try await HTTPListener.start(host: "127.0.0.1", port: 0, on: group.next()) { question in
@@ -35,15 +35,15 @@ struct HTTPPortTests {
     }
 
     @Test(
-        "who is answered, and with what",
+        "requests get the expected status and body",
         arguments: [
             ("GET /a HTTP/1.1\r\nHost: localhost\r\n\r\n", "200", "/a"),
             ("GET /a HTTP/1.0\r\n\r\n", "200", "/a"),
             ("HEAD /a HTTP/1.1\r\nHost: 127.0.0.1:80\r\n\r\n", "200", ""),
-            ("GET /a HTTP/1.1\r\nHost: other.example\r\n\r\n", "403", "ask for localhost"),
-            ("GET /a HTTP/1.1\r\nHost: localhost\r\nSec-Fetch-Site: cross-site\r\n\r\n", "403", "pages of others"),
+            ("GET /a HTTP/1.1\r\nHost: other.example\r\n\r\n", "403", "the Host header must be localhost"),
+            ("GET /a HTTP/1.1\r\nHost: localhost\r\nSec-Fetch-Site: cross-site\r\n\r\n", "403", "cross-site requests"),
             ("POST /a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 3\r\n\r\nabc", "405", "only GET"),
-            ("GET /%zz HTTP/1.1\r\nHost: localhost\r\n\r\n", "400", "no path"),
+            ("GET /%zz HTTP/1.1\r\nHost: localhost\r\n\r\n", "400", "invalid path"),
             ("nonsense\r\n\r\n", "400", ""),
         ])
     func answers(question: String, status: String, body: String) async throws {
@@ -54,8 +54,8 @@ struct HTTPPortTests {
     }
 }
 
-/// Says something once it is connected, and gathers what it hears until the other side closes. No task is needed for it, so that
-/// a machine with much to do does not keep the server waiting.
+/// Sends a request once connected, and collects the response until the server closes. It needs no task, so a busy
+/// machine does not make the server time out.
 private final class Questioner: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer

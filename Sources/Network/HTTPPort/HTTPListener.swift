@@ -3,10 +3,10 @@ import NIOHTTP1
 import NIOPosix
 package import TLS
 
-/// Answers questions over HTTP, one for each connection: for probes, monitoring, and people with a browser.
+/// A minimal HTTP server for probes, monitoring and browsers. Each connection carries one request.
 ///
-/// Nothing can be changed by what a browser can be made to ask: `GET` and `HEAD` are answered, and on a port of this machine
-/// only those who name it as such. A page of somebody else's asks in vain, also where its name leads here.
+/// It resists requests that a foreign web page makes a browser send. Only `GET` and `HEAD` are served. Over loopback,
+/// the `Host` header must name this machine, which defeats DNS rebinding.
 package final class HTTPListener: Sendable {
     /// Called on the event loop.
     package typealias Answer = @Sendable (HTTPQuestion) -> EventLoopFuture<HTTPAnswer>
@@ -30,7 +30,7 @@ package final class HTTPListener: Sendable {
         }
     }
 
-    /// Connections at a time; a further one is closed.
+    /// The maximum number of simultaneous connections. Further ones are closed.
     private static let connectionCountMax = 64
 
     private let listener: any Channel
@@ -60,11 +60,11 @@ package final class HTTPListener: Sendable {
         return HTTPListener(listener)
     }
 
-    /// Takes no more questions.
+    /// Stops accepting connections.
     package func stop() async { try? await listener.close().get() }
 }
 
-/// One question, its answer, and the end.
+/// Handles one request, sends the response, and closes the connection.
 private final class HTTPConnection: ChannelInboundHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundOut = HTTPServerResponsePart
@@ -91,27 +91,28 @@ private final class HTTPConnection: ChannelInboundHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // What follows the head is not wanted.
+        // Request bodies are ignored.
         guard case .head(let head) = unwrapInboundIn(data), !isAnswered else { return }
         isAnswered = true
         isHead = head.method == .HEAD
         guard head.method == .GET || isHead else {
-            return end(context, with: .text("only GET and HEAD are answered here\n", status: 405))
+            return end(context, with: .text("method not allowed: only GET and HEAD are supported\n", status: 405))
         }
         let isOfOtherPage = head.headers.first(name: "sec-fetch-site") == "cross-site"
         guard !isOfOtherPage || head.headers.first(name: "sec-fetch-mode") == "navigate" else {
-            return end(context, with: .text("pages of others get no answer here\n", status: 403))
+            return end(context, with: .text("forbidden: cross-site requests are not allowed\n", status: 403))
         }
         // With TLS the browser has checked the name against the certificate.
         guard isEncrypted || Self.names(head.headers.first(name: "host"), context.localAddress) else {
-            return end(context, with: .text("ask for localhost, or for this machine's address\n", status: 403))
+            return end(
+                context, with: .text("forbidden: the Host header must be localhost or an IP address\n", status: 403))
         }
         guard
             var question = HTTPQuestion(target: head.uri, authorization: head.headers.first(name: "authorization"))
-        else { return end(context, with: .text("this is no path\n", status: 400)) }
+        else { return end(context, with: .text("bad request: invalid path\n", status: 400)) }
         question.client = context.remoteAddress
         question.isOverLoopback = Self.isLoopback(context.localAddress) && Self.isLoopback(context.remoteAddress)
-        // However long the answer takes to be made.
+        // No timeout applies while the response is being produced.
         deadline?.cancel()
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
         answer(question).hop(to: context.eventLoop).whenComplete { result in
@@ -130,7 +131,7 @@ private final class HTTPConnection: ChannelInboundHandler {
         }
     }
 
-    /// Whether a request that came over loopback is meant for this machine by name.
+    /// Whether the `Host` header is acceptable. Over loopback it must be `localhost` or an IP address.
     private static func names(_ host: String?, _ address: SocketAddress?) -> Bool {
         guard isLoopback(address), let host else { return true }
         if host.hasPrefix("[") { return true }
@@ -144,7 +145,7 @@ private final class HTTPConnection: ChannelInboundHandler {
         return text == "::1" || text.hasPrefix("127.") || text.hasPrefix("::ffff:127.")
     }
 
-    /// All of it must be over by then, however slowly somebody writes or reads; of a file each piece.
+    /// The timeout for receiving the request, and for sending the response or each chunk of a file.
     private static let patience = TimeAmount.seconds(30)
 
     func handlerAdded(context: ChannelHandlerContext) { beginPatience(context) }
@@ -158,7 +159,7 @@ private final class HTTPConnection: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
-    /// Sends a file piece by piece, each when the one before is gone, and reads it outside of the event loop.
+    /// Sends a file in chunks, each after the previous one was written. The file is read off the event loop.
     private func send(_ file: HTTPAnswer.File, with answer: HTTPAnswer, _ context: ChannelHandlerContext) {
         let (eventLoop, channel) = (context.eventLoop, context.channel)
         let bound = NIOLoopBound((self, context), eventLoop: eventLoop)
@@ -166,7 +167,7 @@ private final class HTTPConnection: ChannelInboundHandler {
         reading.openFile(_deprecatedPath: file.path, eventLoop: eventLoop).whenComplete { result in
             let (connection, context) = bound.value
             guard case .success((let handle, _)) = result else {
-                return connection.end(context, with: .text("the file is gone\n", status: 500))
+                return connection.end(context, with: .text("cannot open the file\n", status: 500))
             }
             connection.writeHead(context, of: answer, byteCount: file.byteCount)
             reading.readChunked(
@@ -179,7 +180,7 @@ private final class HTTPConnection: ChannelInboundHandler {
             }.whenComplete { result in
                 try? handle.close()
                 let (connection, context) = bound.value
-                // Half a file must not look like a whole one.
+                // Close without ending the response, so that a partial file does not look complete.
                 guard case .success = result else { return context.close(promise: nil) }
                 connection.writeEnd(context)
             }

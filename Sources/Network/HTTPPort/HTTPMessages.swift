@@ -1,19 +1,21 @@
 package import NIOCore
 
-/// What somebody asks over HTTP: a path, and what stands behind its question mark.
+/// An HTTP request: its path and query parameters.
 package struct HTTPQuestion: Sendable, Equatable {
-    /// Decoded.
+    /// Percent-decoded.
     package var path: String
-    /// Decoded, in their order.
+    /// Percent-decoded, in request order.
     package var parameters: [(name: String, value: String)]
     /// The header `Authorization`.
     package var authorization: String?
-    /// Who asks.
+    /// The client's address.
     package var client: SocketAddress?
     /// Whether both ends have loopback addresses. The source alone proves nothing: sidecar proxies forward from one.
     package var isOverLoopback = false
 
-    /// - Parameter target: as it stands in the request's first line; nil if it is no path, or its escapes make no sense.
+    /// Fails if the target is not a path or has invalid escapes.
+    ///
+    /// - Parameter target: the target in the request line.
     package init?(target: String, authorization: String? = nil) {
         let parts = target.split(separator: "?", maxSplits: 1, omittingEmptySubsequences: false)
         guard target.hasPrefix("/"), let path = Self.decoded(parts[0], isForm: false) else { return nil }
@@ -29,7 +31,7 @@ package struct HTTPQuestion: Sendable, Equatable {
         }
     }
 
-    /// The first parameter of a name.
+    /// The value of the first parameter with this name.
     package subscript(name: String) -> String? { parameters.first { $0.name == name }?.value }
 
     package static func == (one: HTTPQuestion, other: HTTPQuestion) -> Bool {
@@ -55,7 +57,7 @@ package struct HTTPQuestion: Sendable, Equatable {
     }
 }
 
-/// What is answered: a text, or a file.
+/// An HTTP response: a text or a file.
 package struct HTTPAnswer: Sendable {
     package var status: Int
     package var contentType: String
@@ -64,7 +66,7 @@ package struct HTTPAnswer: Sendable {
     package var file: File?
     package var headers: [(name: String, value: String)] = []
 
-    /// A file that is there, and does not change.
+    /// A file that exists and does not change while it is sent.
     package struct File: Sendable, Equatable {
         package var path: String
         package var byteCount: Int
