@@ -6,7 +6,7 @@ import Testing
 
 @Suite("An environment")
 struct EnvironmentTests {
-    @Test("keeps what was committed, over close and open")
+    @Test("keeps committed rows across close and open")
     func keepsRows() throws {
         let directory = try ScratchDirectory("lmdb-keeps")
         let path = directory.file("data.mdb").string
@@ -23,7 +23,7 @@ struct EnvironmentTests {
         #expect(try environment.database(named: "others") == nil)
     }
 
-    @Test("is opened once in a process, whatever the path says")
+    @Test("can be opened only once per process, by any path")
     func opensOnce() throws {
         let directory = try ScratchDirectory("lmdb-once")
         let environment = try Environment.open(directory.file("data.mdb").string)
@@ -31,7 +31,7 @@ struct EnvironmentTests {
             .appending("data.mdb").string
         let error = #expect(throws: LMDBError.self) { try Environment.open(other) }
         #expect(error?.kind == .openTwice)
-        #expect(error.map { "\($0)" }?.contains("open already") == true)
+        #expect(error.map { "\($0)" }?.contains("already has the file open") == true)
         withExtendedLifetime(environment) {}
     }
 
@@ -47,11 +47,11 @@ struct EnvironmentTests {
         let environment = try Environment.open(directory.file("data.mdb").string)
         try environment.commit([(key(1), [1])])
         #expect(try Stat(directory.file("data.mdb")).permissions == [.ownerRead, .ownerWrite])
-        // LMDB writes its lock file through a map, for which a full disk may have no room.
+        // The lock file is not here: LMDB writes it through a map, which is unsafe on a full disk.
         #expect(try directory.fileSystem.list(directory.path) == ["data.mdb"])
     }
 
-    @Test("of a file that is something else is refused with the path in the message")
+    @Test("rejects a non-LMDB file, with the path in the message")
     func refusesOtherFiles() throws {
         let directory = try ScratchDirectory("lmdb-other")
         try directory.write([UInt8](repeating: 0x41, count: 20_000), to: "data.mdb")
@@ -61,13 +61,13 @@ struct EnvironmentTests {
         #expect(error.map { "\($0)" }?.contains(path) == true)
     }
 
-    @Test("in a directory that is not there is refused with the system's reason")
+    @Test("reports the system error for a missing directory")
     func refusesMissingDirectory() throws {
         let error = #expect(throws: LMDBError.self) { try Environment.open("/nowhere/at/all/data.mdb") }
         #expect(error?.kind == .system(2))
     }
 
-    @Test("gives its pages back to the page cache and reads the same afterwards")
+    @Test("releases its resident pages and reads the same data afterwards")
     func releasesPages() throws {
         let directory = try ScratchDirectory("lmdb-release")
         let environment = try Environment.open(directory.file("data.mdb").string)
@@ -88,7 +88,7 @@ struct EnvironmentTests {
         #expect(try readAll() == 20_000_000)
     }
 
-    @Test("tells its size, its newest transaction, and which pages are free")
+    @Test("reports its size, its newest transaction and its free pages")
     func tellsSizes() throws {
         let directory = try ScratchDirectory("lmdb-sizes")
         let environment = try Environment.open(directory.file("data.mdb").string)

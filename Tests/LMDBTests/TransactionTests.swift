@@ -112,7 +112,7 @@ struct CursorTests {
         #expect(isAtRow && found == Array("\u{ff}".utf8))
     }
 
-    @Test("appending takes only keys that are greater than all, and fills pages to the brim")
+    @Test("append accepts only keys greater than all others, and fills pages completely")
     func append() throws {
         let directory = try ScratchDirectory("lmdb-append")
         let environment = try Environment.open(directory.file("data.mdb").string)
@@ -135,7 +135,7 @@ struct CursorTests {
         #expect(statistics.leafPageCount == (10_000 + 33) / 34)
     }
 
-    @Test("removing under a write cursor goes on with the row after")
+    @Test("after a removal, a write cursor continues with the next row")
     func remove() throws {
         let directory = try ScratchDirectory("lmdb-remove")
         let environment = try Environment.open(directory.file("data.mdb").string)

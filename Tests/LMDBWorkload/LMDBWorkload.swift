@@ -4,8 +4,8 @@ import PosixIO
 import SystemPackage
 import TestSupport
 
-/// Transactions drawn from a seed: rows by ones and by thousands, in order and not, deletes in bulk, values with pages of
-/// their own, readers that hold old states, transactions given up, and the file closed and opened again.
+/// Runs seeded random transactions: single and bulk writes, ordered and unordered; bulk deletes; values with overflow
+/// pages; readers that hold old states; aborted transactions; and reopening the file.
 struct LMDBWorkload {
     private let directory: FilePath
     private let fileSystem = RealFileSystem()
@@ -17,7 +17,7 @@ struct LMDBWorkload {
     private var removedCount = 0
     private var pageCountMax = 0
 
-    /// Beyond so many bytes of rows more is deleted than written.
+    /// Above this size, the workload deletes more than it writes.
     private static let byteCountHigh = 6 * 1_048_576
     private static let names = ["nodes", "chunks", "system", "long"]
 
@@ -65,7 +65,7 @@ struct LMDBWorkload {
             try open()
         }
         guard let environment else { return }
-        // One that is given up must leave no trace.
+        // An aborted transaction must leave no trace.
         if chance(1, of: 20) { _ = try change(environment) }
         let transaction = try change(environment)
         try transaction.commit()
@@ -96,7 +96,7 @@ struct LMDBWorkload {
         return transaction
     }
 
-    /// Rows anywhere.
+    /// Writes rows with random keys.
     private mutating func put(_ transaction: inout WriteTransaction, _ database: Database, _ count: Int) throws {
         for _ in 0..<count {
             let key = key(random.next() % 50_000, byteCount: chance(1, of: 10) ? 8 + below(500) : 16)
@@ -106,7 +106,7 @@ struct LMDBWorkload {
         }
     }
 
-    /// Rows that follow each other, behind a random one.
+    /// Writes rows with consecutive keys, from a random start.
     private mutating func append(_ transaction: inout WriteTransaction, _ database: Database, _ count: Int) throws {
         let first = random.next() % 50_000
         let value = value(database)
@@ -118,7 +118,7 @@ struct LMDBWorkload {
         }
     }
 
-    /// Rows that follow each other, from a random one on.
+    /// Removes consecutive rows, from a random start.
     private mutating func remove(_ transaction: inout WriteTransaction, _ database: Database, _ count: Int) throws {
         let start = count == .max ? [0] : key(random.next() % 50_000, byteCount: 16)
         var cursor = try transaction.cursor(database)
@@ -132,14 +132,14 @@ struct LMDBWorkload {
         }
     }
 
-    // MARK: Chance
+    // MARK: Random values
 
     private func key(_ number: UInt64, byteCount: Int) -> [UInt8] {
         let digits = (0..<8).map { UInt8(truncatingIfNeeded: number >> (56 - 8 * UInt64($0))) }
         return digits + [UInt8](repeating: 0x2E, count: byteCount - 8)
     }
 
-    /// At most as long as the store's own rows; in the last database mostly longer than a page.
+    /// A value no longer than the store's own rows. In the last database, most values are longer than a page.
     private mutating func value(_ database: Database) -> [UInt8] {
         let isLong = database == databases.last && !chance(1, of: 4)
         let byteCount = isLong ? below(60_000) : chance(1, of: 3) ? below(2_021) : below(200)

@@ -1,10 +1,10 @@
-// Lets LMDB write at random, and has the store's audit look at the file after every commit: a state of LMDB's own making
-// that it calls damaged is a false alarm, which would cost a server its store.
+// Runs random LMDB transactions, and audits the file after every commit. If the audit reports corruption in a file that
+// LMDB wrote, that is a false positive, which would make a server discard its store.
 //
 //     swift run -c release lmdb-workload 100000             # commits
-//     swift run -c release lmdb-workload 100000 7 16384     # and a seed, and the bytes of a page
+//     swift run -c release lmdb-workload 100000 7 16384     # commits, seed and page size in bytes
 //
-// Ends with 1 at the first false alarm, and says at which commit of which seed.
+// Exits with 1 at the first false positive, and prints the commit and the seed.
 
 import CoreTypes
 import Glibc
@@ -13,14 +13,14 @@ import ZnodeStore
 
 let numbers = CommandLine.arguments.dropFirst().map { UInt64($0) }
 guard (1...3).contains(numbers.count), !numbers.contains(nil) else {
-    print("usage: lmdb-workload COMMITS [SEED [BYTES-OF-A-PAGE]]")
+    print("usage: lmdb-workload COMMITS [SEED [PAGE-SIZE]]")
     exit(64)
 }
 let commitCount = Int(numbers[0] ?? 0)
 let seed = (numbers.count > 1 ? numbers[1] : nil) ?? 1
 let pageByteCount = Int((numbers.count > 2 ? numbers[2] : nil) ?? 4_096)
 
-// What is written need not outlive the program: memory is the faster disk.
+// The files need not outlive the program, so prefer a memory file system for speed.
 let parent = access("/dev/shm", W_OK) == 0 ? "/dev/shm" : "/tmp"
 let directory = FilePath("\(parent)/aviary-lmdb-workload-\(getpid())")
 var workload = try LMDBWorkload(in: directory, seed: seed, pageByteCount: pageByteCount)

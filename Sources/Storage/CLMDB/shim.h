@@ -14,35 +14,36 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/// Says what to do before LMDB stops the process: it checks the shape of pages with assertions that cannot be turned
-/// into errors.
+/// Prints the remedy before LMDB aborts the process. LMDB checks the structure of pages with assertions, which cannot
+/// be turned into errors.
 static inline void aviary_lmdb_on_assertion(MDB_env *environment, const char *message) {
     const char *path = mdb_env_get_userctx(environment);
     fprintf(stderr,
-            "%s: a page of the store is damaged (LMDB: %s); this process stops now. Verify the store and rebuild it "
-            "from the newest snapshot and the log.\n",
+            "%s: a page of the store is corrupt (LMDB: %s); aborting. Run `aviaryctl verify`, then "
+            "`aviaryctl repair` to rebuild the store from the newest snapshot and the transaction log.\n",
             path ? path : "", message);
 }
 
-/// Makes `aviary_lmdb_on_assertion` the last words of the environment at `path`.
+/// Installs `aviary_lmdb_on_assertion` as the assertion handler of the environment at `path`.
 static inline void aviary_lmdb_explain_assertions(MDB_env *environment, const char *path) {
     mdb_env_set_userctx(environment, strdup(path));
     mdb_env_set_assert(environment, aviary_lmdb_on_assertion);
 }
 
-/// Closes an environment, and gives back what `aviary_lmdb_explain_assertions` took.
+/// Closes an environment and frees the path that `aviary_lmdb_explain_assertions` copied.
 static inline void aviary_lmdb_close(MDB_env *environment) {
     char *path = mdb_env_get_userctx(environment);
     mdb_env_close(environment);
     free(path);
 }
 
-/// Opens a file with its lock file in memory: no other process may open it meanwhile.
+/// Opens a data file, with its lock file in memory. No other process may open the file at the same time.
 ///
-/// LMDB writes its lock file through a map. Where the file system has no room for that, the system ends the process: on a
-/// copy-on-write file system each time that the disk is full, and on any other when the file is new. So the data file is
-/// opened through a link in a folder in memory, where LMDB then puts the lock file; both names go at once. Without such a
-/// folder the lock file lies beside the data, as LMDB has it. Returns what `mdb_env_open` returns.
+/// LMDB writes its lock file through a memory map, and the kernel kills the process if the file system has no space for
+/// such a write. On a copy-on-write file system that happens whenever the disk is full; on others, when the lock file
+/// is new. This function therefore opens the data file through a symbolic link in a directory under /dev/shm, so that
+/// LMDB puts the lock file there. It removes both names immediately. If that directory cannot be set up, the lock file
+/// is next to the data file, which is LMDB's default. Returns the result of `mdb_env_open`.
 static inline int aviary_lmdb_open_alone(MDB_env *environment, const char *path, unsigned int flags, mdb_mode_t mode) {
 #ifdef __linux__
     char folder[] = "/dev/shm/aviary-XXXXXX", data[64], lock[64], target[2 * PATH_MAX] = "";
@@ -53,7 +54,7 @@ static inline int aviary_lmdb_open_alone(MDB_env *environment, const char *path,
         snprintf(lock, sizeof lock, "%s/data-lock", folder);
         unsigned int reader_count = 0;
         mdb_env_get_maxreaders(environment, &reader_count);
-        // As long as LMDB makes it: a head of two cache lines, and one for each reader. What has no room fails here.
+        // The size that LMDB uses: two cache lines of header, plus one per reader. A lack of space shows up here.
         size_t byte_count = 64 * (size_t)reader_count + 128;
         void *zeros = calloc(1, byte_count);
         int descriptor = open(lock, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
@@ -71,18 +72,18 @@ static inline int aviary_lmdb_open_alone(MDB_env *environment, const char *path,
     return mdb_env_open(environment, path, flags, mode);
 }
 
-/// Takes pages of a map out of this process's page tables; for a shared file mapping the page cache keeps them.
-/// Returns 0 or errno.
+/// Removes mapped pages from this process's page tables. For a shared file mapping, the page cache keeps them. Returns
+/// 0 or errno.
 static inline int aviary_lmdb_release_pages(void *address, size_t byte_count) {
     return madvise(address, byte_count, MADV_DONTNEED) == 0 ? 0 : errno;
 }
 
-/// Lets a fault in a map read its own page alone.
+/// Disables read-ahead for a map, so that a page fault reads only its own page.
 static inline void aviary_lmdb_read_at_random(void *address, size_t byte_count) {
     madvise(address, byte_count, MADV_RANDOM);
 }
 
-/// Which file or directory a path names now. Returns 0 or errno.
+/// Gets the device, inode and size of the file or directory at `path`. Returns 0 or errno.
 static inline int aviary_lmdb_identity(const char *path, uint64_t *device, uint64_t *inode, uint64_t *byte_count) {
     struct stat status;
     if (stat(path, &status) != 0) return errno;
@@ -92,8 +93,8 @@ static inline int aviary_lmdb_identity(const char *path, uint64_t *device, uint6
     return 0;
 }
 
-/// Where this process has mapped a file, or 0: LMDB 0.9 tells the address of its map only when that is fixed.
-/// Looks for a shared mapping of just this length whose inode, or resolved path, is the file's.
+/// Returns the address at which this process has mapped a file, or 0. LMDB 0.9 reports the address only for a fixed
+/// map. Searches for a shared mapping of exactly this length with the file's inode or resolved path.
 static inline uintptr_t aviary_lmdb_find_map(const char *path, uint64_t inode, uint64_t byte_count) {
     FILE *maps = fopen("/proc/self/maps", "re");
     if (!maps) return 0;
@@ -119,7 +120,7 @@ static inline uintptr_t aviary_lmdb_find_map(const char *path, uint64_t inode, u
     return found;
 }
 
-/// Whether so much address space could be reserved now: it is, without memory, and given back.
+/// Tests whether `byte_count` bytes of address space are available, by reserving and releasing them. Uses no memory.
 static inline int aviary_lmdb_has_room(size_t byte_count) {
     void *address = mmap(NULL, byte_count, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     if (address == MAP_FAILED) return 0;
@@ -127,13 +128,13 @@ static inline int aviary_lmdb_has_room(size_t byte_count) {
     return 1;
 }
 
-/// Bytes of a page of this machine.
+/// The page size of this machine, in bytes.
 static inline size_t aviary_lmdb_machine_page(void) { return (size_t)sysconf(_SC_PAGESIZE); }
 
-/// The kernel's number of the calling thread.
+/// The kernel's thread ID of the calling thread.
 static inline int64_t aviary_lmdb_thread(void) { return (int64_t)syscall(SYS_gettid); }
 
-/// The text of an error number, thread-safe in the C library of every Linux.
+/// The message for an error number. `strerror` is thread-safe in every Linux C library.
 static inline const char *aviary_lmdb_error_text(int code) { return strerror(code); }
 
 #endif

@@ -1,9 +1,9 @@
 internal import CLMDB
 
-/// A place among the rows of a database, in key order, of one read transaction.
+/// A cursor over the rows of a database in key order, within one read transaction.
 ///
-/// `key` and `value` lie in the file's map and are valid until the cursor moves or the transaction ends; the compiler
-/// checks both.
+/// `key` and `value` point into the memory map. They are valid until the cursor moves or the transaction ends, and the
+/// compiler checks both conditions.
 @safe package struct Cursor: ~Copyable, ~Escapable {
     private var place: CursorPlace
     private let database: Database
@@ -20,31 +20,31 @@ internal import CLMDB
 
     deinit { unsafe handle.giveBack(cursor: place.pointer, database.handle) }
 
-    /// The key of the row the cursor is at; empty when it is at none.
+    /// The key of the current row; empty if the cursor is not on a row.
     package var key: RawSpan {
         @_lifetime(borrow self)
         get { unsafe _overrideLifetime(place.key.bytes, borrowing: self) }
     }
 
-    /// The value of the row the cursor is at; empty when it is at none.
+    /// The value of the current row; empty if the cursor is not on a row.
     package var value: RawSpan {
         @_lifetime(borrow self)
         get { unsafe _overrideLifetime(place.value.bytes, borrowing: self) }
     }
 
-    /// To the first row. False when there is none.
+    /// Moves to the first row. Returns false if there is none.
     @_lifetime(self: copy self)
     package mutating func moveToFirst() throws(LMDBError) -> Bool { try place.move(MDB_FIRST, path) }
 
-    /// To the last row. False when there is none.
+    /// Moves to the last row. Returns false if there is none.
     @_lifetime(self: copy self)
     package mutating func moveToLast() throws(LMDBError) -> Bool { try place.move(MDB_LAST, path) }
 
-    /// To the next row; from nowhere, to the first. False when there is none.
+    /// Moves to the next row, or to the first if the cursor is not positioned. Returns false if there is none.
     @_lifetime(self: copy self)
     package mutating func moveToNext() throws(LMDBError) -> Bool { try place.move(MDB_NEXT, path) }
 
-    /// To the first row whose key is equal or greater, bytes compared as unsigned. False when there is none.
+    /// Moves to the first row with an equal or greater key, comparing unsigned bytes. Returns false if there is none.
     @_lifetime(self: copy self)
     package mutating func move(toOrAfter key: RawSpan) throws(LMDBError) -> Bool {
         try place.move(toOrAfter: key, path)

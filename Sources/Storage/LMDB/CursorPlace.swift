@@ -1,6 +1,6 @@
 internal import CLMDB
 
-/// LMDB's cursor and the row it last came to: what the two cursor types have in common.
+/// An LMDB cursor and its current row. Both cursor types share this implementation.
 @safe struct CursorPlace {
     let pointer: OpaquePointer
     var key: MDB_val
@@ -15,7 +15,7 @@ internal import CLMDB
         unsafe value = MDB_val()
     }
 
-    /// Moves; false when there is no such row, and the place is none then.
+    /// Moves the cursor. Returns false and clears the current row if no such row exists.
     mutating func move(_ operation: MDB_cursor_op, _ path: String) throws(LMDBError) -> Bool {
         var key = unsafe key
         var value = unsafe value
@@ -25,7 +25,7 @@ internal import CLMDB
         return try arrived(code, path)
     }
 
-    /// To the first row whose key is equal or greater; the empty key stands before all.
+    /// Moves to the first row with an equal or greater key. The empty key sorts before all others.
     mutating func move(toOrAfter wanted: RawSpan, _ path: String) throws(LMDBError) -> Bool {
         guard wanted.byteCount > 0 else { return try move(MDB_FIRST, path) }
         let pointer = unsafe pointer
@@ -41,7 +41,7 @@ internal import CLMDB
         return try arrived(code, path)
     }
 
-    /// Stands nowhere any more.
+    /// Clears the current row.
     mutating func forget() {
         unsafe key = MDB_val()
         unsafe value = MDB_val()

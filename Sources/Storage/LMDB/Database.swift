@@ -1,11 +1,11 @@
 internal import CLMDB
 
-/// One named B-tree of an environment. A number: it stays valid until the environment is closed.
+/// A handle for one named B-tree of an environment. It stays valid until the environment is closed.
 package struct Database: Hashable, Sendable {
-    /// LMDB's own number.
+    /// LMDB's `MDB_dbi`.
     let handle: UInt32
 
-    /// The tree that lists the named databases; its values must not be written by hand.
+    /// The tree that lists the named databases. Its values must not be written directly.
     package static var main: Database { Database(handle: 1) }
 
     /// The tree of pages that are free for reuse; for counting only.
@@ -17,7 +17,7 @@ package struct DatabaseStatistics: Equatable, Sendable {
     package var depth: Int
     package var branchPageCount: Int
     package var leafPageCount: Int
-    /// Pages of values that do not fit beside others; the store's rows need none under LMDB 0.9.
+    /// Pages for values that are too large for a leaf page. Under LMDB 0.9, the store's rows need none.
     package var overflowPageCount: Int
     package var entryCount: Int
 
@@ -33,21 +33,21 @@ package struct DatabaseStatistics: Equatable, Sendable {
     }
 }
 
-/// Where values may lie: what LMDB returns is believed only within these bounds.
+/// The address range in which a value from LMDB must be, or else it is rejected as corrupt.
 ///
-/// A damaged page can make LMDB return any place within 128 KiB behind it and any length up to 4 GiB. What lies within
-/// one page of the file is read without risk, and the checksum of its row tells whether it is right.
+/// A corrupt page can make LMDB return any address up to 128 KiB after the page, and any length up to 4 GiB. A value
+/// within one page of the file is safe to read, and its row's checksum then verifies it.
 @safe struct ValueBounds {
-    /// Addresses of the map's first byte, and of the first one behind the file's last page; the widest possible where
-    /// the map's address is not known.
+    /// The address of the map's first byte, and the address after the file's last page. If the map's address is
+    /// unknown, they span the whole address space.
     var start: UInt = 0
     var end = UInt.max
     var pageByteCount: UInt = 4_096
     var pageHeaderByteCount: UInt = 16
-    /// A write transaction keeps the pages it changed in memory of its own: what lies there is right.
+    /// Whether to trust values outside the map. A write transaction keeps its dirty pages in its own memory.
     var isElsewhereAllowed = false
 
-    /// Whether a value lies within a page, or from the start of a page on within the file (an overflow page).
+    /// Returns whether a value is within one page, or starts an overflow page and ends within the file.
     @inline(__always)
     func contain(_ value: MDB_val) -> Bool {
         let address = unsafe UInt(bitPattern: value.mv_data)
@@ -59,7 +59,7 @@ package struct DatabaseStatistics: Equatable, Sendable {
 }
 
 extension MDB_val {
-    /// The bytes it points at, for as long as the caller knows them to stay.
+    /// The bytes that the value points to. The caller must ensure that they stay valid.
     @unsafe var bytes: RawSpan {
         @_lifetime(immortal)
         get {
@@ -69,7 +69,7 @@ extension MDB_val {
     }
 }
 
-/// Runs a body with a span as LMDB wants it. LMDB does not write through the pointer.
+/// Calls `body` with a span as an `MDB_val`. LMDB does not write through the pointer.
 @inline(__always)
 func withValue<Result>(_ span: RawSpan, _ body: (inout MDB_val) -> Result) -> Result {
     unsafe span.withUnsafeBytes { bytes in
@@ -78,7 +78,7 @@ func withValue<Result>(_ span: RawSpan, _ body: (inout MDB_val) -> Result) -> Re
     }
 }
 
-/// `mdb_get`: the code, and the value where the code is 0.
+/// Calls `mdb_get`. Returns its result code and, if that is 0, the value.
 @inline(__always)
 @unsafe func get(_ transaction: OpaquePointer, _ database: Database, _ key: RawSpan) -> (Int32, MDB_val) {
     var found = unsafe MDB_val()

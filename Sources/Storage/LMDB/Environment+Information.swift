@@ -1,15 +1,15 @@
 internal import CLMDB
 
-/// What an environment holds at one moment.
+/// The current sizes and counters of an environment.
 package struct EnvironmentInformation: Equatable, Sendable {
     /// Address space reserved.
     package var mapByteCount: Int
-    /// Bytes of the file that pages were ever given to: its size, free pages included.
+    /// The size of all pages ever allocated, including free pages. This is the size of the file.
     package var usedByteCount: Int
     /// The newest committed transaction.
     package var lastTransaction: UInt64
     package var readerCountMax: Int
-    /// Reader slots that were ever used at one time.
+    /// The peak number of reader slots in use.
     package var readerCount: Int
 }
 
@@ -25,7 +25,7 @@ extension Environment {
             readerCount: Int(information.me_numreaders))
     }
 
-    /// Where values of a transaction that begins now may lie.
+    /// The valid address range for values of a transaction that begins now.
     var valueBounds: ValueBounds {
         var bounds = ValueBounds(
             pageByteCount: UInt(pageByteCount), pageHeaderByteCount: UInt(format.pageHeaderByteCount))
@@ -40,7 +40,7 @@ extension Environment {
         return bounds
     }
 
-    /// The same for a write transaction. Without the map's address nothing can be told apart, so anything goes.
+    /// The valid address range for a write transaction. If the map's address is unknown, every address is accepted.
     var writeBounds: ValueBounds {
         var bounds = valueBounds
         bounds.isElsewhereAllowed = true
@@ -48,19 +48,19 @@ extension Environment {
         return bounds
     }
 
-    /// Does for a file that has outgrown memory what `EnvironmentOptions.readsAhead` does at the opening. It is advice: nothing is
-    /// said if the system does not take it.
+    /// Turns off read-ahead (`EnvironmentOptions.readsAhead`) for an open file that has outgrown memory. This is only
+    /// advice to the kernel, and a failure is ignored.
     package func stopReadingAhead() {
         if let map = unsafe map { unsafe aviary_lmdb_read_at_random(map, mapByteCount) }
     }
 
-    /// Takes the file's pages out of this process's page tables, so that they no longer count as its memory.
+    /// Removes the file's pages from this process's page tables, so that they no longer count as resident memory.
     ///
-    /// The mapping is shared and never written, so this drops no data: the page cache keeps what it likes, and a page
-    /// that is read again costs a minor fault. Safe beside readers and a writer. Does nothing where the map's address is
-    /// not known.
+    /// No data is lost, because the mapping is shared and read-only. The page cache may keep the pages, in which case
+    /// the next access costs a minor fault. Safe during concurrent reads and writes. Does nothing if the map's address
+    /// is unknown.
     ///
-    /// - Parameter range: offsets in the file, multiples of 64 KiB; nil for all of it.
+    /// - Parameter range: file offsets, in multiples of 64 KiB; nil for the whole file.
     package func releaseResidentPages(_ range: Range<Int>? = nil) throws(LMDBError) {
         guard let map = unsafe map else { return }
         let used = 0..<min(information.usedByteCount, mapByteCount)

@@ -2,7 +2,7 @@ internal import CLMDB
 internal import CoreTypes
 internal import Synchronization
 
-/// An LMDB data file that is open: one writer, many readers, none of them waiting.
+/// An open LMDB data file. It supports one writer and many readers, which never block each other.
 ///
 /// Opened as a single file (`MDB_NOSUBDIR`), with reader slots bound to transactions and not to threads (`MDB_NOTLS`),
 /// so that a read transaction may move between threads as long as one uses it at a time. A commit is durable when it
@@ -10,8 +10,8 @@ internal import Synchronization
 ///
 /// Read transactions are pooled: after the first few, beginning one costs no allocation and no lock of the file.
 ///
-/// - Important: never opened by two processes, which would not know of each other's readers: whoever opens it holds a lock
-///   of the directory. Nor twice in one process; `open` refuses that.
+/// - Important: two processes must never open the same file, because they would not see each other's readers. The
+///   caller must hold the directory lock. `open` refuses to open a file twice in one process.
 // Safe to share: LMDB's environment is thread-safe, and the pool is guarded by a Mutex.
 @safe package final class Environment: @unchecked Sendable {
     /// LMDB's handle; valid until `deinit`.
@@ -21,19 +21,19 @@ internal import Synchronization
     let format: FileFormat
     /// Address space reserved, in bytes.
     package let mapByteCount: Int
-    /// Bytes of a page of the file: what a page of the machine had that made it.
+    /// The file's page size, which is the page size of the machine that created it.
     package let pageByteCount: Int
-    /// Bytes of a page of this machine.
+    /// The page size of this machine.
     package static var machinePageByteCount: Int { aviary_lmdb_machine_page() }
-    /// Where the file is mapped; nil where the system does not tell.
+    /// The address of the memory map; nil if it cannot be determined.
     let map: UnsafeMutableRawPointer?
     /// Read transactions that are reset and wait for reuse.
     let pool = Mutex<[ReadHandle]>([])
     private let identity: EnvironmentIdentity
 
-    /// Opens the data file at `path`, and makes it where it does not exist, readable by this user only.
+    /// Opens the data file at `path`. Creates it if necessary, readable only by this user.
     ///
-    /// A new file is neither durable nor even valid after a crash before its first commit: whoever makes one does so
+    /// Before its first commit, a new file is neither durable nor valid after a crash. Callers must therefore create it
     /// under a temporary name.
     package static func open(_ path: String, options: EnvironmentOptions = .init()) throws(LMDBError) -> Environment {
         let format = try FileFormat.linked(for: path)
@@ -111,15 +111,15 @@ internal import Synchronization
 
 /// How an environment is opened. There is no option that trades durability for speed: a commit is always synced.
 package struct EnvironmentOptions: Sendable {
-    /// Address space to reserve, which is also the largest the file can grow; less where it does not fit. It costs no
-    /// memory: LMDB cannot enlarge a map while transactions are open, so it is made large once.
+    /// The address space to reserve, which is also the maximum file size. It is reduced if it does not fit. The default
+    /// is large because a reservation costs no memory, and LMDB cannot grow a map while transactions are open.
     package var mapByteCount = 1 << 40
-    /// Named databases.
+    /// The maximum number of named databases.
     package var databaseCountMax = 8
-    /// Read transactions open at one time.
+    /// The maximum number of concurrent read transactions.
     package var readerCountMax = 126
-    /// Whether the kernel reads ahead around a page that is not in its cache. Good while the file fits into memory;
-    /// beyond that it evicts what is needed for what is not.
+    /// Whether the kernel reads ahead on a page cache miss. That helps while the file fits in memory. Beyond that,
+    /// read-ahead evicts useful pages.
     package var readsAhead = true
     /// Opens for reading only; fails when the file does not exist.
     package var isReadOnly = false
@@ -129,13 +129,14 @@ package struct EnvironmentOptions: Sendable {
 
 /// How much address space a map may take.
 enum AddressSpace {
-    /// Smaller maps are not tried: LMDB then says what the system refuses.
+    /// The smallest map to try. If even that does not fit, LMDB reports the system's error.
     private static let byteCountMin = 1_048_576
-    /// What every machine's pages divide.
+    /// A multiple of every machine's page size.
     private static let unit = 65_536
 
-    /// What is wanted, halved until there is room for it twice: a machine with addresses of 39 bits has 512 GiB in all, and
-    /// a process may be allowed less. Twice, since a second store is made beside the first, and all else needs room too.
+    /// Halves the wanted size until twice that much address space is available. A machine with 39-bit addresses has
+    /// only 512 GiB, and a process may be limited to less. The factor of two leaves space for building a second store
+    /// while the first is open, and for the rest of the process.
     static func fitting(_ wanted: Int) -> Int {
         var byteCount = max(wanted, byteCountMin)
         while byteCount > byteCountMin, byteCount > Int.max / 2 || aviary_lmdb_has_room(2 * byteCount) == 0 {

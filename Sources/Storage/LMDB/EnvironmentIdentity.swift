@@ -1,7 +1,7 @@
 internal import CLMDB
 internal import Synchronization
 
-/// Which data file an environment is, whatever the path says: its directory's device and inode, and its name there.
+/// Identifies a data file regardless of its path, by its directory's device and inode and its file name.
 struct EnvironmentIdentity: Hashable, Sendable {
     private var device: UInt64
     private var inode: UInt64
@@ -42,7 +42,7 @@ struct EnvironmentIdentity: Hashable, Sendable {
     }
 }
 
-/// Throws what a return code of LMDB means, unless it means success.
+/// Throws the error for an LMDB return code, unless the code means success.
 func check(_ code: Int32, _ operation: @autoclosure () -> String, _ path: String) throws(LMDBError) {
     if code != 0 { throw LMDBError(code: code, operation(), path: path) }
 }

@@ -1,8 +1,8 @@
 internal import CLMDB
 
-/// What LMDB or the system below it refused: which operation, on which file, and what to do next.
+/// An error from LMDB or the operating system, with the operation, the file and the remedy.
 package struct LMDBError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The return codes of LMDB by name, and everything else as an error number of the system.
+    /// LMDB's return codes by name. Any other code is a system error number.
     package enum Kind: Equatable, Sendable {
         case keyExists, notFound, pageNotFound, corrupted, fatal, versionMismatch, notAnEnvironment
         case mapFull, databasesFull, readersFull, transactionFull, cursorFull, pageFull, mapResized, incompatible
@@ -11,12 +11,12 @@ package struct LMDBError: Error, Equatable, Sendable, CustomStringConvertible {
         case openTwice
         /// The linked library writes a file format that the store cannot check.
         case unsupportedLibrary(LibraryVersion)
-        /// An error number of the system.
+        /// A system error number (`errno`).
         case system(Int32)
     }
 
     package var kind: Kind
-    /// What was being done, in a few words: "commit".
+    /// The operation that failed, such as "commit".
     package var operation: String
     /// The data file.
     package var path: String
@@ -64,7 +64,8 @@ extension LMDBError.Kind {
         }
     }
 
-    /// The file's pages contradict each other: nothing more should be read from it before it is verified.
+    /// Whether the error shows that the file's pages are inconsistent. If so, the file must be verified before further
+    /// reads.
     package var meansDamage: Bool {
         switch self {
         case .corrupted, .pageNotFound, .notAnEnvironment, .cursorFull, .pageFull: true
@@ -72,30 +73,30 @@ extension LMDBError.Kind {
         }
     }
 
-    /// What it means, and the remedy.
+    /// The cause and the remedy.
     package var text: String {
         switch self {
-        case .keyExists: "the key exists already, or keys to append are not in ascending order"
+        case .keyExists: "the key already exists, or appended keys are not in ascending order"
         case .notFound: "no such key"
-        case .pageNotFound: "a page refers to one beyond the end of the file; verify the store and rebuild it"
-        case .corrupted: "a page is not of the kind it must be; verify the store and rebuild it"
+        case .pageNotFound: "a page refers to a page beyond the end of the file; verify the store and rebuild it"
+        case .corrupted: "a page is corrupt; verify the store and rebuild it"
         case .fatal:
-            "an earlier commit failed while its last page was written; close the environment and open it again"
+            "an earlier commit failed while writing its meta page; reopen the store"
         case .versionMismatch: "the file has the format of another LMDB release; use the release that wrote it"
-        case .notAnEnvironment: "not an LMDB file, or its first two pages are damaged; rebuild the store"
+        case .notAnEnvironment: "not an LMDB file, or its first two pages are corrupt; rebuild the store"
         case .mapFull: "the reserved address space is full; open with a larger map"
-        case .databasesFull: "more named databases than reserved at open"
-        case .readersFull: "every reader slot is in use; close readers or reserve more at open"
-        case .transactionFull: "more changed pages than one transaction can carry; write less at a time"
-        case .cursorFull: "the tree is deeper than LMDB allows, as only a damaged one is; verify and rebuild it"
-        case .pageFull: "a page has no room where it must have; verify the store and rebuild it"
-        case .mapResized: "another process enlarged the map; close the environment and open it again"
-        case .incompatible: "the database was made with other options"
+        case .databasesFull: "too many named databases"
+        case .readersFull: "all reader slots are in use; close readers, or open the store with more slots"
+        case .transactionFull: "the transaction has too many dirty pages; write less per transaction"
+        case .cursorFull: "the B-tree is too deep, so it is corrupt; verify the store and rebuild it"
+        case .pageFull: "a page is unexpectedly full; verify the store and rebuild it"
+        case .mapResized: "another process enlarged the map; reopen the store"
+        case .incompatible: "the database was created with different options"
         case .badReaderSlot: "the reader slot belongs to another thread or process"
-        case .badTransaction: "the transaction cannot go on after an earlier error; begin a new one"
+        case .badTransaction: "the transaction is unusable after an earlier error; begin a new one"
         case .badValueSize: "the key is empty or too long, or the value is too long"
         case .badDatabase: "the database was closed or changed by another transaction"
-        case .openTwice: "this process has the environment open already; use that one"
+        case .openTwice: "this process already has the file open; use that instance"
         case .unsupportedLibrary(let version): "LMDB \(version) is not supported, because its file format is unknown"
         case .system(let code): unsafe String(cString: aviary_lmdb_error_text(code))
         }

@@ -1,10 +1,10 @@
 internal import CLMDB
 internal import Synchronization
 
-/// One consistent state of an environment, to read from. What it returns lies in the file's map: nothing is copied.
+/// A consistent read-only view of an environment. Returned values point into the memory map, without copying.
 ///
-/// May move between threads, and is used by one at a time. While it is open no page of its state is reused, so the file
-/// grows with every commit: end it, or `renew` it, in good time.
+/// A transaction may move between threads, but only one may use it at a time. While it is open, LMDB cannot reuse its
+/// pages, so the file grows with every commit. End or `renew` it promptly.
 @safe package struct ReadTransaction: ~Copyable {
     let environment: Environment
     let handle: ReadHandle
@@ -34,17 +34,17 @@ internal import Synchronization
         environment.pool.withLock { $0.append(handle) }
     }
 
-    /// Moves to the newest committed state. Spans and cursors taken before do not outlive this, as the compiler checks.
+    /// Moves to the newest committed state. The compiler checks that no earlier span or cursor outlives this call.
     package mutating func renew() throws(LMDBError) {
         unsafe mdb_txn_reset(handle.transaction)
         try check(unsafe mdb_txn_renew(handle.transaction), "renew", environment.path)
         handle.bounds = environment.valueBounds
     }
 
-    /// The number of the write transaction whose state this is.
+    /// The ID of the write transaction that committed this state.
     package var transactionID: UInt64 { UInt64(unsafe mdb_txn_id(handle.transaction)) }
 
-    /// The value of a key, in place; nil when there is none. O(log n), no allocation.
+    /// Returns a key's value without copying it, or nil if the key is absent. O(log n), no allocation.
     @_lifetime(borrow self)
     package func value(_ database: Database, _ key: RawSpan) throws(LMDBError) -> RawSpan? {
         let (code, value) = unsafe get(handle.transaction, database, key)
@@ -59,7 +59,7 @@ internal import Synchronization
         }
     }
 
-    /// A cursor over a database, not yet at any row. Reuses an earlier one, so that it costs no allocation.
+    /// Returns an unpositioned cursor over a database. Reuses a cached cursor to avoid an allocation.
     @_lifetime(borrow self)
     package func cursor(_ database: Database) throws(LMDBError) -> Cursor {
         if let kept = unsafe handle.takeCursor(database.handle) {
@@ -85,7 +85,7 @@ internal import Synchronization
         return DatabaseStatistics(statistics)
     }
 
-    /// Pages that are free for reuse, counted from the lists LMDB keeps of them. O(number of such lists).
+    /// Counts the reusable pages in LMDB's free lists. O(number of free lists).
     package func freePageCount() throws(LMDBError) -> Int {
         var total = 0
         var cursor = try cursor(.free)
@@ -103,7 +103,7 @@ extension Environment {
     @available(*, noasync, message: "a read transaction pins pages of the file: do not hold one across an await")
     package func beginReading() throws(LMDBError) -> ReadTransaction { try ReadTransaction(self) }
 
-    /// The database of a name, or nil where it was never made.
+    /// Returns the database with this name, or nil if it does not exist.
     package func database(named name: String) throws(LMDBError) -> Database? {
         var begun: OpaquePointer?
         try check(unsafe mdb_txn_begin(pointer, nil, UInt32(MDB_RDONLY), &begun), "begin reading", path)
@@ -118,13 +118,13 @@ extension Environment {
     }
 }
 
-/// A read transaction of LMDB that outlives its uses: reset when given back, renewed when taken.
+/// A pooled LMDB read transaction. It is reset when it returns to the pool, and renewed when it is taken.
 // Safe to share: it belongs to one transaction, or to the pool, which is guarded by a Mutex.
 @safe final class ReadHandle: @unchecked Sendable {
     let transaction: OpaquePointer
-    /// Cursors that wait for reuse, by database number; a database beyond the last has none kept.
-    /// Where the values of the current state may lie.
+    /// The valid address range for values of the current state.
     var bounds = ValueBounds()
+    /// Cached cursors, indexed by database handle. Handles beyond the array have no cached cursor.
     private var cursors: InlineArray<8, OpaquePointer?>
 
     init(_ transaction: OpaquePointer) {

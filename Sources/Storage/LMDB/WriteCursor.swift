@@ -1,9 +1,9 @@
 internal import CLMDB
 
-/// A place among the rows of a database that a write transaction changes.
+/// A cursor that modifies a database within a write transaction.
 ///
-/// `key` and `value` are valid until the next change made through any cursor of the transaction; the compiler checks
-/// this only for changes made through this one.
+/// `key` and `value` are valid until the next change through any cursor of the transaction. The compiler checks this
+/// only for changes through this cursor.
 @safe package struct WriteCursor: ~Copyable, ~Escapable {
     private var place: CursorPlace
     private let path: String
@@ -14,7 +14,7 @@ internal import CLMDB
         self.path = path
     }
 
-    /// The transaction is still open: the cursor's lifetime lies within it.
+    /// The transaction is still open here, because it outlives the cursor.
     deinit { unsafe mdb_cursor_close(place.pointer) }
 
     /// The key of the row the cursor was moved to.
@@ -29,25 +29,25 @@ internal import CLMDB
         get { unsafe _overrideLifetime(place.value.bytes, borrowing: self) }
     }
 
-    /// To the last row. False when there is none.
+    /// Moves to the last row. Returns false if there is none.
     @_lifetime(self: copy self)
     package mutating func moveToLast() throws(LMDBError) -> Bool { try place.move(MDB_LAST, path) }
 
-    /// To the next row. False when there is none.
+    /// Moves to the next row. Returns false if there is none.
     @_lifetime(self: copy self)
     package mutating func moveToNext() throws(LMDBError) -> Bool { try place.move(MDB_NEXT, path) }
 
-    /// To the first row whose key is equal or greater, bytes compared as unsigned. False when there is none.
+    /// Moves to the first row with an equal or greater key, comparing unsigned bytes. Returns false if there is none.
     @_lifetime(self: copy self)
     package mutating func move(toOrAfter key: RawSpan) throws(LMDBError) -> Bool {
         try place.move(toOrAfter: key, path)
     }
 
-    /// Reads again the row that the cursor is at, as after `put`. False when it is at none.
+    /// Reloads the current row, for example after `put`. Returns false if the cursor is not on a row.
     @_lifetime(self: copy self)
     package mutating func readCurrent() throws(LMDBError) -> Bool { try place.move(MDB_GET_CURRENT, path) }
 
-    /// Where in memory the row's key lies: rows of one page lie within its bytes of each other. Only for guesses about
+    /// The memory address of the row's key. Rows in one page are less than a page size apart. Use this only to guess
     /// which rows share a page.
     package var rowAddress: UInt { unsafe UInt(bitPattern: place.key.mv_data) }
 
@@ -55,7 +55,7 @@ internal import CLMDB
     @_lifetime(self: copy self)
     package mutating func put(_ key: RawSpan, _ value: RawSpan) throws(LMDBError) { try put(key, value, 0) }
 
-    /// Adds a row whose key is greater than every other: fills pages to the brim and never searches.
+    /// Appends a row whose key is greater than all others. Fills pages completely and needs no search.
     ///
     /// - Throws: `.keyExists` when the key is not the greatest.
     @_lifetime(self: copy self)

@@ -1,14 +1,14 @@
 internal import CLMDB
 internal import CoreTypes
 
-/// The one write transaction of an environment: what it changes becomes visible, and durable, all at once at `commit`.
+/// The single write transaction of an environment. `commit` makes all its changes visible and durable atomically.
 ///
-/// Bound to the thread that began it. Dropped without `commit`, it changes nothing.
+/// It is bound to the thread that began it. Dropping it without `commit` discards the changes.
 @safe package struct WriteTransaction: ~Copyable {
     let environment: Environment
     /// Nil once committed.
     private var pointer: OpaquePointer?
-    /// The kernel's number of the thread that began it.
+    /// The kernel's ID of the thread that began the transaction.
     private let thread: Int64
     private let bounds: ValueBounds
 
@@ -25,7 +25,7 @@ internal import CoreTypes
         if let pointer = unsafe pointer { unsafe mdb_txn_abort(pointer) }
     }
 
-    /// LMDB's handle, checked to be used on its own thread.
+    /// LMDB's handle. Asserts that the caller is on the transaction's thread.
     var open: OpaquePointer {
         get throws(LMDBError) {
             guard let pointer = unsafe pointer else {
@@ -43,8 +43,8 @@ internal import CoreTypes
 
     /// Writes every change to the file, syncs it, then writes and syncs the meta page that makes them the newest state.
     ///
-    /// - Throws: when anything fails, in which case the state before is untouched and still the newest. After `.fatal`, and
-    ///   after a failure of the very last write, the environment takes no more writes until it is opened again.
+    /// - Throws: on any failure, which leaves the previous state intact and current. After `.fatal`, or if the meta
+    ///   page write fails, the environment accepts no writes until it is reopened.
     package consuming func commit() throws(LMDBError) {
         let finished = unsafe try open
         invariant(thread == aviary_lmdb_thread(), "a write transaction is committed by the thread that began it")
@@ -52,7 +52,7 @@ internal import CoreTypes
         try check(unsafe mdb_txn_commit(finished), "commit", environment.path)
     }
 
-    /// Opens the database of a name, and makes it where it does not exist.
+    /// Opens the database with this name, and creates it if necessary.
     package func makeDatabase(named name: String) throws(LMDBError) -> Database {
         var handle: UInt32 = 0
         try check(
@@ -92,7 +92,7 @@ internal import CoreTypes
         return true
     }
 
-    /// A cursor that changes a database; cheaper than `put` for rows that come in key order.
+    /// Returns a cursor that modifies a database. It is cheaper than `put` for rows in key order.
     @_lifetime(borrow self)
     package func cursor(_ database: Database) throws(LMDBError) -> WriteCursor {
         var opened: OpaquePointer?
