@@ -2,7 +2,7 @@ import Testing
 
 @testable import Login
 
-@Suite("logins")
+@Suite("SASL and the users file")
 struct LoginTests {
     /// The example of RFC 2831, section 4.
     private static let response = """
@@ -17,14 +17,14 @@ struct LoginTests {
         return try? login.step(Array(response))
     }
 
-    @Test("DIGEST-MD5 is that of its standard")
+    @Test("DIGEST-MD5 matches the example in RFC 2831")
     func digest() {
         #expect(
             answer(to: Self.response.utf8)
                 == SASLStep(token: Array("rspauth=ea40f60335c427b5527b84dbabcdfffd".utf8), name: "chris"))
     }
 
-    @Test("no field may be missing, changed, or there twice")
+    @Test("a missing, changed or repeated field is refused")
     func fields() {
         let fields = Self.response.split(separator: ",").map(String.init)
         // The first and the last have defaults.
@@ -52,7 +52,7 @@ struct LoginTests {
         #expect(section.passwords == ["app": "a \"b\" // c;", "plain": "word"] && !"\(section)".contains("word"))
     }
 
-    @Test("half a JAAS file gives nobody, and its error no password")
+    @Test("a truncated JAAS file defines no user, and its error contains no password")
     func halfSection() {
         for count in 0..<(Self.jaas.count - 1) {
             do throws(LoginError) {
@@ -78,7 +78,7 @@ struct LoginTests {
     private static let golden =
         "app:super:scrypt:10:0123456789abcdef:1279ec84c40904ee678c55e1c5bee5a89ad37f0259f999e721ab545e773f5334"
 
-    @Test("a line of the first format is read, and only what was right is remembered")
+    @Test("the golden users file entry is read, and only a correct password is cached")
     func users() throws {
         let (file, password) = (
             try UserFile(parsing: "# users\r\n\r\n\(Self.golden)\r\n", file: "f"), Array("swordfish".utf8)
@@ -91,7 +91,7 @@ struct LoginTests {
     }
 
     @Test(
-        "what is no user is refused",
+        "a malformed or duplicate user entry is refused",
         arguments: ["app:swordfish", golden + "\n" + golden, golden.replacing(":10:", with: ":99:")])
     func noUsers(text: String) { #expect(throws: LoginError.self) { try UserFile(parsing: text, file: "f") } }
 }

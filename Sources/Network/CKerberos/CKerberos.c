@@ -58,7 +58,7 @@ static bool succeeded(aviary_kerberos *login, status major) {
     if (major == 0) return true;
     status ignored;
     uint32_t more = 0;
-    // Only behind "no credentials" and "unspecified failure" does the mechanism's own code say more.
+    // The mechanism's minor code adds detail only for "no credentials" and "unspecified failure".
     bool is_minor = (major >> 16 == 7 || major >> 16 == 13) && login->minor != 0;
     gss.display_status(&ignored, is_minor ? login->minor : major, is_minor ? minor_code : major_code, NULL, &more, emptied(login));
     return false;

@@ -1,6 +1,6 @@
 internal import Cryptography
 
-/// A login by DIGEST-MD5 (RFC 2831), without a security layer, as ZooKeeper has it.
+/// SASL authentication with DIGEST-MD5 (RFC 2831), without a security layer, as in ZooKeeper.
 package struct DigestMD5: SASLExchange {
     private static let tokenByteCountMax = 4_096
 
@@ -22,7 +22,7 @@ package struct DigestMD5: SASLExchange {
 
     package mutating func step(_ token: [UInt8]) throws(LoginError) -> SASLStep {
         guard hasChallenged else {
-            guard token.isEmpty else { throw LoginError("the client begins another mechanism than DIGEST-MD5") }
+            guard token.isEmpty else { throw LoginError("the client uses a SASL mechanism other than DIGEST-MD5") }
             hasChallenged = true
             return SASLStep(token: Array("realm=\"\(realm)\",nonce=\"\(nonce)\",charset=utf-8,algorithm=md5-sess".utf8))
         }
@@ -30,15 +30,15 @@ package struct DigestMD5: SASLExchange {
         guard let name = fields["username"], let clientNonce = fields["cnonce"], let response = fields["response"],
             fields["nonce"] == nonce, fields["nc"] == "00000001", fields["qop", default: "auth"] == "auth",
             fields["realm"] == realm, fields["digest-uri"] == "\(service)/\(realm)"
-        else { throw LoginError("the client's response is not one to this server's challenge") }
+        else { throw LoginError("the client's response does not match this server's challenge") }
         guard fields["authzid", default: name] == name else {
-            throw LoginError("nobody may act for another", name: name)
+            throw LoginError("the authorization ID must be the user's own name", name: name)
         }
-        // An unknown user takes the same work, and is told the same.
+        // An unknown user costs the same work, and the client gets the same reply.
         let user = passwords.index(forKey: name).map { passwords[$0] }
         let parts = [name, realm, user?.value ?? nonce]
         let tail = ":\(nonce):\(clientNonce)" + (fields["authzid"].map { ":\($0)" } ?? "")
-        // The standard and Java hash what fits into ISO 8859-1 as that; Python hashes UTF-8.
+        // The RFC and Java hash text as ISO 8859-1 where possible; Python hashes UTF-8.
         for secret in [parts.map(Self.latinIfPossible), parts.map { Array($0.utf8) }] {
             let key = Self.hash(Self.hash(secret.joined(separator: ":".utf8)) + tail.utf8).hexadecimal
             func proof(_ method: String) -> String {
@@ -48,7 +48,7 @@ package struct DigestMD5: SASLExchange {
             let isRight = areEqualInConstantTime(Array(proof("AUTHENTICATE").utf8), Array(response.utf8))
             if isRight, let user { return SASLStep(token: Array("rspauth=\(proof(""))".utf8), name: user.key) }
         }
-        throw LoginError(user == nil ? "there is no such user" : "the password is wrong", name: user?.key)
+        throw LoginError(user == nil ? "no such user" : "wrong password", name: user?.key)
     }
 
     private static func hash(_ bytes: some Sequence<UInt8>) -> [UInt8] { Digest.md5.hash(bytes) }
@@ -58,7 +58,7 @@ package struct DigestMD5: SASLExchange {
         return bytes.count == text.unicodeScalars.count ? bytes : Array(text.utf8)
     }
 
-    /// `key=value,key="value"`, each key once.
+    /// Parses `key=value,key="value"`. A repeated key is an error.
     private static func fields(of token: [UInt8]) throws(LoginError) -> [String: String] {
         let malformed = LoginError("the client's response is malformed")
         guard token.count <= tokenByteCountMax, let text = String(validating: token, as: UTF8.self) else {

@@ -1,4 +1,4 @@
-/// What the server's section of a JAAS file says: users with passwords, a keytab, or both.
+/// The server's section of a JAAS file: users with passwords, a keytab, or both.
 ///
 /// ```
 /// Server {
@@ -6,16 +6,16 @@
 /// };
 /// ```
 package struct JAASSection: Sendable, CustomReflectable {
-    /// By user.
+    /// Keyed by user name.
     package var passwords: [String: String] = [:]
     private(set) var kerberos: Kerberos.Service?
 
     package var isEmpty: Bool { passwords.isEmpty && kerberos == nil }
 
-    /// Nothing: passwords must not get into messages.
+    /// Empty, because passwords must not appear in messages.
     package var customMirror: Mirror { Mirror(self, children: []) }
 
-    /// Empty if the file has no such section. Errors name lines, and nothing of what stands there.
+    /// The result is empty if the file has no such section. Errors give line numbers, and never quote a password.
     package init(named name: String, in text: String, file: String) throws(LoginError) {
         var words = JAASWords(text, file: file)
         while !(try words.isAtEnd()) {
@@ -24,16 +24,16 @@ package struct JAASSection: Sendable, CustomReflectable {
             while !(try words.takes("}")) {
                 let module = try words.word()
                 guard ["required", "requisite", "sufficient", "optional"].contains(try words.word().lowercased()) else {
-                    throw words.error("write required behind the name of the module")
+                    throw words.error("expected required, requisite, sufficient or optional after the module name")
                 }
                 var options: [String: String] = [:]
                 while !(try words.takes(";")) {
                     let key = try words.word()
                     try words.expect("=")
                     options[key] = try words.word()
-                    // Taken as it stands it would be a password that everybody can guess.
+                    // Taken literally, an unexpanded variable would be a guessable password.
                     if isWanted, options[key]?.contains("${") == true {
-                        throw words.error("${...} is not replaced: write the value")
+                        throw words.error("${...} is not expanded: write the value itself")
                     }
                 }
                 if isWanted { try take(module, options, words) }
@@ -43,7 +43,7 @@ package struct JAASSection: Sendable, CustomReflectable {
     }
 
     private mutating func take(_ module: String, _ options: [String: String], _ place: JAASWords) throws(LoginError) {
-        // As in ZooKeeper, whatever the module is called.
+        // As in ZooKeeper, `user_` options count whatever the module's name.
         for (key, value) in options where key.hasPrefix("user_") && key != "user_" {
             passwords[String(key.dropFirst(5))] = value
         }
@@ -60,14 +60,14 @@ package struct JAASSection: Sendable, CustomReflectable {
         kerberos = service
     }
 
-    /// ZooKeeper's protocol names no mechanism; but only Kerberos has something to say in its first token.
+    /// Picks the mechanism. ZooKeeper's protocol does not name it, but only Kerberos sends a non-empty first token.
     package func exchange(beginningWith token: [UInt8], naming: Kerberos.Naming) -> any SASLExchange {
         if let kerberos, !token.isEmpty || passwords.isEmpty { return Kerberos(kerberos, naming: naming) }
         return DigestMD5(passwords: passwords)
     }
 }
 
-/// The words and signs of a file, without its comments.
+/// A tokenizer for JAAS files that skips comments.
 private struct JAASWords {
     private static let escapes: [Unicode.Scalar: Unicode.Scalar] = ["n": "\n", "r": "\r", "t": "\t"]
 
@@ -92,7 +92,7 @@ private struct JAASWords {
                 rest = rest.drop { $0 != "\n" && $0 != "\r" }
             } else if rest.starts(with: ["/", "*"]) {
                 guard let end = rest.dropFirst(2).firstRange(of: ["*", "/"]) else {
-                    throw error("a comment has no end")
+                    throw error("unterminated comment")
                 }
                 rest = rest[end.upperBound...]
             } else {

@@ -1,22 +1,22 @@
 internal import CKerberos
 
-/// A login by GSSAPI (RFC 4752), without a security layer.
-// Sendable because one thread has it at a time: a connection takes no step before the last one is back.
+/// SASL authentication with GSSAPI (RFC 4752), without a security layer.
+// Sendable because only one thread uses it at a time: a connection starts no step before the previous one has returned.
 package final class Kerberos: SASLExchange, @unchecked Sendable {
-    /// Who the server is.
+    /// The server's Kerberos identity.
     package struct Service: Equatable, Sendable {
         var keytab: String
         var principal: String
     }
 
-    /// What of `name/host@REALM` stands in access lists.
+    /// Which parts of `name/host@REALM` form the identity in ACLs.
     package struct Naming: Equatable, Sendable {
         package var removesHost = false
         package var removesRealm = false
 
         package init() {}
 
-        /// Another realm than the server's is never removed: its users would pass for those of this one.
+        /// Only the server's own realm is removed. Otherwise users of another realm could impersonate local ones.
         func name(of principal: String, at server: String) throws(LoginError) -> String {
             let halves = principal.unicodeScalars.split(separator: "@", omittingEmptySubsequences: false)
             guard halves.count == 2, halves[0].first ?? "/" != "/", !principal.unicodeScalars.contains("\\") else {
@@ -54,7 +54,7 @@ package final class Kerberos: SASLExchange, @unchecked Sendable {
     package func step(_ token: [UInt8]) throws(LoginError) -> SASLStep {
         switch awaited {
         case .ticket:
-            guard !token.isEmpty else { throw LoginError("the client begins another mechanism than GSSAPI") }
+            guard !token.isEmpty else { throw LoginError("the client uses a SASL mechanism other than GSSAPI") }
             try begin()
             let answer = try output(aviary_kerberos_accept(login, token, token.count))
             awaited = .acknowledgement
@@ -63,9 +63,9 @@ package final class Kerberos: SASLExchange, @unchecked Sendable {
             awaited = .choiceOfLayer
             return SASLStep(token: try output(aviary_kerberos_wrap(login, [Self.noSecurityLayer, 0, 0, 0], 4)))
         case .choiceOfLayer:
-            // Behind the choice stands whom the client wants to act for; it is who its ticket says.
+            // An authorization ID follows the chosen layer. It is ignored: the identity always comes from the ticket.
             guard try output(aviary_kerberos_unwrap(login, token, token.count)).first == Self.noSecurityLayer else {
-                throw LoginError("the client wants a security layer: use TLS")
+                throw LoginError("the client requests a SASL security layer, which is not supported: use TLS")
             }
             let principal = String(validating: try output(aviary_kerberos_client(login)), as: UTF8.self) ?? ""
             return SASLStep(name: try naming.name(of: principal, at: server))

@@ -1,20 +1,20 @@
-/// The server's side of one login by SASL. After a failure, or a name, it is not used again.
+/// The server's side of one SASL authentication. It must not be used after it has failed or returned a name.
 package protocol SASLExchange: Sendable {
-    /// Takes the client's next token. May read files.
+    /// Processes the client's next token. It may block on reading files.
     mutating func step(_ token: [UInt8]) throws(LoginError) -> SASLStep
 }
 
 package struct SASLStep: Equatable, Sendable {
-    /// For the client; ZooKeeper's clients tell none from an empty one.
+    /// The token for the client. ZooKeeper's clients distinguish nil from an empty token.
     package var token: [UInt8]?
-    /// Who the client is, once that is proven.
+    /// The client's name, once it is authenticated.
     package var name: String?
 }
 
-/// A login that failed, or a file that cannot be used. It never holds a password.
+/// A failed authentication, or an unusable credentials file. It never contains a password.
 package struct LoginError: Error, Equatable, CustomStringConvertible {
     package let description: String
-    /// Who the client said it was.
+    /// The name that the client claimed.
     package let name: String?
 
     package init(_ description: String, name: String? = nil) {
@@ -28,7 +28,7 @@ extension Sequence<UInt8> {
     var hexadecimal: String { map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() }
 }
 
-/// 128 bits that nobody can guess, as text.
+/// 128 cryptographically random bits, in hexadecimal.
 package func randomSecret() -> String {
     var random = SystemRandomNumberGenerator()
     return (0..<16).map { _ in UInt8.random(in: 0...255, using: &random) }.hexadecimal

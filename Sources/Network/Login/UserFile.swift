@@ -1,14 +1,14 @@
 internal import Cryptography
 internal import Synchronization
 
-/// Users whose passwords the server keeps itself, as salted hashes that take long to try; the article *Login* has the format.
+/// The users file, which stores passwords as slow, salted hashes; the article *Login* has the format.
 ///
 /// Threads: any.
 package final class UserFile: Sendable {
     /// One line.
     package struct User: Equatable, Sendable {
         package let name: String
-        /// Access lists do not bind this one.
+        /// Whether the user is exempt from all ACLs.
         package let isSuper: Bool
         /// scrypt's N is 2 to this power; a hash takes N KiB.
         fileprivate var cost = 15
@@ -16,7 +16,9 @@ package final class UserFile: Sendable {
         fileprivate var hash = ""
 
         package init(name: String, password: [UInt8], isSuper: Bool) throws(LoginError) {
-            guard Self.isName(name) else { throw LoginError("a name has 1 to 64 of a-z, A-Z, 0-9 and . _ - @") }
+            guard Self.isName(name) else {
+                throw LoginError("a user name must have 1 to 64 characters from a-z, A-Z, 0-9 and . _ - @")
+            }
             self.name = name
             self.isSuper = isSuper
             hash = try hashed(password)
@@ -39,9 +41,9 @@ package final class UserFile: Sendable {
         }
 
         fileprivate func hashed(_ password: [UInt8]) throws(LoginError) -> String {
-            guard (1...1_024).contains(password.count) else { throw LoginError("a password has 1 to 1024 bytes") }
+            guard (1...1_024).contains(password.count) else { throw LoginError("a password must have 1 to 1024 bytes") }
             guard let key = scrypt(password: password, salt: Array(salt.utf8), cost: cost) else {
-                throw LoginError("there is no memory to hash a password")
+                throw LoginError("not enough memory to hash the password")
             }
             return key.hexadecimal
         }
@@ -49,7 +51,8 @@ package final class UserFile: Sendable {
 
     /// In the order of the file.
     package let users: [User]
-    /// Passwords that were right, under a key that dies with the process: a thousand clients that come back at once cost one hash.
+    /// Caches verified passwords as HMACs under a per-process key, so a thousand reconnecting clients cost one slow
+    /// hash.
     private let remembered = Mutex<[String: [UInt8]]>([:])
     private let key = Array((randomSecret() + randomSecret()).utf8)
 
@@ -59,7 +62,10 @@ package final class UserFile: Sendable {
         for (index, line) in lines.enumerated() where !line.isEmpty && !line.hasPrefix("#") {
             guard let user = User(line: line), !users.contains(where: { $0.name == user.name }) else {
                 throw LoginError(
-                    "\(file):\(index + 1): no user, or one for the second time; aviaryctl user add writes such lines")
+                    """
+                    \(file):\(index + 1): malformed or duplicate user entry; create entries with aviaryctl user \
+                    add
+                    """)
             }
             users.append(user)
         }
@@ -74,20 +80,20 @@ package final class UserFile: Sendable {
 
     package subscript(name: String) -> User? { users.first { $0.name == name } }
 
-    /// The user, if `verify` has taken this password before. Quick.
+    /// Returns the user if `verify` has accepted this password before. It is fast.
     package func recall(_ name: String, password: [UInt8]) -> User? {
         let code = authenticationCode(for: password, key: key)
         return areEqualInConstantTime(remembered.withLock { $0[name] } ?? [], code) ? self[name] : nil
     }
 
-    /// Takes some 60 ms, for an unknown user too.
+    /// Verifies a password. This takes about 60 ms, even for an unknown user.
     package func verify(_ name: String, password: [UInt8]) throws(LoginError) -> User {
         if let user = recall(name, password: password) { return user }
         let hash = (try? (self[name] ?? users.first)?.hashed(password)) ?? ""
-        // The name is not told: it may be a password that was typed into the wrong place.
-        guard let user = self[name] else { throw LoginError("there is no such user") }
+        // The error omits the name, which may be a password typed into the wrong field.
+        guard let user = self[name] else { throw LoginError("no such user") }
         guard areEqualInConstantTime(Array(hash.utf8), Array(user.hash.utf8)) else {
-            throw LoginError("the password is wrong", name: name)
+            throw LoginError("wrong password", name: name)
         }
         remembered.withLock { $0[name] = authenticationCode(for: password, key: key) }
         return user

@@ -1,5 +1,5 @@
-// The accepting side of Kerberos (RFC 2744), by MIT's library. That is loaded when it is first needed, so that nobody else needs
-// it to build or to run.
+// The acceptor side of Kerberos (RFC 2744), using MIT's library. The library is loaded on first use, so it is not
+// needed to build Aviary or to run it without Kerberos.
 #pragma once
 
 #include <stdbool.h>
@@ -8,20 +8,20 @@
 
 #pragma clang assume_nonnull begin
 
-/// One login. One thread at a time.
+/// One authentication. One thread at a time may use it.
 typedef struct aviary_kerberos aviary_kerberos;
 
 aviary_kerberos *aviary_kerberos_new(void);
 void aviary_kerberos_free(aviary_kerberos *login);
 
-/// What the last call below gave; if it returned false, why.
+/// The output of the last call below, or its error message if it returned false.
 const uint8_t *_Nullable aviary_kerberos_output(const aviary_kerberos *login, size_t *count);
 
-/// Comes first, and nothing follows if it fails. Gives the principal with its realm.
+/// Call this first, and nothing else if it fails. Outputs the server's principal with its realm.
 bool aviary_kerberos_begin(aviary_kerberos *login, const char *keytab, const char *principal);
-/// Takes the client's ticket, and gives the answer if it wants one.
+/// Accepts the client's ticket. Outputs the response token, if the client wants one.
 bool aviary_kerberos_accept(aviary_kerberos *login, const uint8_t *token, size_t count);
-/// Gives the principal of the client whose ticket was taken.
+/// Outputs the principal of the client whose ticket was accepted.
 bool aviary_kerberos_client(aviary_kerberos *login);
 bool aviary_kerberos_wrap(aviary_kerberos *login, const uint8_t *bytes, size_t count);
 bool aviary_kerberos_unwrap(aviary_kerberos *login, const uint8_t *token, size_t count);
