@@ -6,9 +6,9 @@ import PeerWire
 
 @testable import PeerTransport
 
-/// A replica without an engine: a transport, and a delegate that keeps what it is told.
+/// A replica without an engine: a transport, and a delegate that records its callbacks.
 ///
-/// Confined to its event loop; tests reach it through `RunningEndpoint`.
+/// Confined to its event loop. Tests access it through `RunningEndpoint`.
 final class Endpoint: PeerTransportDelegate {
     enum Event: Equatable {
         case connected(UInt8)
@@ -21,14 +21,14 @@ final class Endpoint: PeerTransportDelegate {
     var received: [UInt8: [[UInt8]]] = [:]
     var seen: [PeerFacts] = []
     var readCompleteCount = 0
-    /// How often it was told that something large gets on.
+    /// The number of progress reports for large bodies, by direction.
     var progress: [TransferDirection: Int] = [:]
     var isInCall = false
-    /// Why no peer is welcome.
+    /// If set, every peer is refused with this reason.
     var refusal: String?
     /// Sent to every peer as soon as it is connected.
     var greetings: [[UInt8]] = []
-    /// Every body is sent back.
+    /// Whether to echo every received body.
     var echoes = false
     /// Set right after `init`.
     var transport: PeerTransport?
@@ -71,7 +71,7 @@ final class Endpoint: PeerTransportDelegate {
         flush()
     }
 
-    /// The transport promised not to call back from within a call.
+    /// Checks that the transport does not call the delegate from within `send` or `flush`.
     private func check() { invariant(!isInCall, "the transport called back from within a call") }
 
     func send(_ body: [UInt8], to replica: ReplicaID) {

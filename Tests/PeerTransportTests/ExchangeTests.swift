@@ -5,7 +5,7 @@ import Testing
 
 @testable import PeerTransport
 
-@Suite("Transports that talk")
+@Suite("Exchanging frames")
 struct ExchangeTests {
     /// Three endpoints, each connected with both others.
     private func three(
@@ -26,10 +26,10 @@ struct ExchangeTests {
         for endpoint in endpoints { try await endpoint.stop() }
     }
 
-    /// The first byte of what passes nothing.
+    /// The kind byte of a message that is not urgent.
     private static let forward: UInt8 = 64
 
-    /// The body that an endpoint sends as its n-th: mostly short, at times larger than any read.
+    /// The body that an endpoint sends at `index`. Most are short, and a few are larger than any single read.
     private static func body(_ index: Int, from replica: UInt8) -> [UInt8] {
         let byteCount = index % 500 == 499 ? 3_000_000 : index % 61 * 17
         var random = SplitMix64(seed: UInt64(index))
@@ -68,7 +68,7 @@ struct ExchangeTests {
         try await stop(endpoints)
     }
 
-    @Test("what is sent from within a call of the transport arrives, right behind the handshake too")
+    @Test("bodies sent from a delegate callback arrive, even immediately after the handshake")
     func echo() async throws {
         let bodies = (0..<20).map { [UInt8]("hello \($0)".utf8) }
         let first = try await RunningEndpoint(1, peers: [2: 1]) { $0.echoes = true }
@@ -80,10 +80,10 @@ struct ExchangeTests {
         try await stop([first, second])
     }
 
-    @Test("what nobody waits for leaves at once to an idle peer, and else with the next body, in order")
+    @Test("a low-priority body is sent immediately to an idle peer, and otherwise with the next body, in order")
     func unhurried() async throws {
         var options = PeerTransportOptions.patient
-        // So long that only another body can take it along.
+        // Long enough that the held-back body can be sent only together with another one.
         options.unhurriedMicroseconds = 3_600_000_000
         options.laterMicroseconds = 3_600_000_000
         let first = try await RunningEndpoint(1, peers: [2: 1], options: options)
@@ -112,7 +112,7 @@ struct ExchangeTests {
         try await stop([first, second])
     }
 
-    @Test("what is sent later does not even leave to an idle peer, but with the next body, in order")
+    @Test("sendLater holds a body back even for an idle peer, and sends it with the next body, in order")
     func later() async throws {
         var options = PeerTransportOptions.patient
         options.laterMicroseconds = 3_600_000_000
@@ -135,7 +135,7 @@ struct ExchangeTests {
         try await stop([first, second])
     }
 
-    @Test("what is sent later leaves by itself after a moment")
+    @Test("a body held back by sendLater is sent when its timer fires")
     func laterAlone() async throws {
         var options = PeerTransportOptions.patient
         options.laterMicroseconds = 50_000
@@ -152,7 +152,7 @@ struct ExchangeTests {
         try await stop([first, second])
     }
 
-    @Test("what nobody waits for leaves by itself after a moment")
+    @Test("a low-priority body is sent when its timer fires")
     func unhurriedAlone() async throws {
         var options = PeerTransportOptions.patient
         options.unhurriedMicroseconds = 50_000
@@ -171,7 +171,7 @@ struct ExchangeTests {
         try await stop([first, second])
     }
 
-    @Test("a peer that restarts is noticed at once and connected with again", arguments: [true, false])
+    @Test("a peer's restart is detected immediately, and the transport reconnects", arguments: [true, false])
     func restart(diallerRestarts: Bool) async throws {
         let first = try await RunningEndpoint(1, peers: [2: 1])
         let second = try await RunningEndpoint(2, peers: [1: first.port])
@@ -191,14 +191,14 @@ struct ExchangeTests {
             goneNumber, peers: [leftNumber: left.port], port: gone.port
         ) { $0.greetings = [[7]] }
         try await left.wait("the second connection") { $0.isConnected(to: goneNumber) }
-        // On a busy machine both may dial, so that one connection replaces another; each brings the frame.
+        // On a busy machine both sides may dial, and one connection then replaces the other. Each delivers the frame.
         try await left.wait("its frame") { $0.received[goneNumber]?.last == [7] }
         let events = try await gone.run { $0.events }
         #expect(events == [.connected(leftNumber)], "nothing is reported after a stop")
         try await stop([left, again])
     }
 
-    @Test("new facts are told by a new greeting")
+    @Test("changed peer information is sent in a new handshake")
     func facts() async throws {
         let first = try await RunningEndpoint(1, peers: [2: 1]) { $0.facts.cluster = nil }
         let second = try await RunningEndpoint(2, peers: [1: first.port])
@@ -215,7 +215,7 @@ struct ExchangeTests {
         try await stop([first, second])
     }
 
-    @Test("a connection that the engine drops is reported and made again")
+    @Test("a connection that the engine closes is reported and reestablished")
     func disconnect() async throws {
         let first = try await RunningEndpoint(1, peers: [2: 1])
         let second = try await RunningEndpoint(2, peers: [1: first.port])
@@ -227,7 +227,7 @@ struct ExchangeTests {
         try await stop([first, second])
     }
 
-    @Test("without a secret one machine's replicas talk, and no other address is taken")
+    @Test("without a secret, loopback replicas connect and other addresses are refused")
     func noSecret() async throws {
         let first = try await RunningEndpoint(1, peers: [2: 1], secret: nil)
         let second = try await RunningEndpoint(2, peers: [1: first.port], secret: nil)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import PeerTransport
 
-@Suite("Frames that are not taken")
+@Suite("Invalid frames and slow peers")
 struct FrameTests {
     private func withPeer(
         _ body: (RunningEndpoint, RawPeer) async throws -> Void
@@ -18,10 +18,10 @@ struct FrameTests {
         try await endpoint.stop()
     }
 
-    /// The first byte of what passes nothing.
+    /// The kind byte of a message that is not urgent.
     private let forward: UInt8 = 64
 
-    @Test("a broken frame ends the connection, and what came before it was delivered")
+    @Test("an invalid frame closes the connection after the earlier frames are delivered")
     func broken() async throws {
         var wrongChecksum = frame([1, 2, 3], number: 1)
         wrongChecksum[4] ^= 1
@@ -29,7 +29,7 @@ struct FrameTests {
         wrongBody[10] ^= 0x80
         let rows: [([UInt8], String)] = [
             (wrongChecksum, "checksum"), (wrongBody, "checksum"),
-            // A frame that was sent before, or of another place in the order.
+            // A duplicated frame and an out-of-order frame.
             (frame([9], number: 0), "checksum"), (frame([1], number: 2), "checksum"),
             ([0, 0, 0, 0, 0, 0, 0, 0], "a frame of 0 bytes"),
             ([0xFF, 0xFF, 0xFF, 0xFF, 0, 0, 0, 0], "a frame of 4294967295 bytes"),
@@ -39,7 +39,7 @@ struct FrameTests {
                 ],
                 "a frame of \(Limits.peerBodyByteCountMax + 1) bytes"
             ),
-            (frame(Array("malformed".utf8), number: 1), "a message is malformed"),
+            (frame(Array("malformed".utf8), number: 1), "malformed message"),
         ]
         for (bytes, reason) in rows {
             try await withPeer { endpoint, raw in
@@ -53,7 +53,7 @@ struct FrameTests {
         }
     }
 
-    @Test("a frame may come in any pieces")
+    @Test("a frame may arrive one byte at a time")
     func pieces() async throws {
         try await withPeer { endpoint, raw in
             let bodies: [[UInt8]] = [[1], [UInt8](repeating: 2, count: 300), [3, 3]]
@@ -78,7 +78,7 @@ struct FrameTests {
         }
     }
 
-    @Test("a peer that does not read is cut off before it holds more than the limit")
+    @Test("a peer that does not read is disconnected before its queue exceeds the limit")
     func slowReader() async throws {
         var options = PeerTransportOptions.patient
         options.queueByteCountMax = 1_000_000
@@ -87,7 +87,7 @@ struct FrameTests {
         try await raw.shakeHands(as: 3, with: 1)
         try await raw.stopReading()
         try await endpoint.wait("the peer") { $0.isConnected(to: 3) }
-        // Far more than the kernel's buffers of both sides take, in pieces that it is given one by one.
+        // Send far more than both kernels can buffer, flushing each body separately.
         let most = try await endpoint.run { endpoint in
             let body = [UInt8](repeating: 64, count: 10_000)
             var most = 0
@@ -104,12 +104,12 @@ struct FrameTests {
         try await endpoint.wait("the end") { $0.events == [.connected(3), .disconnected(3)] }
         let counters = try await endpoint.run { $0.counters }
         #expect(counters.overflowed == 1 && counters.droppedFrames >= 1)
-        #expect(endpoint.log.count(of: "does not read") == 1)
+        #expect(endpoint.log.count(of: "is not reading") == 1)
         try await raw.close()
         try await endpoint.stop()
     }
 
-    @Test("a peer that reads again gets all that waited, in order")
+    @Test("a peer that resumes reading receives all queued bodies in order")
     func pausedReader() async throws {
         try await withPeer { endpoint, raw in
             try await raw.stopReading()

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Handshakes")
 struct HandshakeTests {
-    /// Carries the bytes of both sides until neither has any more to say.
+    /// Relays bytes between the two sides until neither has more output.
     private func meet(_ dialler: inout Handshake, _ acceptor: inout Handshake) -> (Handshake.Outcome, Handshake.Outcome)
     {
         var outcomes: (Handshake.Outcome, Handshake.Outcome) = (.needsMore, .needsMore)
@@ -26,21 +26,21 @@ struct HandshakeTests {
         return meet(&dialler, &acceptor)
     }
 
-    @Test("two that share a secret, or both none, learn each other's facts", arguments: [secret, nil])
+    @Test("replicas with the same secret, or with none, exchange their information", arguments: [secret, nil])
     func success(secret: [UInt8]?) {
         let (dialler, acceptor) = meet(terms(2, secret: secret), 1, terms(1, secret: secret))
         #expect(dialler == .proved(facts(1)))
         #expect(acceptor == .proved(facts(2)))
     }
 
-    @Test("one that is not founded meets one that is")
+    @Test("a replica that is not bootstrapped connects to one that is")
     func unfounded() {
         let (dialler, acceptor) = meet(terms(2, cluster: nil), 1, terms(1))
         #expect(dialler == .proved(facts(1)))
         #expect(acceptor == .proved(facts(2, cluster: nil)))
     }
 
-    @Test("what does not fit is refused by the acceptor, which has proved nothing by then")
+    @Test("the acceptor refuses a mismatched peer before sending its own proof")
     func refusedByAcceptor() {
         let rows: [(Handshake.Terms, UInt8, Handshake.Terms, Refusal)] = [
             (terms(2, secret: otherSecret), 1, terms(1), .badProof),
@@ -64,7 +64,7 @@ struct HandshakeTests {
         }
     }
 
-    @Test("what does not fit is refused by the dialler, before it proves anything")
+    @Test("the dialler refuses a mismatched peer before sending its own proof")
     func refusedByDialler() {
         let rows: [(Handshake.Terms, [UInt8], Refusal)] = [
             (terms(3), greeting(2, to: 3), .otherSender(facts(2).serverID)),
@@ -82,7 +82,7 @@ struct HandshakeTests {
         }
     }
 
-    @Test("an acceptor without the secret does not get past the dialler")
+    @Test("the dialler refuses an acceptor that does not know the secret")
     func falseAcceptor() {
         var dialler = Handshake(dialling: number(1), terms(2))
         _ = dialler.takeOutput()
@@ -93,7 +93,7 @@ struct HandshakeTests {
         #expect(second == .refused(.badProof))
     }
 
-    @Test("a proof sent back to the one who made it is refused")
+    @Test("a reflected proof is refused")
     func reflected() {
         var dialler = Handshake(dialling: number(1), terms(2))
         _ = dialler.takeOutput()
@@ -102,7 +102,7 @@ struct HandshakeTests {
         #expect(outcome == .refused(.badProof))
     }
 
-    @Test("what one dialler said does not serve another time")
+    @Test("a replayed greeting and proof are refused")
     func replayed() {
         var dialler = Handshake(dialling: number(1), terms(2))
         var acceptor = Handshake(accepting: terms(1))
@@ -117,7 +117,7 @@ struct HandshakeTests {
         #expect(outcome == .refused(.badProof))
     }
 
-    @Test("facts that were changed on the way are refused")
+    @Test("a greeting that was modified in transit is refused")
     func changed() {
         var dialler = Handshake(dialling: number(1), terms(2))
         var acceptor = Handshake(accepting: terms(1))
@@ -130,7 +130,7 @@ struct HandshakeTests {
         #expect(outcome == .refused(.badProof))
     }
 
-    @Test("the bytes may come one by one, and frames right behind them are left alone")
+    @Test("the handshake accepts one byte at a time, and does not consume the frames after it")
     func pieces() {
         var dialler = Handshake(dialling: number(1), terms(2))
         var acceptor = Handshake(accepting: terms(1))
@@ -148,7 +148,7 @@ struct HandshakeTests {
         #expect(outcome == .proved(facts(1)) && byteCount == Proof.byteCount)
     }
 
-    @Test("whoever is refused learns why, in plain text")
+    @Test("a refused peer receives the reason as printable text")
     func rejection() {
         let builder = ByteBuilder()
         Rejection.append("not\u{7}here", to: builder)
@@ -166,7 +166,7 @@ struct HandshakeTests {
         #expect(foreign == .refused(.foreign))
     }
 
-    @Test("a greeting is encoded as ever")
+    @Test("the encoding of a greeting is unchanged")
     func golden() {
         let head = "4156494152595052" + "0100" + "0200" + "0100" + "4f00"
         let nonce = String(repeating: "02", count: 32)
@@ -180,7 +180,7 @@ struct HandshakeTests {
         #expect(proof.count == 32 && proof != Proof.code(of: .acceptor, greetings: [1, 2, 3], secret: secret))
     }
 
-    @Test("changed and random bytes never trap and never prove anything", arguments: [1, 2, 3])
+    @Test("mutated and random bytes never trap and never authenticate", arguments: [1, 2, 3])
     func fuzz(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let whole = greeting(2, to: 1)
@@ -211,7 +211,7 @@ struct HandshakeTests {
         #expect(refused > 5_000)
     }
 
-    @Test("facts are decoded to what was encoded, and nothing else is taken")
+    @Test("peer information round-trips, and truncated or extended encodings are rejected")
     func codec() {
         let versions = PeerVersions(frames: 1...7, messages: 2...9, commands: 300)
         for sample in [facts(1), facts(254, cluster: nil), facts(3, versions: versions)] {
@@ -230,7 +230,7 @@ struct HandshakeTests {
         }
     }
 
-    @Test("a greeting says how long it is, and too long is too long at once")
+    @Test("an oversized or too new greeting is refused from its header alone")
     func long() {
         var bytes = greeting(2, to: 1)
         bytes[14] = 0xFF

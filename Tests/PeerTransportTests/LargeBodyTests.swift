@@ -5,9 +5,9 @@ import Testing
 
 @testable import PeerTransport
 
-@Suite("Large bodies on their way")
+@Suite("Large bodies")
 struct LargeBodyTests {
-    /// The first bytes of an accept, which passes nothing, and of a heartbeat, which passes what waits.
+    /// The kind bytes of an accept, which is not urgent, and of a heartbeat, which is.
     private static let accept: UInt8 = 16
     private static let heartbeat: UInt8 = 19
 
@@ -15,7 +15,7 @@ struct LargeBodyTests {
         [Self.accept] + [UInt8](repeating: filler, count: 12_000_000)
     }
 
-    /// Frames as they come, by piece and content.
+    /// Receives the next frame, and returns its piece and content.
     private func receiveFrame(_ raw: RawPeer, number: UInt64) async throws -> (piece: FramePiece, content: [UInt8]) {
         let head = try await raw.receive(FrameHeader.byteCount)
         let header = FrameHeader(head.span.bytes, at: 0)
@@ -24,7 +24,7 @@ struct LargeBodyTests {
         return (header.piece, content)
     }
 
-    @Test("what is urgent arrives in the midst of a large body, which arrives whole")
+    @Test("an urgent body overtakes the parts of a large body, which arrives intact")
     func overtaking() async throws {
         let endpoint = try await RunningEndpoint(1, peers: [2: 1, 3: 1])
         let raw = try await RawPeer(port: endpoint.port)
@@ -58,14 +58,14 @@ struct LargeBodyTests {
         }
         #expect(arrived == bodies)
         let before = try #require(partsBefore)
-        // All that the kernel had taken by then, on both sides, is less than the first of the two.
+        // The two kernels had buffered less than the first body when the heartbeat was queued.
         #expect(before * PeerOutput.batchByteCount < bodies[0].count, "after \(before) parts")
         try await endpoint.wait("what is left") { $0.progress[.outgoing, default: 0] > 0 }
         try await raw.close()
         try await endpoint.stop()
     }
 
-    @Test("a body that comes in parts is delivered whole, what came between them before it, and each part is told")
+    @Test("a split body is reassembled and delivered after interleaved bodies, with progress for each part")
     func arriving() async throws {
         let endpoint = try await RunningEndpoint(1, peers: [2: 1, 3: 1])
         let raw = try await RawPeer(port: endpoint.port)
@@ -76,17 +76,17 @@ struct LargeBodyTests {
         try await raw.send(frame([4], piece: .lastPart, number: 3))
         try await endpoint.wait("the bodies") { $0.received[3] == [[9], [1, 2, 3, 4]] }
         #expect(try await endpoint.run { $0.progress } == [.incoming: 2])
-        // Parts that never end do not fill the memory.
+        // An endless sequence of parts must not exhaust memory.
         let part = [UInt8](repeating: 0, count: 1_048_576)
         for index in 0...Limits.peerBodyByteCountMax / part.count {
             try? await raw.send(frame(part, piece: .part, number: UInt64(4 + index)))
         }
         _ = try await raw.closed()
-        #expect(endpoint.log.count(of: "bytes cannot be") == 1)
+        #expect(endpoint.log.count(of: "bytes is invalid") == 1)
         try await endpoint.stop()
     }
 
-    @Test("a released program gets large bodies whole, and no parts are taken from it")
+    @Test("a version 0.1 peer receives large bodies unsplit, and parts from it are refused")
     func released() async throws {
         let released = PeerVersions(frames: 1...1, messages: 2...2, commands: 1)
         let first = try await RunningEndpoint(1, peers: [2: 1, 3: 1]) { $0.facts.versions = released }
@@ -100,14 +100,14 @@ struct LargeBodyTests {
                 endpoint.flush()
             }
             try await to.wait("the bodies") { $0.received[3 - receiver] == bodies }
-            // Reads of a large frame are signs of life, too.
+            // Partial reads of a large frame also count as progress.
             #expect(try await to.run { $0.progress[.incoming, default: 0] } > 0)
         }
         let raw = try await RawPeer(port: first.port)
         try await raw.shakeHands(as: 3, with: 1, expecting: released)
         try await raw.send(frame([1], piece: .part, number: 0))
         _ = try await raw.closed()
-        #expect(first.log.count(of: "bytes cannot be") == 1)
+        #expect(first.log.count(of: "bytes is invalid") == 1)
         try await first.stop()
         try await second.stop()
     }

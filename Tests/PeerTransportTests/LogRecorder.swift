@@ -1,13 +1,13 @@
 import Logging
 import Synchronization
 
-/// Keeps what a transport logs, as lines.
+/// Records a transport's log lines.
 final class LogRecorder: Sendable {
     private let storage = Mutex<[String]>([])
 
     var lines: [String] { storage.withLock { $0 } }
 
-    /// Lines that hold a text.
+    /// The number of lines that contain `text`.
     func count(of text: String) -> Int { lines.count { $0.contains(text) } }
 
     var logger: Logger { Logger(label: "test") { _ in Handler(recorder: self) } }

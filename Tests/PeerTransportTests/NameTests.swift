@@ -6,11 +6,11 @@ import Testing
 
 @testable import PeerTransport
 
-@Suite("Peers that have names")
+@Suite("Peers with host names")
 struct NameTests {
     private static let loopback = HostAddress(bytes: [127, 0, 0, 1])
 
-    @Test("a look-up that takes longer than an attempt to connect may still leads to a connection")
+    @Test("a DNS lookup that outlasts the connect timeout still leads to a connection")
     func slowLookup() async throws {
         let first = try await RunningEndpoint(1, peers: [2: 1])
         let gate = WakeSignal()
@@ -22,7 +22,7 @@ struct NameTests {
             return [Self.loopback]
         }
         let second = try await RunningEndpoint(2, peers: [1: first.port], host: "one.example", options: options)
-        // The time of several attempts passes, and the loop serves others meanwhile.
+        // Wait for several connect timeouts. The event loop must stay responsive meanwhile.
         try await second.eventLoop.scheduleTask(in: .milliseconds(300)) {}.futureResult.get()
         #expect(try await second.run { !$0.isConnected(to: 1) })
         gate.signal()
@@ -31,12 +31,12 @@ struct NameTests {
         try await first.stop()
     }
 
-    @Test("all addresses of a name are tried, and the good one is kept while the name is not found any more")
+    @Test("all addresses of a name are tried, and the working one is kept when the name stops resolving")
     func addresses() async throws {
         let first = try await RunningEndpoint(1, peers: [2: 1])
         let counter = Counter()
         var options = PeerTransportOptions.patient
-        // Nobody listens there: `first` does on 127.0.0.1 alone.
+        // Nothing listens on the first two addresses, because `first` binds only 127.0.0.1.
         options.lookUp = { _ in
             guard counter.next() == 1 else { throw HostAddress.Unknown("no name server answers") }
             return [HostAddress(bytes: [127, 0, 0, 9]), HostAddress(bytes: [127, 0, 0, 8]), Self.loopback]
@@ -50,7 +50,7 @@ struct NameTests {
         try await first.stop()
     }
 
-    @Test("a transport that stops does not wait for a look-up, and hears nothing of it")
+    @Test("stopping does not wait for a DNS lookup, and discards its result")
     func stopping() async throws {
         let gate = WakeSignal()
         var options = PeerTransportOptions.patient
@@ -64,7 +64,7 @@ struct NameTests {
         #expect(try await endpoint.run { $0.events.isEmpty })
     }
 
-    @Test("the next address follows the one that failed, in whatever order they are found again")
+    @Test("a failed address is followed by the next one, even if a new lookup reorders them")
     func places() throws {
         let all = try (1...3).map { try SocketAddress(ipAddress: "10.0.0.\($0)", port: 1) }
         var places = PeerPlaces()
@@ -81,7 +81,7 @@ struct NameTests {
         #expect(places.next == all[2])
     }
 
-    @Test("the system knows the addresses of this machine, and says why it knows none")
+    @Test("the system resolver handles local addresses, and throws for an invalid name")
     func system() throws {
         let found = try HostAddress.lookUp("127.0.0.1")
         #expect(found == [Self.loopback])

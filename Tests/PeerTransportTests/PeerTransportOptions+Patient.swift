@@ -1,8 +1,7 @@
 @testable import PeerTransport
 
 extension PeerTransportOptions {
-    /// Longer than any test waits: on a machine that does other things nothing ends for want of time, but what a test
-    /// is about.
+    /// Timeouts longer than any test runs, so that a busy machine triggers no timeout that the test did not set itself.
     static var patient: PeerTransportOptions {
         var options = PeerTransportOptions()
         options.handshakeMillisecondsMax = 1_200_000

@@ -4,9 +4,9 @@ import NIOPosix
 
 @testable import PeerTransport
 
-/// A bare socket: sends what it is told to, and keeps what it gets.
+/// A raw socket that sends the test's bytes and records the bytes that it receives.
 struct RawPeer: Sendable {
-    /// Keeps the bytes of one channel. Confined to its loop.
+    /// Collects the bytes of one channel. Confined to its event loop.
     private final class Collector: ChannelInboundHandler {
         typealias InboundIn = ByteBuffer
 
@@ -38,14 +38,14 @@ struct RawPeer: Sendable {
 
     func send(_ bytes: [UInt8]) async throws { try await channel.writeAndFlush(ByteBuffer(bytes: bytes)).get() }
 
-    /// What comes stays in the kernel from now on.
+    /// Stops reading, so that incoming bytes stay in the kernel's buffer.
     func stopReading() async throws { try await channel.setOption(.autoRead, value: false).get() }
 
     func resumeReading() async throws { try await channel.setOption(.autoRead, value: true).get() }
 
     func close() async throws { try? await channel.close().get() }
 
-    /// Waits for as many bytes, and takes them.
+    /// Waits for `count` bytes, and consumes them.
     func receive(_ count: Int) async throws -> [UInt8] {
         try await wait("\(count) bytes") { $0.bytes.count >= count }
         return try await channel.eventLoop.submit { [collector] in
@@ -55,9 +55,9 @@ struct RawPeer: Sendable {
         }.get()
     }
 
-    /// Waits for the end of the connection.
+    /// Waits for the connection to close.
     ///
-    /// - Returns: the bytes before it that nobody took.
+    /// - Returns: the received bytes that were not consumed.
     func closed() async throws -> [UInt8] {
         try await wait("the end of a connection") { $0.isClosed }
         return try await channel.eventLoop.submit { [collector] in collector.value.bytes }.get()
@@ -78,9 +78,9 @@ struct RawPeer: Sendable {
         try await promise.futureResult.get()
     }
 
-    /// Goes through the handshake as a replica that dials.
+    /// Performs the handshake as the dialler.
     ///
-    /// - Returns: all that it sent.
+    /// - Returns: all the bytes that it sent.
     @discardableResult
     func shakeHands(
         as replica: UInt8, with target: UInt8, nonce: UInt8 = 50, expecting versions: PeerVersions = .own(commands: 1)

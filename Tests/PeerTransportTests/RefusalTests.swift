@@ -4,9 +4,10 @@ import Testing
 
 @testable import PeerTransport
 
-@Suite("Connections that are refused")
+@Suite("Refused connections")
 struct RefusalTests {
-    /// Endpoints 1 and 2, connected, with addresses for 3 and 4; whatever happens to those, these two are not disturbed.
+    /// Runs `body` with endpoints 1 and 2 connected and with addresses for 3 and 4. Then checks that the connection
+    /// between 1 and 2 was not disturbed.
     private func withPair(
         options: PeerTransportOptions = .patient, _ body: (RunningEndpoint) async throws -> Void
     ) async throws {
@@ -29,7 +30,7 @@ struct RefusalTests {
 
     private func text(_ rejection: [UInt8]) -> String { Rejection.read(rejection.span.bytes) ?? "" }
 
-    @Test("garbage is cut off without an answer, and logged once")
+    @Test("garbage is disconnected without a response, and logged once")
     func garbage() async throws {
         try await withPair { first in
             let start = ContinuousClock.now
@@ -39,7 +40,7 @@ struct RefusalTests {
                 let answer = try await raw.closed()
                 #expect(answer.isEmpty)
             }
-            // More, if another test looks for its peer under the port that this one was given.
+            // There may be more, if another test dials a port that has been reassigned to this endpoint.
             try await first.wait("20 refusals") { $0.counters.refused >= 20 }
             // On a busy machine this can take longer than the minute for which the message is suppressed.
             let minuteCount = Int(start.duration(to: .now).components.seconds / 60)
@@ -47,7 +48,7 @@ struct RefusalTests {
         }
     }
 
-    @Test("a greeting that says it is too long is cut off before the rest of it comes")
+    @Test("an oversized greeting is disconnected before the rest of it arrives")
     func oversizedGreeting() async throws {
         try await withPair { first in
             let raw = try await RawPeer(port: first.port)
@@ -59,7 +60,7 @@ struct RefusalTests {
         }
     }
 
-    @Test("another version, receiver, replica or cluster, and a missing secret, are told so")
+    @Test("a wrong version, receiver, ID or cluster, or a missing secret, is answered with the reason")
     func answered() async throws {
         try await withPair { first in
             var version = greeting(3, to: 1)
@@ -68,9 +69,9 @@ struct RefusalTests {
             // The lowest byte of the cluster.
             cluster[49 + 17 + 1 + 8] = 9
             let rows: [([UInt8], String)] = [
-                (version, "version is 1.77"), (cluster, "another cluster"), (greeting(3, to: 2), "wants replica 2"),
-                (greeting(1, to: 1), "a number of its own"),
-                (greeting(3, to: 1, secret: false), "shares no secret"),
+                (version, "supports 1.77"), (cluster, "another cluster"), (greeting(3, to: 2), "meant for server 2"),
+                (greeting(1, to: 1), "a unique ID"),
+                (greeting(3, to: 1, secret: false), "only the refusing server has a shared secret"),
             ]
             for (bytes, reason) in rows {
                 let raw = try await RawPeer(port: first.port)
@@ -82,7 +83,7 @@ struct RefusalTests {
         }
     }
 
-    @Test("a wrong secret is refused on both sides, without a word to the engines")
+    @Test("a wrong secret is refused on both sides without notifying the engines")
     func wrongSecret() async throws {
         try await withPair { first in
             let other = try await RunningEndpoint(3, peers: [1: first.port], secret: otherSecret)
@@ -90,13 +91,13 @@ struct RefusalTests {
             try await other.wait("two refusals") { $0.counters.refused >= 2 }
             let seen = try await other.run { $0.seen }
             #expect(seen.isEmpty)
-            #expect(first.log.count(of: "its secret is another one") == 1)
-            #expect(other.log.count(of: "the other side says: its secret is another one") == 1)
+            #expect(first.log.count(of: "the shared secrets differ") == 1)
+            #expect(other.log.count(of: "refused by the peer: authentication failed") == 1)
             try await other.stop()
         }
     }
 
-    @Test("another cluster is refused by the one that is dialled, before any proof")
+    @Test("the acceptor refuses a replica of another cluster before any proof")
     func wrongCluster() async throws {
         try await withPair { first in
             let other = try await RunningEndpoint(3, peers: [1: first.port]) {
@@ -108,16 +109,16 @@ struct RefusalTests {
         }
     }
 
-    @Test("whom the engine does not want is told its reason, on either side")
+    @Test("a peer that either engine refuses receives the reason")
     func unwelcome() async throws {
         try await withPair { first in
             try await first.run { $0.refusal = "other voters" }
             let other = try await RunningEndpoint(3, peers: [1: first.port]) { $0.greetings = [[1]] }
             try await other.wait("a refusal") { $0.counters.refused >= 1 }
-            #expect(other.log.count(of: "the other side says: other voters") == 1)
+            #expect(other.log.count(of: "refused by the peer: other voters") == 1)
             let seen = try await other.run { $0.seen }
             #expect(seen.isEmpty, "the dialler's engine is asked last")
-            // In this order: an attempt between the two would make a connection that both want.
+            // The order matters: if it were reversed, an attempt between the two steps would succeed.
             try await other.run { $0.refusal = "no" }
             try await first.run { $0.refusal = nil }
             try await first.wait("a connection that ends") {
@@ -127,7 +128,7 @@ struct RefusalTests {
         }
     }
 
-    @Test("a recorded handshake does not serve another time")
+    @Test("a replayed handshake is refused")
     func replayed() async throws {
         try await withPair { first in
             let raw = try await RawPeer(port: first.port)
@@ -137,45 +138,45 @@ struct RefusalTests {
             try await again.send(recorded)
             let answer = try await again.closed()
             let rest = [UInt8](answer.dropFirst(greeting(1, to: 3).count))
-            #expect(text(rest) == "its secret is another one")
+            #expect(text(rest).contains("the shared secrets differ"))
             let isConnected = try await first.run { $0.isConnected(to: 3) }
             #expect(isConnected)
             try await raw.close()
         }
     }
 
-    @Test("a handshake that is too slow is cut off, whatever it has sent", arguments: [0, 5, 60])
+    @Test("a slow handshake times out, however much it has sent", arguments: [0, 5, 60])
     func slow(byteCount: Int) async throws {
         var options = PeerTransportOptions.patient
         options.handshakeMillisecondsMax = 200
         try await withPair(options: options) { first in
             let raw = try await RawPeer(port: first.port)
-            // On a busy machine it may be over before.
+            // On a busy machine the timeout may already have closed the connection.
             if byteCount > 0 { try? await raw.send([UInt8](greeting(3, to: 1)[..<byteCount])) }
             let answer = try await raw.closed()
-            #expect(text(answer).contains("no handshake within"))
+            #expect(text(answer).contains("handshake timed out"))
         }
     }
 
-    @Test("a dialler gives up on one that says nothing, and dials again")
+    @Test("a dialler times out on a silent acceptor, and dials again")
     func silentAcceptor() async throws {
         var options = PeerTransportOptions.patient
         options.handshakeMillisecondsMax = 100
         let silent = try await SilentListener()
         let dialler = try await RunningEndpoint(2, peers: [1: silent.port], options: options)
         try await dialler.wait("three attempts") { $0.counters.refused >= 3 }
-        // One a minute: the machine may be busy for longer.
+        // The line is logged once a minute, and a busy machine may take longer than that.
         let refusedCount = try await dialler.run { Int($0.counters.refused) }
-        #expect((1...refusedCount).contains(dialler.log.count(of: "no handshake within")))
+        #expect((1...refusedCount).contains(dialler.log.count(of: "handshake timed out")))
         try await dialler.stop()
         try await silent.stop()
     }
 
-    @Test("of too many silent connections the oldest are cut off, and a replica still gets in")
+    @Test("the oldest of too many idle connections are closed, and a replica can still connect")
     func crowd() async throws {
         var options = PeerTransportOptions.patient
         options.unprovenConnectionCountMax = 8
-        // Longer than the test waits for anything: only the crowd can end a connection.
+        // A long timeout, so that only the connection limit closes connections.
         options.handshakeMillisecondsMax = 120_000
         try await withPair(options: options) { first in
             var crowd: [RawPeer] = []
@@ -183,7 +184,7 @@ struct RefusalTests {
             for raw in crowd[..<12] { _ = try await raw.closed() }
             let count = try await first.run { $0.transport?.unproven.count }
             #expect(count == 8)
-            #expect(first.log.count(of: "too many connections") == 1)
+            #expect(first.log.count(of: "too many unauthenticated connections") == 1)
             let raw = try await RawPeer(port: first.port)
             try await raw.shakeHands(as: 3, with: 1)
             try await first.wait("the replica") { $0.isConnected(to: 3) }

@@ -5,19 +5,19 @@ import NIOPosix
 
 @testable import PeerTransport
 
-/// A wait that took too long.
+/// Thrown when a test's wait times out.
 struct TooLate: Error, CustomStringConvertible {
     var description: String
 }
 
-/// An endpoint as a test sees it.
+/// A test's handle to an `Endpoint` that runs on an event loop.
 struct RunningEndpoint: Sendable {
     let eventLoop: any EventLoop
     let log = LogRecorder()
     private let bound: NIOLoopBound<Endpoint>
     let port: Int
 
-    /// Starts one that listens on a free port, or on the given one.
+    /// Starts an endpoint that listens on `port`, or on a free port if that is 0.
     init(
         _ replica: UInt8, peers: [UInt8: Int], host: String = "127.0.0.1", port: Int = 0, secret: [UInt8]? = secret,
         options: PeerTransportOptions = .patient,
@@ -54,9 +54,9 @@ struct RunningEndpoint: Sendable {
         }.get()
     }
 
-    /// Waits until something is true of the endpoint.
+    /// Waits until `condition` holds for the endpoint.
     ///
-    /// - Parameter seconds: only ends a test that hangs; other tests may occupy all threads for minutes.
+    /// - Parameter seconds: a guard against hangs. It is long because other tests may occupy all threads for minutes.
     func wait(
         _ what: String, seconds: Int64 = 300, until condition: @escaping @Sendable (Endpoint) -> Bool
     ) async throws {

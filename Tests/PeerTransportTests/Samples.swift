@@ -46,9 +46,9 @@ func frame(_ body: [UInt8], piece: FramePiece = .whole, number: UInt64) -> [UInt
 func array(_ span: RawSpan) -> [UInt8] { span.withUnsafeBytes { [UInt8]($0) } }
 
 extension Handshake {
-    /// Takes bytes until no more of them can be used.
+    /// Feeds bytes to the handshake until it can consume no more.
     ///
-    /// - Returns: the last outcome, and how many bytes were used.
+    /// - Returns: the last outcome, and the number of bytes consumed.
     mutating func take(all bytes: [UInt8]) -> (outcome: Outcome, byteCount: Int) {
         var used = 0
         while true {

@@ -1,7 +1,7 @@
 import NIOCore
 import NIOPosix
 
-/// Takes connections and says nothing.
+/// Accepts connections and never sends anything.
 struct SilentListener: Sendable {
     private let channel: any Channel
 

@@ -3,9 +3,9 @@ import Testing
 
 @testable import PeerTransport
 
-@Suite("Programs of different versions")
+@Suite("Version negotiation")
 struct VersionTests {
-    /// What replica 2 of the first release sent to replica 1, and 1 to 2: with an empty record where the offer is now.
+    /// A greeting as version 0.1 sent it, with an empty offer.
     private static func releasedGreeting(_ replica: UInt8, to receiver: UInt8) -> [UInt8] {
         var bytes = greeting(replica, to: receiver)
         bytes.removeLast(8)
@@ -18,9 +18,9 @@ struct VersionTests {
         Greeting.read(greeting.span.bytes, own: own)
     }
 
-    @Test("a released program finds what it looks for, and is understood")
+    @Test("greetings are compatible with version 0.1 in both directions")
     func released() throws {
-        // All that it compares: both versions, the flags, and that the facts are as long as they say.
+        // Version 0.1 checks only the two versions, the flags and the length.
         let bytes = greeting(2, to: 1)
         #expect(Array(bytes[8..<16]) == [1, 0, 2, 0, 1, 0, UInt8(bytes.count - 16), 0])
         var acceptor = Handshake(accepting: terms(1))
@@ -34,7 +34,7 @@ struct VersionTests {
         #expect(!acceptor.agreesOnParts(with: read.facts))
     }
 
-    @Test("two that share any version talk, and two that share none are told both")
+    @Test("peers with a common version connect, and a refusal lists the versions of both")
     func ranges() {
         let next = PeerVersions(frames: 1...3, messages: 2...3, commands: 2)
         let later = PeerVersions(frames: 3...4, messages: 3...5, commands: 3)
@@ -62,7 +62,7 @@ struct VersionTests {
         }
     }
 
-    @Test("what a later version adds to an offer is passed over")
+    @Test("fields that a later version appends to the offer are ignored")
     func longerOffer() {
         var bytes = greeting(2, to: 1)
         bytes += [1, 2, 3]

@@ -1,10 +1,12 @@
 package import Logging
 package import NIOCore
 
-/// Takes no connections for a moment when the system has no descriptor or no memory for one, and says so once a minute.
+/// Pauses a listener briefly when `accept` fails for lack of file descriptors or memory, and logs that at most once a
+/// minute.
 ///
-/// Without it the listener would be ready again at once, fail again, and take a whole processor: the pause that NIO makes
-/// begins with the next read, and a read that failed for this is not over for it.
+/// Without the pause the listener would become readable again immediately, fail again, and use a full core. NIO's own
+/// backoff does not help: it starts with the next read, and NIO does not treat a read that failed in this way as
+/// complete.
 package final class AcceptPause: ChannelInboundHandler {
     package typealias InboundIn = any Channel
 
@@ -20,10 +22,10 @@ package final class AcceptPause: ChannelInboundHandler {
         }
         if NIODeadline.now() >= quietUntil {
             quietUntil = .now() + .minutes(1)
-            logger.warning("no connection can be taken for the moment: \(error)")
+            logger.warning("cannot accept connections, retrying", metadata: ["reason": "\(peerErrorText(error))"])
         }
         try? options.setOption(.autoRead, value: false)
-        // Not if the listener was closed meanwhile.
+        // This fails harmlessly if the listener has been closed in the meantime.
         context.eventLoop.assumeIsolated().scheduleTask(in: Self.pause) {
             try? options.setOption(.autoRead, value: true)
         }

@@ -1,23 +1,24 @@
 package import NIOCore
 internal import SystemPackage
 
-/// Writes to the socket at once, past its channel, whose queue costs a quarter as much as a small write itself. It is the first
-/// handler, behind those that flush whatever they write.
+/// Writes directly to the socket and bypasses the channel's write queue, which adds about 25% to the cost of a small
+/// write. It must be the first handler in the pipeline, and the other handlers must flush after every write.
 ///
-/// Order: what the socket does not take goes to the channel, and so does everything behind it until the channel has written that.
+/// To preserve order, bytes that the socket does not take go to the channel, and so do all later writes until the
+/// channel has drained.
 package final class DirectWrite: ChannelOutboundHandler {
     package typealias OutboundIn = ByteBuffer
     package typealias OutboundOut = ByteBuffer
 
-    /// Who writes more counts on the channel to say that it is behind, and then that it no longer is.
+    /// Larger writes go through the channel, because their senders rely on its writability events for backpressure.
     private static let byteCountMax = 1 << 15
 
     private let descriptor: SystemPackage.FileDescriptor
     private let channel: any Channel
-    /// Writes that the channel has, and has not finished.
+    /// The number of writes that are pending in the channel.
     private var heldCount = 0
 
-    /// Puts one before all handlers of a channel; nil if that has no socket.
+    /// Adds the handler at the front of a channel's pipeline. Returns nil if the channel has no socket.
     @discardableResult
     package static func install(in channel: any Channel) throws -> DirectWrite? {
         let pipeline = channel.pipeline.syncOperations
@@ -39,9 +40,9 @@ package final class DirectWrite: ChannelOutboundHandler {
 
     package func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         var bytes = unwrapOutboundIn(data)
-        // The descriptor of a channel that has closed may be somebody else's by now.
+        // The descriptor of a closed channel may already have been reused.
         if isEmpty, promise == nil, bytes.readableBytes <= Self.byteCountMax, channel.isActive {
-            // An error shows again when the channel writes, and ends it.
+            // Errors are ignored here. They recur when the channel writes, and it then closes.
             bytes.readWithUnsafeReadableBytes { (try? descriptor.write($0)) ?? 0 }
             if bytes.readableBytes == 0 { return }
         }

@@ -8,11 +8,11 @@ import PeerWire
 package import ReplicaEngine
 import Synchronization
 
-/// Connects a replica with the others by TCP, on an event loop of its own.
+/// Connects a replica to its peers over TCP, on a dedicated event loop.
 ///
-/// Threads: any, but `start` and `stop` block, and are for a thread that may.
+/// Threads: any. `start` and `stop` block, so call them from a thread that may block.
 package final class NetworkEndpoint: PeerEndpoint {
-    /// Where the others are, and how they are known.
+    /// The addresses of this replica and its peers, and the credentials for authentication.
     package struct Addresses: Sendable {
         package var listen: PeerAddress
         package var peers: [ReplicaID: PeerAddress]
@@ -31,9 +31,9 @@ package final class NetworkEndpoint: PeerEndpoint {
 
     private struct Outbox {
         var messages = OutgoingMessages()
-        /// The loop was asked to send, and did not yet.
+        /// Whether a send is already scheduled on the event loop.
         var isAnnounced = false
-        /// Peers for whom there was no room.
+        /// The peers whose messages were dropped because the outbox was full.
         var overfull: [ReplicaID] = []
         var transport: NIOLoopBound<EndpointTransport>?
     }
@@ -99,7 +99,7 @@ package final class NetworkEndpoint: PeerEndpoint {
         }
         transport.send(messages)
         for replica in overfull {
-            transport.disconnect(replica, reason: "more waits to be sent than there is room for")
+            transport.disconnect(replica, reason: "the send queue is full")
         }
     }
 
@@ -121,20 +121,20 @@ package final class NetworkEndpoint: PeerEndpoint {
     }
 }
 
-/// The part of a network endpoint that lives on the event loop.
+/// The part of a `NetworkEndpoint` that runs on the event loop.
 ///
 /// Thread: confined to its event loop.
 final class EndpointTransport {
-    /// What peers are told of this replica.
+    /// This replica's description, sent to peers in the handshake.
     var facts: PeerFacts
     /// The configured IDs, and those under which peers have connected.
     private var serverIDs = ServerIDTable()
     private let queues: PeerQueues
     private(set) var transport: PeerTransport?
-    /// The number of the connection with each replica; 0 for none.
+    /// The number of the current connection to each replica, or 0 if there is none.
     private var connections = [UInt64](repeating: 0, count: 256)
     private var connectionCount: UInt64 = 0
-    /// The connection with each replica that is to end because the queues were full.
+    /// For each replica, the number of the connection that is being closed because the receive queues were full.
     private var endings = [UInt64](repeating: 0, count: 256)
 
     init(_ queues: PeerQueues, facts: PeerFacts) {
@@ -161,14 +161,14 @@ final class EndpointTransport {
         transport.flush()
     }
 
-    /// - Parameter connection: the one that is meant; 0 for any.
+    /// - Parameter connection: the number of the connection to close, or 0 for the current one.
     func disconnect(_ replica: ReplicaID, connection: UInt64 = 0, reason: String) {
         guard connection == 0 || connections[Int(replica.rawValue)] == connection else { return }
         transport?.disconnect(replica, reason: reason)
     }
 
     func stop() -> EventLoopFuture<Void> {
-        guard let transport else { invariantBroken("an endpoint that was not started", #fileID, #line) }
+        guard let transport else { invariantBroken("the endpoint was not started", #fileID, #line) }
         self.transport = nil
         return transport.stop()
     }
@@ -201,11 +201,11 @@ extension EndpointTransport: PeerTransportDelegate {
 
     func peerReceived(_ body: RawSpan, from identity: ReplicaIdentity) throws(PeerWireError) {
         let place = Int(identity.replica.rawValue)
-        // What follows a message that was left out is left out, too: until the end of a connection nothing is missing.
+        // After one dropped message, drop all later ones on that connection, so that the engine never sees a gap.
         guard endings[place] != connections[place] else { return }
         guard !queues.received(body, from: identity) else { return }
         endings[place] = connections[place]
-        transport?.disconnect(identity.replica, reason: "more comes in than is taken")
+        transport?.disconnect(identity.replica, reason: "the receive queue is full")
         queues.announce()
     }
 

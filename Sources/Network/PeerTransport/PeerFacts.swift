@@ -2,16 +2,16 @@ package import Consensus
 package import CoreTypes
 package import ReplicaEngine
 
-/// What a replica tells of itself to each one that it connects with.
+/// A replica's description of itself, which it sends to each peer in the handshake.
 package struct PeerFacts: Hashable, Sendable {
-    /// Nil: not founded yet.
+    /// The cluster ID, or nil before the cluster is bootstrapped.
     package var cluster: Identifier128?
     package var identity: ReplicaIdentity
     /// The ID that the replica number of `identity` stands for.
     package var serverID: ServerID
-    /// The voters that its configuration names.
+    /// The voters listed in the replica's configuration.
     package var voters: [ReplicaID]
-    /// What its program knows.
+    /// The protocol versions that the replica's binary supports.
     package var versions: PeerVersions
 
     package init(
@@ -31,20 +31,20 @@ package struct PeerFacts: Hashable, Sendable {
     }
 }
 
-/// Little-endian:
+/// The wire format, little-endian:
 ///
 /// ```
 /// u8  replica
 /// u64 incarnation, high    u64 incarnation, low
 /// u8  1 if it has a cluster
 /// u64 cluster, high        u64 cluster, low       0 without one
-/// u8  voters, then so many u8
-/// u16 bytes of the offer, then so many            see `PeerVersions`
+/// u8  voter count, then one u8 per voter
+/// u16 offer length, then the offer                see `PeerVersions`
 /// ```
 ///
 /// An extended server ID follows the versions in the offer, as an i64. Other IDs equal the replica number and are left out.
 extension PeerFacts {
-    /// Bytes of an offer.
+    /// The maximum size of a version offer.
     static let offerByteCountMax = 8_192
 
     func append(to builder: ByteBuilder) {
@@ -63,9 +63,9 @@ extension PeerFacts {
         if serverID.isExtended { builder.append(littleEndian: UInt64(serverID.rawValue)) }
     }
 
-    /// Reads what `append` writes, in this version or a later one; nil for anything else.
+    /// Decodes the output of `append` from this version or a later one. Returns nil if the bytes are malformed.
     ///
-    /// - Parameter lowest: the versions that the head of the greeting names.
+    /// - Parameter lowest: the versions in the header of the greeting.
     init?(_ bytes: RawSpan, lowest: PeerVersions) {
         var reader = ByteReader(bytes)
         do throws(ByteReader.EndOfBytes) {

@@ -2,31 +2,33 @@ internal import Clustering
 import CoreTypes
 import NIOCore
 
-/// What a transport keeps for one peer.
+/// The transport's state for one peer.
 final class PeerState {
     let replica: ReplicaID
-    /// Nil for one that is not looked for: it came by itself, or has left the cluster.
+    /// The address to dial. Nil for a peer that is not dialled, because it connected without being listed or has left
+    /// the cluster.
     private(set) var address: PeerAddress?
-    /// Where the configuration has it.
+    /// The peer's address in the local configuration.
     private let configured: PeerAddress?
-    /// Where the cluster's list has it.
+    /// The peer's address in the cluster's server list.
     private(set) var listed: PeerAddress?
-    /// Where those two differ, they are tried in turn: either may be the newer one.
+    /// The alternative address, if `configured` and `listed` differ. Attempts alternate between them, because either
+    /// may be newer.
     private var spare: (address: PeerAddress, places: PeerPlaces)?
-    /// The connection that was welcomed last, until its end was reported.
+    /// The most recently accepted connection, until its end has been reported to the delegate.
     var connection: PeerConnection?
-    /// The connection that this side dialled, until it ended.
+    /// The outgoing connection, while it is open.
     var dialled: PeerConnection?
-    /// An attempt is under way that has no connection yet.
+    /// Whether a TCP connect is in progress.
     var isConnecting = false
-    /// Attempts since the last connection that lasted.
+    /// The number of attempts since the last stable connection.
     var failedCount = 0
-    /// The next attempt.
+    /// The timer for the next attempt.
     var redial: Scheduled<Void>?
-    /// Where its name was last found; nothing for an address that is none.
+    /// The addresses to which the peer's host name last resolved. Empty if the host is an IP address.
     var places = PeerPlaces()
     var isBeingLookedUp = false
-    /// The next attempt begins when its name is found.
+    /// Whether the next attempt is waiting for the DNS lookup.
     var awaitsPlace = false
 
     init(replica: ReplicaID, address: PeerAddress?) {
@@ -47,8 +49,8 @@ final class PeerState {
         (spare, address, places) = ((present, places), next.address, next.places)
     }
 
-    /// Milliseconds until the next attempt: doubled each time, and between half and all of that, so that peers do not
-    /// dial in step; never less than the least.
+    /// The delay before the next attempt. The backoff doubles with each failure. The delay is random between half and
+    /// all of the backoff, so that peers do not dial in lockstep, and is at least `redialMillisecondsMin`.
     func redialMilliseconds(_ options: PeerTransportOptions, using random: inout some RandomNumberGenerator) -> Int {
         let doubled = options.redialMillisecondsMin << min(failedCount, 16)
         let most = min(doubled, options.redialMillisecondsMax)
@@ -56,21 +58,21 @@ final class PeerState {
     }
 }
 
-/// What a transport did since it was made.
+/// A transport's counters since it was created.
 package struct PeerTransportCounters: Hashable, Sendable {
-    /// Connections that were welcomed, and those of them that ended.
+    /// The connections that were established, and those of them that have ended.
     package var connected: UInt64 = 0
     package var disconnected: UInt64 = 0
-    /// Connections that ended before they were welcomed.
+    /// The connections that ended before they were established.
     package var refused: UInt64 = 0
-    /// Connections closed because the peer did not read, and those closed because of what it sent.
+    /// The connections closed because the peer did not read, and those closed because it sent invalid data.
     package var overflowed: UInt64 = 0
     package var faulty: UInt64 = 0
     package var sentFrames: UInt64 = 0
     package var sentByteCount: UInt64 = 0
     package var receivedFrames: UInt64 = 0
     package var receivedByteCount: UInt64 = 0
-    /// Bodies given to `send` for a peer that was not connected.
+    /// The bodies that `send` dropped because the peer was not connected or its queue was full.
     package var droppedFrames: UInt64 = 0
 
     package init() {}

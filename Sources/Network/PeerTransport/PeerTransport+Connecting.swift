@@ -5,15 +5,15 @@ import NIOCore
 import NIOPosix
 internal import TLS
 
-/// Listening, dialling and dialling again.
+/// Listening, dialling and reconnecting.
 extension PeerTransport {
-    /// Bytes read at once: from a little to what a large proposal needs.
+    /// The size of a read adapts, from 4 KiB up to 1 MiB for large proposals.
     private static let receiveByteCounts = AdaptiveRecvByteBufferAllocator(
         minimum: 4_096, initial: 65_536, maximum: 1_048_576)
-    /// Writable again only when everything is written: see `PeerConnection.writeOutput`.
+    /// The channel becomes writable again only when it has written everything; see `PeerConnection.writeOutput`.
     private static let waterMark = ChannelOptions.Types.WriteBufferWaterMark(low: 1, high: 1)
 
-    /// What the lower of two waits longer.
+    /// The extra delay before a replica dials a peer with a higher ID.
     private static let lowerDelayMilliseconds = 1_000
 
     func listen() -> EventLoopFuture<any Channel> {
@@ -44,16 +44,16 @@ extension PeerTransport {
             .bind(host: listenAddress.host, port: listenAddress.port)
     }
 
-    /// The higher number dials first.
+    /// Starts connecting to a peer. The replica with the higher ID dials first.
     func lookFor(_ peer: PeerState) {
         if peer.replica < ownReplica { dial(peer) } else { redial(peer) }
     }
 
-    /// Connects with where a peer was last found, and has its name looked up meanwhile: that may take longer than any
-    /// attempt.
+    /// Connects to the peer's last resolved address, and resolves its host name again in parallel. A lookup may take
+    /// longer than a connection attempt.
     private func dial(_ peer: PeerState) {
         peer.redial = nil
-        // The end of either calls for the next attempt.
+        // If a connection or an attempt exists, its end schedules the next attempt.
         guard !isStopped, !isConnected(to: peer.replica), peer.dialled == nil, !peer.isConnecting else { return }
         peer.turnToSpare()
         guard let place = peer.address, secret != nil || tls?.isDialled == true || place.isLoopback else {
@@ -80,7 +80,7 @@ extension PeerTransport {
         switch result {
         case .success(let addresses): if peer.address == place { peer.places.found(addresses) }
         case .failure(let error):
-            noteUnreachable(peer, "its name is not found: \(error)")
+            noteUnreachable(peer, "cannot resolve the host name: \(error)")
         }
         guard peer.awaitsPlace, !isStopped else { return }
         peer.awaitsPlace = false
@@ -110,7 +110,7 @@ extension PeerTransport {
         bootstrap.connect(to: address).assumeIsolated().whenComplete { result in
             peer.isConnecting = false
             guard case .failure(let error) = result else { return }
-            self.noteUnreachable(peer, "\(error)")
+            self.noteUnreachable(peer, "cannot connect: \(peerErrorText(error))")
             peer.places.failed()
             self.redial(peer)
         }
@@ -121,9 +121,10 @@ extension PeerTransport {
         note(.refused(.unreachable(reason)), replica: peer.replica, endpoint: "\(address)")
     }
 
-    /// Lets the kernel notice a peer whose machine died, or the network between: it asks an idle one, and gives up on
-    /// one that acknowledges nothing. And lets it take no more than it is about to send: behind megabytes in its buffer
-    /// nothing could be urgent.
+    /// Sets the TCP options of a peer connection.
+    ///
+    /// Keep-alive probes and a limit on unacknowledged data let the kernel detect a dead machine or network. A small
+    /// limit on unsent data keeps urgent messages from waiting behind megabytes in the kernel's buffer.
     private static func setOptions(of channel: any Channel, _ limits: PeerTransportOptions) throws {
         try DirectWrite.install(in: channel)
         guard let options = channel.syncOptions else { return }
@@ -145,11 +146,11 @@ extension PeerTransport {
         #endif
     }
 
-    // MARK: What connections report
+    // MARK: Connection callbacks
 
-    /// A channel is connected.
+    /// Registers a connection whose channel has become active.
     ///
-    /// - Returns: false if it was ended instead.
+    /// - Returns: false if the connection was closed instead, because the transport has stopped.
     func open(_ connection: PeerConnection) -> Bool {
         guard delegate != nil, !isStopped else {
             connection.end(.stopped)
@@ -166,13 +167,14 @@ extension PeerTransport {
         return true
     }
 
-    /// The oldest connection without proof of the address that has most of them: one machine pushes out nobody but itself.
+    /// The oldest unauthenticated connection from the address that has the most. A machine that opens many connections
+    /// therefore evicts only its own.
     private var mostCrowding: PeerConnection? {
         Dictionary(grouping: unproven.indices) { unproven[$0].context?.remoteAddress?.ipAddress }.values
             .max { ($0.count, -$0[0]) < ($1.count, -$1[0]) }.map { unproven[$0[0]] }
     }
 
-    /// What the handshake of a connection needs; nil if it was ended instead.
+    /// Returns the inputs for a connection's handshake, or closes the connection and returns nil.
     func terms(for connection: PeerConnection) -> Handshake.Terms? {
         guard let delegate else {
             connection.end(.stopped)
@@ -185,20 +187,20 @@ extension PeerTransport {
         var random = SystemRandomNumberGenerator()
         let nonce = (0..<Greeting.nonceByteCount).map { _ in UInt8.random(in: 0...255, using: &random) }
         let facts = delegate.ownFacts()
-        invariant(facts.identity.replica == ownReplica, "the facts are those of another replica")
+        invariant(facts.identity.replica == ownReplica, "the delegate describes another replica")
         return Handshake.Terms(
             facts: facts, secret: connection.certificate == nil ? secret : nil, nonce: nonce,
             authenticatesOtherClusters: onOtherCluster != nil)
     }
 
-    /// Dials again.
+    /// Schedules a reconnect after a connection has ended.
     func redial(after connection: PeerConnection) {
         guard let replica = connection.target ?? connection.facts?.identity.replica, let peer = peer(replica) else {
             return
         }
         guard peer.dialled === connection else { return redial(peer) }
         peer.dialled = nil
-        // Somebody else may have its former address.
+        // Try the next address, because another host may now have this one.
         if connection.establishedAt == 0 { peer.places.failed() }
         let lasted = connection.establishedAt == 0 ? 0 : PeerTransport.now - connection.establishedAt
         if lasted > Int64(options.connectMillisecondsMax) * 1_000_000 { peer.failedCount = 0 }

@@ -8,15 +8,15 @@ internal import TLS
 
 /// Carries frame bodies between replicas over TCP.
 ///
-/// Of two replicas the one with the higher number dials the other, again and again until it succeeds, so that there is
-/// one connection between them and no tie to break. The lower one dials, too, when it has been alone for a second: the other may not
-/// know of it, or where it is. A connection begins with a handshake (`Handshake`), and then
-/// carries frames both ways. Bodies are opaque here.
+/// Of two replicas, the one with the higher ID dials the other and retries until it succeeds. Each pair therefore has
+/// one connection, without tie-breaking. The replica with the lower ID also dials after a second without a connection,
+/// because the other may not know of it or of its address. A connection starts with a `Handshake`, and then carries
+/// frames in both directions. The transport treats bodies as opaque.
 ///
-/// Delivery: bodies arrive in order, each once, as long as the connection lasts. When it ends, the last ones may be
-/// lost, and nobody says which.
+/// Delivery: while a connection lasts, each body arrives exactly once and in order, except that urgent bodies may
+/// overtake others. When it ends, the last bodies may be lost, and the sender does not learn which.
 ///
-/// Thread: confined to its event loop, `init` included.
+/// Thread: confined to its event loop, including `init`.
 package final class PeerTransport {
     let eventLoop: any EventLoop
     let ownReplica: ReplicaID
@@ -29,22 +29,22 @@ package final class PeerTransport {
     /// If set, a peer of another cluster that dials this replica is authenticated and reported here before it is refused.
     package var onOtherCluster: ((PeerFacts) -> Void)?
 
-    /// Whoever was named or came; at most one for each number.
+    /// Every replica that was listed or has connected, with at most one entry per ID.
     @exclusivity(unchecked) private(set) var peers: [PeerState]
-    /// Where in `peers` a replica stands; -1 for others.
+    /// Maps a replica ID to its index in `peers`, or to -1.
     @exclusivity(unchecked) private var placeOfReplica: [Int]
-    /// Every connection whose channel is connected and that has not ended.
+    /// Every open connection, authenticated or not.
     var open: [PeerConnection] = []
-    /// Those accepted ones among them that have not proved who they are, the oldest first.
+    /// The incoming connections that have not authenticated yet, oldest first.
     var unproven: [PeerConnection] = []
     /// Connections with output since the last flush.
     private var marked: [PeerConnection] = []
-    /// True while the engine is calling `send` or `flush`: it must not be called in turn.
+    /// True while the engine is inside `send` or `flush`, when it must not be called back.
     private var isInCall = false
     var isStarted = false
     private(set) var isStopped = false
     var listener: (any Channel)?
-    /// Nil if no peer that this side dials has a name.
+    /// The DNS resolver. Nil until a peer is dialled by host name.
     var names: NameLookup?
     private var reloading: RepeatedTask?
     private var notes = EndNotes()
@@ -53,12 +53,12 @@ package final class PeerTransport {
     @exclusivity(unchecked) package internal(set) var counters = PeerTransportCounters()
 
     /// - Parameters:
-    ///   - eventLoop: the one that this is called on, and on which everything happens: the engine's driver.
-    ///   - listenAddress: port 0 takes any that is free; see `listeningPort`.
-    ///   - peers: the other replicas, wherever they are. A name is looked up again with each attempt to connect, which
-    ///     does not wait for that once the name was found.
-    ///   - secret: shared by all replicas of the cluster; nil for none.
-    ///   - delegate: not kept alive; without it connections end.
+    ///   - eventLoop: the loop on which the caller and the transport run, which is the engine's driver.
+    ///   - listenAddress: port 0 selects a free port; see `listeningPort`.
+    ///   - peers: the addresses of the other replicas. A host name is resolved again for each connection attempt. Once
+    ///     it has resolved, later attempts do not wait for the lookup.
+    ///   - secret: the secret shared by all replicas of the cluster, or nil.
+    ///   - delegate: held weakly. Without a delegate, new connections are closed.
     package init(
         eventLoop: any EventLoop, ownReplica: ReplicaID, listenAddress: PeerAddress, peers: [ReplicaID: PeerAddress],
         secret: [UInt8]?, tls: PeerTLS? = nil, logger: Logger, delegate: any PeerTransportDelegate,
@@ -78,10 +78,10 @@ package final class PeerTransport {
         for (place, peer) in self.peers.enumerated() { placeOfReplica[Int(peer.replica.rawValue)] = place }
     }
 
-    /// The port that is listened on; nil before the start.
+    /// The port on which the transport listens, or nil before `start`.
     package var listeningPort: Int? { listener?.localAddress?.port }
 
-    /// Whether bodies given to `send` go anywhere.
+    /// Whether a connection to the replica is established. If not, `send` drops bodies for it.
     package func isConnected(to replica: ReplicaID) -> Bool { peer(replica)?.connection?.phase == .established }
 
     /// The hosts whose certificates may act as a replica.
@@ -94,11 +94,12 @@ package final class PeerTransport {
         return place < 0 ? nil : peers[place]
     }
 
-    // MARK: Life
+    // MARK: Life cycle
 
-    /// Listens and begins to dial.
+    /// Starts listening and dialling.
     ///
-    /// - Returns: completes when it listens; fails with `PeerTransportError`, or with why it cannot listen.
+    /// - Returns: a future that completes once the transport listens. It fails with a `PeerTransportError`, or with the
+    ///   error from binding the port.
     package func start() -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
         do {
@@ -121,7 +122,7 @@ package final class PeerTransport {
 
     private func endRevoked(by keys: TLSKeys) {
         for connection in open where connection.certificate.map(keys.hasRevoked) == true {
-            connection.end(.dropped("its certificate is revoked"))
+            connection.end(.dropped("the peer's certificate is revoked"))
         }
     }
 
@@ -140,9 +141,10 @@ package final class PeerTransport {
         }
     }
 
-    /// Closes everything. The delegate is not told of anything any more.
+    /// Closes the listener and all connections. The delegate receives no further calls.
     ///
-    /// - Returns: completes when no connection is left. An attempt to connect that is under way ends by itself.
+    /// - Returns: a future that completes when all connections are closed. It does not wait for connection attempts in
+    ///   progress, which end by themselves.
     package func stop() -> EventLoopFuture<Void> {
         eventLoop.preconditionInEventLoop()
         isStopped = true
@@ -168,14 +170,14 @@ package final class PeerTransport {
         return EventLoopFuture.andAllComplete(ends, on: eventLoop)
     }
 
-    /// Other replicas are to be looked for, or elsewhere. Connections that stand stay.
+    /// Updates the set of peers and their addresses. Established connections stay open.
     ///
-    /// - Parameter addresses: of all others, as for `init`.
+    /// - Parameter addresses: the addresses of all other replicas, as for `init`.
     package func follow(_ addresses: [ReplicaID: PeerAddress]) {
         for replica in addresses.keys.sorted() where peer(replica) == nil { _ = add(replica) }
         for peer in peers where peer.listed != addresses[peer.replica] {
             peer.move(to: addresses[peer.replica])
-            // Before the start nobody is dialled.
+            // Dialling begins only after `start`.
             if listener != nil { redial(peer) }
         }
     }
@@ -189,20 +191,20 @@ package final class PeerTransport {
 
     // MARK: Sending
 
-    /// Adds a body to what leaves for a replica with the next `flush`; drops it if the replica is not connected.
+    /// Queues a body for the next `flush`. Drops it if the replica is not connected.
     ///
-    /// If more than `Limits.peerQueueByteCountMax` bytes would wait, the connection is closed, what waits is dropped,
-    /// and the delegate is told after this call.
+    /// If the queue would exceed `Limits.peerQueueByteCountMax` bytes, the transport closes the connection, drops the
+    /// queue, and notifies the delegate after this call returns.
     ///
-    /// - Parameter body: copied; at most `Limits.peerBodyByteCountMax` bytes, and not empty.
+    /// - Parameter body: is copied. It must not be empty or exceed `Limits.peerBodyByteCountMax` bytes.
     package func send(_ body: RawSpan, to replica: ReplicaID) {
         guard let connection = queue(body, for: replica), !connection.isMarked else { return }
         connection.isMarked = true
         marked.append(connection)
     }
 
-    /// As `send`, for a body that nobody waits for: while bodies leave for the replica in quick succession, it is sent
-    /// later.
+    /// Like `send`, for a body that is not latency-sensitive. While the connection is busy, the body is held back to
+    /// share a later write.
     package func sendUnhurried(_ body: RawSpan, to replica: ReplicaID) {
         guard let connection = peer(replica)?.connection, connection.isBusy(at: PeerTransport.now) else {
             return send(body, to: replica)
@@ -210,7 +212,7 @@ package final class PeerTransport {
         sendLater(body, to: replica)
     }
 
-    /// As `send`, but the body leaves with the next one that is sent otherwise, or after
+    /// Like `send`, but the body is held back until another body is flushed to the replica, or for
     /// `PeerTransportOptions.laterMicroseconds`.
     package func sendLater(_ body: RawSpan, to replica: ReplicaID) {
         guard let connection = queue(body, for: replica), !connection.hasAlarm else { return }
@@ -221,7 +223,7 @@ package final class PeerTransport {
         }
     }
 
-    /// - Returns: the connection whose output it was added to; nil if it was dropped.
+    /// - Returns: the connection on which the body was queued, or nil if the body was dropped.
     private func queue(_ body: RawSpan, for replica: ReplicaID) -> PeerConnection? {
         guard let connection = peer(replica)?.connection, connection.phase == .established else {
             counters.droppedFrames += 1
@@ -238,7 +240,7 @@ package final class PeerTransport {
         return connection
     }
 
-    /// Lets everything leave that was given to `send`: one write a peer.
+    /// Sends the bodies queued by `send`, with one write per peer.
     package func flush() {
         guard !marked.isEmpty else { return }
         let wasInCall = isInCall
@@ -255,24 +257,25 @@ package final class PeerTransport {
 
     // MARK: Ending connections
 
-    /// Closes the connection with a replica, after the current call. It is made anew as if it had broken.
+    /// Closes the connection to a replica after the current call returns. The transport then reconnects, as after a
+    /// failure.
     package func disconnect(_ replica: ReplicaID, reason: String) {
         eventLoop.assumeIsolated().execute { self.peer(replica)?.connection?.end(.dropped(reason)) }
     }
 
-    /// The own facts changed: closes every connection, after the current call, so that the next ones begin with the new
-    /// facts.
+    /// Closes every connection after the current call returns, so that peers receive this replica's changed `PeerInfo`
+    /// in new handshakes.
     package func greetAgain() {
         eventLoop.assumeIsolated().execute {
-            for connection in self.open { connection.end(.dropped("its facts changed")) }
+            for connection in self.open { connection.end(.dropped("reconnecting to repeat the handshake")) }
         }
     }
 
-    // MARK: What connections report
+    // MARK: Connection callbacks
 
     func readComplete() { delegate?.peerReadComplete() }
 
-    /// Part of something that takes long was sent.
+    /// Reports to the delegate that part of a large body was sent.
     func gotOn(_ connection: PeerConnection) {
         guard !isInCall, connection.phase == .established, let replica = connection.facts?.identity.replica else {
             return
@@ -280,12 +283,12 @@ package final class PeerTransport {
         delegate?.transferGotOn(.outgoing, with: replica)
     }
 
-    /// A peer has proved who it is.
+    /// Admits a peer that has authenticated.
     ///
-    /// - Returns: why it is not welcome; nil if it is.
+    /// - Returns: the reason for refusing the peer, or nil if it is admitted.
     func welcome(_ connection: PeerConnection, _ facts: PeerFacts) -> String? {
         unproven.removeAll { $0 === connection }
-        guard let delegate else { return "the replica stops" }
+        guard let delegate else { return "the server is shutting down" }
         if facts.belongsToOtherCluster(than: delegate.ownFacts()) {
             onOtherCluster?(facts)
             return "\(Refusal.otherCluster(facts.serverID))"
@@ -317,7 +320,7 @@ package final class PeerTransport {
         return nil
     }
 
-    /// A connection ended, or was never made.
+    /// Called when a connection has ended, whether or not it was established.
     func ended(_ connection: PeerConnection, _ reason: ConnectionEnd) {
         guard connection.isOpen else { return }
         open.removeAll { $0 === connection }
@@ -334,7 +337,7 @@ package final class PeerTransport {
         redial(after: connection)
     }
 
-    /// Tells the delegate, once.
+    /// Reports the end of a connection to the delegate, at most once.
     private func reportEnd(of connection: PeerConnection) {
         guard connection.isReported, let replica = connection.facts?.identity.replica else { return }
         connection.isReported = false
@@ -351,7 +354,7 @@ package final class PeerTransport {
 
     static var now: Int64 { Int64(NIODeadline.now().uptimeNanoseconds) }
 
-    /// Logs an end; of those that are alike one a minute.
+    /// Logs the end of a connection, at most once a minute for each kind of reason and each replica.
     private func note(_ reason: ConnectionEnd, of connection: PeerConnection) {
         if case .stopped = reason { return }
         let replica = connection.facts?.identity.replica ?? connection.target

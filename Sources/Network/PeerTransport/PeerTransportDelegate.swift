@@ -3,13 +3,12 @@ package import CoreTypes
 package import PeerWire
 package import ReplicaEngine
 
-/// Whom a transport tells what comes in: the engine, on the event loop that both live on.
+/// Receives a transport's events. The delegate is the engine, and runs on the transport's event loop.
 ///
-/// No call is made from within a call of `PeerTransport/send(_:to:)` or `PeerTransport/flush()`, nor after
-/// `PeerTransport/stop()`. Every call may use the transport.
+/// The transport never calls it from within `PeerTransport/send(_:to:)` or `PeerTransport/flush()`, or after
+/// `PeerTransport/stop()`. The delegate may use the transport from any callback.
 package protocol PeerTransportDelegate: AnyObject {
-    /// What is told of this replica to the next one that a connection is made with. After a change of it, see
-    /// `PeerTransport/greetAgain()`.
+    /// Returns this replica's description for the next handshake. If it changes, see `PeerTransport/greetAgain()`.
     func ownFacts() -> PeerFacts
 
     /// Decides which of two connections with the same server ID is kept; see `ReplicaIdentity.replacesConnection`.
@@ -18,29 +17,28 @@ package protocol PeerTransportDelegate: AnyObject {
     /// The ID under which a replica appears in the server log.
     func serverID(of replica: ReplicaID) -> ServerID
 
-    /// A peer has proved who it is.
+    /// Called when a peer has authenticated.
     ///
-    /// The transport has checked that it is one of the configured replicas and, when both are founded, of the same
-    /// cluster. What is sent to it during the call leaves if it is welcome.
+    /// The transport has checked that the peer's ID is valid and, if both replicas are bootstrapped, that they belong
+    /// to the same cluster. Bodies sent to the peer during this call are delivered only if it is admitted.
     ///
-    /// - Returns: nil if it is welcome; else why not, for both logs, and the connection is closed.
+    /// - Returns: nil to admit the peer. Otherwise the reason for closing the connection, which both servers log.
     func peerConnected(_ facts: PeerFacts) -> String?
 
-    /// The connection that `peerConnected` welcomed is gone. What was sent and not answered may or may not have
-    /// arrived.
+    /// Called when a connection that `peerConnected` admitted has ended. Unanswered bodies may or may not have arrived.
     func peerDisconnected(_ replica: ReplicaID)
 
-    /// One frame body, in the order in which the peer sent them, none twice and none left out.
+    /// Delivers one frame body. Bodies arrive in the order of transmission, without duplicates or gaps.
     ///
-    /// - Parameter body: valid during the call only.
-    /// - Throws: when it is malformed; the connection is closed.
+    /// - Parameter body: valid only during the call.
+    /// - Throws: if the body is malformed. The transport then closes the connection.
     func peerReceived(_ body: RawSpan, from identity: ReplicaIdentity) throws(PeerWireError)
 
-    /// Part of a large body came from a peer, or left for it, and there is more of it. Told for each part, so that who
-    /// waits for the whole knows that it is on its way.
+    /// Called for each part of a large body that is received or sent, except the last. It tells the engine that the
+    /// body is still in transit.
     func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID)
 
-    /// All bodies of one read were delivered; there was at least one.
+    /// Called after all bodies of one socket read have been delivered, if there was at least one.
     func peerReadComplete()
 }
 

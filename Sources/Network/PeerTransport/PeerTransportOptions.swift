@@ -3,63 +3,62 @@ internal import CoreTypes
 package import NIOCore
 package import PosixIO
 
-/// What a transport waits for and how much it holds. The defaults are those of `Limits`; tests use smaller ones.
+/// A transport's timeouts and limits. Tests override the defaults.
 package struct PeerTransportOptions: Sendable {
-    /// From a connection to the end of its handshake.
+    /// The time allowed from connecting to completing the handshake.
     package var handshakeMillisecondsMax = Limits.peerHandshakeMillisecondsMax
-    /// Accepted connections that have not proved who they are.
+    /// The maximum number of incoming connections that have not authenticated.
     package var unprovenConnectionCountMax = Limits.unprovenConnectionCountMax
-    /// Bytes that wait to be sent to one peer.
+    /// The maximum number of bytes queued for one peer.
     package var queueByteCountMax = Limits.peerQueueByteCountMax
-    /// Between a connection that failed and the next attempt: the first time, doubled each further time.
+    /// The initial delay before reconnecting. It doubles with each failed attempt.
     package var redialMillisecondsMin = 20
-    /// The most of that.
+    /// The maximum delay before reconnecting.
     package var redialMillisecondsMax = 1_000
-    /// After this long, an attempt to connect has failed, the look-up of a name not counted; and as long must a connection
-    /// last to start again at the shortest wait.
+    /// The timeout of a connection attempt, excluding the DNS lookup. A connection that lasts this long also resets the
+    /// reconnect delay.
     package var connectMillisecondsMax = 1_000
-    /// What was sent and is not acknowledged by the other side's kernel for this long ends the connection.
+    /// The connection is closed if sent data stays unacknowledged by the peer's kernel for this long.
     package var unacknowledgedMillisecondsMax = 4_000
-    /// How quickly bodies must follow each other for one that nobody waits for to be kept back for the next.
+    /// A connection counts as busy while flushes are less than this far apart; see `sendUnhurried`.
     package var unhurriedMicroseconds = 1_000
-    /// How long what is kept back waits for something else to take it along. It spans many commands: to set an alarm takes a
-    /// virtual machine 20 us, and it rings whether it is still needed or not.
+    /// How long a held-back body waits for another write. The delay spans many commands, because setting a timer costs
+    /// 20 us in a virtual machine, and the timer fires even if it is no longer needed.
     package var laterMicroseconds = 5_000
 
-    /// Gives the addresses of a name; blocks.
+    /// Resolves a host name. It blocks.
     package var lookUp: @Sendable (String) throws -> [HostAddress] = { try HostAddress.lookUp($0) }
 
     package init() {}
 }
 
-/// Why a transport does not start.
+/// The reason why a transport cannot start.
 package enum PeerTransportError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// Replicas that do not share a secret may only talk on one machine.
+    /// Without a shared secret, replicas may use only loopback addresses.
     case secretNeeded(address: String)
     case secretTooShort(byteCount: Int, least: Int)
-    /// The own replica's number is none, or stands among its peers.
+    /// This replica's ID is 0 or is also listed as a peer, or a peer's ID is 0.
     case ownNumber
     case isRunning
 
     package var description: String {
         switch self {
         case .secretNeeded(let address):
-            "\(address) is not a loopback address, and the replicas share no secret: anybody who reaches the port "
-                + "could pass for one of them. Give all replicas the same secret file."
+            "\(address) is not a loopback address, and the servers have no shared secret: any host that reaches "
+                + "the port could impersonate a server. Give all servers the same secret file."
         case .secretTooShort(let byteCount, let least):
-            "the replicas' secret has \(byteCount) bytes, fewer than \(least)"
-        case .ownNumber: "a replica's own number must be 1 to 254, and not that of another replica"
-        case .isRunning: "the transport was started before"
+            "the shared secret is too short: it has \(byteCount) bytes, and at least \(least) are required"
+        case .ownNumber: "invalid server ID: it must be from 1 to 254, and differ from the IDs of all other servers"
+        case .isRunning: "the peer transport was already started"
         }
     }
 }
 
 extension PeerAddress {
-    /// The address itself, when it is one and not a name.
+    /// The socket address if the host is an IP address, or nil if it is a host name.
     var literal: SocketAddress? { try? SocketAddress(ipAddress: host, port: port) }
 }
 
 extension SocketAddress {
-    /// An address of this machine alone.
     package var isLoopback: Bool { ipAddress.flatMap { HostAddress($0) }?.isLoopback ?? false }
 }

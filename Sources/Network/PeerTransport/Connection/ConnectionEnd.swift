@@ -1,27 +1,35 @@
-import Logging
+import NIOCore
 import PeerWire
+import SystemPackage
 
-/// Why a connection is gone.
+/// Describes a socket error for an operator, without the names of NIO's functions.
+func peerErrorText(_ error: any Error) -> String {
+    if let failure = error as? IOError { return "\(Errno(rawValue: failure.errnoCode))" }
+    if let failure = error as? ChannelError, case .connectTimeout = failure { return "Connection timed out" }
+    return "\(error)"
+}
+
+/// The reason why a connection ended.
 enum ConnectionEnd: Equatable {
-    /// It did not come to be.
+    /// The connection was never established.
     case refused(Refusal)
-    /// The other side closed it, or died.
+    /// The peer closed the connection, or its process ended.
     case closed
-    /// The network or the kernel failed it.
+    /// A socket operation failed.
     case failed(String)
-    /// A length that no frame has.
+    /// A frame has an invalid length.
     case badLength(Int)
     case badChecksum
     case badBody(PeerWireError)
-    /// The peer did not read for too long.
+    /// The send queue overflowed, because the peer did not read.
     case queueFull(byteCount: Int)
-    /// The peer made a newer one.
+    /// A newer connection from the same peer replaced this one.
     case replaced
-    /// This side wants it so.
+    /// This replica closed the connection deliberately.
     case dropped(String)
     case stopped
 
-    /// One word for those that are alike, for the log.
+    /// The category by which log lines are rate-limited.
     var kind: String {
         switch self {
         case .refused(let refusal): refusal.kind
@@ -37,7 +45,7 @@ enum ConnectionEnd: Equatable {
         }
     }
 
-    /// Nobody but a broken replica or network, or no replica, sends such bytes.
+    /// Whether the peer sent invalid data. Only a faulty replica, a faulty network or a foreign program does that.
     var isFault: Bool {
         switch self {
         case .badLength, .badChecksum, .badBody: true
@@ -50,21 +58,21 @@ extension ConnectionEnd: CustomStringConvertible {
     var description: String {
         switch self {
         case .refused(let refusal): "\(refusal)"
-        case .closed: "the other side closed it"
+        case .closed: "the peer closed the connection"
         case .failed(let reason): reason
-        case .badLength(let byteCount): "a frame of \(byteCount) bytes cannot be"
-        case .badChecksum: "the checksum of a frame does not match"
-        case .badBody(let error): "a message is malformed: \(error)"
-        case .queueFull(let byteCount): "\(byteCount) bytes wait to be sent: the other side does not read"
-        case .replaced: "the peer made a newer one"
+        case .badLength(let byteCount): "a frame of \(byteCount) bytes is invalid"
+        case .badChecksum: "frame checksum mismatch"
+        case .badBody(let error): "malformed message: \(error)"
+        case .queueFull(let byteCount): "the send queue is full (\(byteCount) bytes) because the peer is not reading"
+        case .replaced: "replaced by a newer connection from the same peer"
         case .dropped(let reason): reason
-        case .stopped: "the transport stops"
+        case .stopped: "the server is shutting down"
         }
     }
 }
 
-/// What is logged of ended and refused connections: of each kind one a minute, with the number of those left out. What
-/// anybody can cause from outside must not fill the log.
+/// Rate-limits the log lines about closed and refused connections to one a minute per kind, and counts the suppressed
+/// lines. Any remote host can cause these events, so they must not fill the log.
 struct EndNotes {
     private struct Note {
         var quietUntil: Int64
@@ -72,10 +80,11 @@ struct EndNotes {
     }
 
     private static let periodNanoseconds: Int64 = 60_000_000_000
-    /// By kind and replica, both from closed sets.
+    /// Keyed by kind and replica ID. Both come from finite sets, so the dictionary is bounded.
     private var notes: [String: Note] = [:]
 
-    /// - Returns: nil if this one is to be kept quiet, else how many were since the last that was not.
+    /// - Returns: nil if this line must be suppressed. Otherwise the number of lines suppressed since the last logged
+    ///   one.
     mutating func admit(_ key: String, at now: Int64) -> Int? {
         if let note = notes[key], now < note.quietUntil {
             notes[key]?.suppressedCount += 1

@@ -1,7 +1,7 @@
 import CoreTypes
 import NIOCore
 
-/// What stands before each body, or part of one:
+/// The header that precedes each body, or each part of a body:
 ///
 /// ```
 /// 0            4            8
@@ -10,12 +10,12 @@ import NIOCore
 /// +------------+------------+-----
 /// ```
 ///
-/// The highest two bits of the length are the `FramePiece`. The checksum is over a u64 and the bytes: the count of the
-/// frames that went before it in this direction of this connection, with the piece in the same highest two bits.
+/// The top two bits of the length are the `FramePiece`. The checksum covers a u64 followed by the bytes. The u64 is the
+/// number of earlier frames in this direction of the connection, with the piece in its top two bits.
 struct FrameHeader: Equatable {
     static let byteCount = 8
 
-    /// Bytes that follow.
+    /// The number of bytes after the header.
     var bodyByteCount: Int
     var piece: FramePiece
     var checksum: UInt32
@@ -26,7 +26,7 @@ struct FrameHeader: Equatable {
         checksum = FrameHeader.checksum(of: body, piece: piece, number: number)
     }
 
-    /// Reads the header that stands at an offset, which has been checked to be there.
+    /// Decodes the header at `offset`. The caller must have checked that the whole header is present.
     init(_ bytes: RawSpan, at offset: Int) {
         let length = bytes.integer(at: offset, UInt32.self)
         if let piece = FramePiece(rawValue: length & FramePiece.mask) {
@@ -39,7 +39,7 @@ struct FrameHeader: Equatable {
         checksum = bytes.integer(at: offset + 4, UInt32.self)
     }
 
-    /// As it is sent.
+    /// The length field as it is sent, including the piece bits.
     var length: UInt32 { UInt32(truncatingIfNeeded: bodyByteCount) | piece.rawValue }
 
     static func checksum(of body: RawSpan, piece: FramePiece, number: UInt64) -> UInt32 {
@@ -48,14 +48,14 @@ struct FrameHeader: Equatable {
         return crc32c(body, continuing: prefix)
     }
 
-    /// False for a length that no frame has.
+    /// Whether the length is within the limits for a frame.
     var isPlausible: Bool { bodyByteCount > 0 && bodyByteCount <= Limits.peerBodyByteCountMax }
 }
 
-/// What of a body stands in a frame, in the highest two bits of its length.
+/// Whether a frame holds a whole body or part of one. It is stored in the top two bits of the length.
 ///
-/// A large body goes in several frames, so that others can pass between them; of one direction only one body is under way
-/// in parts at a time. Only to a peer that knows them: see `PeerVersions`.
+/// A large body is split into several frames, so that other bodies can be sent between them. Each direction carries at
+/// most one split body at a time. Bodies are split only for peers that support it; see `PeerVersions`.
 enum FramePiece: UInt32 {
     case whole = 0
     /// More of the body follows.
@@ -66,7 +66,7 @@ enum FramePiece: UInt32 {
 }
 
 extension ByteBuffer {
-    /// Appends a frame, through one reservation.
+    /// Appends a frame with a single capacity reservation.
     mutating func writeFrame(_ body: RawSpan, piece: FramePiece = .whole, number: UInt64) {
         let header = FrameHeader(of: body, piece: piece, number: number)
         let byteCount = FrameHeader.byteCount + header.bodyByteCount

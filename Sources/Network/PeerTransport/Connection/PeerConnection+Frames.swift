@@ -3,11 +3,11 @@ import CoreTypes
 import NIOCore
 import PeerWire
 
-/// From bytes to bodies and back, once the peer is known.
+/// Framing on an established connection.
 extension PeerConnection {
-    /// Delivers every whole frame.
+    /// Delivers every complete frame.
     ///
-    /// - Returns: how many bytes were used up; all of them if the connection ended.
+    /// - Returns: the number of bytes consumed, which is all of them if the connection ended.
     func takeFrames(_ bytes: RawSpan) -> Int {
         guard let identity = facts?.identity, let delegate = transport.delegate else { return bytes.byteCount }
         var offset = 0
@@ -47,7 +47,7 @@ extension PeerConnection {
         }
     }
 
-    /// Puts a part behind those before it, and delivers the body when it is whole.
+    /// Appends a part to the body being reassembled, and delivers the body after its last part.
     private func take(
         _ part: RawSpan, isLast: Bool, from identity: ReplicaIdentity, _ delegate: any PeerTransportDelegate
     ) {
@@ -60,7 +60,8 @@ extension PeerConnection {
         body.withUnsafeReadableBytes { deliver(RawSpan(_unsafeBytes: $0), from: identity, to: delegate) }
     }
 
-    /// Tells that a frame gets on which is long in coming: a peer that does not know parts sends large bodies whole.
+    /// Reports progress on a large incomplete frame. A peer that does not support parts sends a large body as one
+    /// frame.
     func noteUnread(_ byteCount: Int) {
         guard phase == .established, byteCount > PeerOutput.batchByteCount, let replica = facts?.identity.replica else {
             return
@@ -68,9 +69,9 @@ extension PeerConnection {
         transport.delegate?.transferGotOn(.incoming, with: replica)
     }
 
-    /// Adds a body to what leaves with the next flush.
+    /// Queues a body for the next flush.
     ///
-    /// - Returns: false if there was no room for it, and the connection is gone.
+    /// - Returns: false if the queue was full, in which case the connection is closed.
     func append(_ body: RawSpan) -> Bool {
         invariant(body.byteCount <= Limits.peerBodyByteCountMax, "a message of \(body.byteCount) bytes")
         let waiting = output.byteCount + (isBlocked ? handedByteCount : 0)
@@ -82,24 +83,24 @@ extension PeerConnection {
         return true
     }
 
-    /// Output leaves because somebody waits for it.
+    /// Records the time of an explicit flush, for `isBusy`.
     func noteFlush(at now: Int64) {
         flushInterval = now - flushedAt
         flushedAt = now
     }
 
-    /// Whether output leaves in such quick succession that more of it is likely to come soon.
+    /// Whether flushes are so frequent that another one is likely soon.
     func isBusy(at now: Int64) -> Bool {
         let most = Int64(transport.options.unhurriedMicroseconds) * 1_000
         return flushInterval < most && now - flushedAt < most
     }
 
-    /// The channel has not yet written what it was given.
+    /// Whether the channel still holds unwritten bytes.
     private var isBlocked: Bool { context?.channel.isWritable == false }
 
-    /// Gives the channel what is to be sent, a batch at a time, as long as it writes them at once; the next one follows
-    /// as soon as it has written the last. So what is urgent waits for little, and `output` holds what a peer does not
-    /// read.
+    /// Passes queued output to the channel one batch at a time, until the channel blocks. It is called again when the
+    /// channel has drained. An urgent body therefore waits only briefly, and the backlog of a slow peer stays in
+    /// `output`.
     func writeOutput() {
         guard !isWriting else { return }
         isWriting = true

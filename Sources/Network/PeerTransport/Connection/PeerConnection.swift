@@ -3,9 +3,9 @@ import CoreTypes
 import NIOCore
 internal import TLS
 
-/// One connection with another replica: the last handler of its channel, from bytes to bodies and from bodies to bytes.
+/// One connection to a peer. It is the last handler in its channel's pipeline, and converts between bytes and bodies.
 ///
-/// Thread: the event loop of the transport.
+/// Thread: the transport's event loop.
 final class PeerConnection: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -16,47 +16,49 @@ final class PeerConnection: ChannelInboundHandler {
         case ended
     }
 
-    // What each frame touches are values whose methods call nobody: they are not checked at run time for overlapping accesses.
+    // The buffers that every frame touches skip run-time exclusivity checks. That is safe because their methods make no
+    // callbacks.
 
     let transport: PeerTransport
-    /// Whom this side dialled; nil when the other side did.
+    /// The replica that this side dialled, or nil for an incoming connection.
     let target: ReplicaID?
     private(set) var phase = Phase.handshake
-    /// What the peer told and proved; nil before.
+    /// The peer's authenticated description, or nil during the handshake.
     var facts: PeerFacts?
-    /// True once the channel was connected. Kept by the transport.
+    /// True once the channel is connected. Set by the transport.
     var isOpen = false
-    /// True from the delegate's welcome to its being told of the end. Kept by the transport.
+    /// True from the delegate's `peerConnected` until its `peerDisconnected`. Set by the transport.
     var isReported = false
-    /// True while the connection is in the transport's list of those with output.
+    /// True while the connection is in the transport's list of connections to flush.
     var isMarked = false
-    /// Output that is kept back will leave by itself.
+    /// Whether a timer is set to flush held-back output.
     var hasAlarm = false
-    /// When it was welcomed, in nanoseconds of the monotonic clock.
+    /// When the connection was established, in nanoseconds of the monotonic clock.
     var establishedAt: Int64 = 0
 
-    /// What the peer showed; nil without TLS.
+    /// The peer's certificate, or nil without TLS.
     private(set) var certificate: ShownCertificate?
 
     var context: ChannelHandlerContext?
     private var handshake: Handshake?
     private var timeout: Scheduled<Void>?
-    /// The bytes of what is not whole yet.
+    /// The received bytes of an incomplete frame or handshake message.
     @exclusivity(unchecked) private var unread = ByteBuffer()
-    /// The parts that came of a body.
+    /// The parts received so far of a split body.
     var parts = ByteBuffer()
-    /// Both sides know bodies in parts.
+    /// Whether both sides support split bodies.
     private(set) var takesParts = false
-    /// What is to be sent and was not given to the channel.
+    /// The queued output that has not been passed to the channel.
     @exclusivity(unchecked) var output = PeerOutput()
-    /// The channel may say that it can take more while it is given something.
+    /// Prevents reentry into `writeOutput`, because the channel may report writability during a write.
     var isWriting = false
-    /// Bytes that the channel was given last, of which some were left when it said that it can take no more.
+    /// The size of the last batch passed to the channel. It counts towards the queue limit while the channel is
+    /// blocked.
     var handedByteCount = 0
-    /// When output left last, and how long after the time before, in nanoseconds of the monotonic clock.
+    /// The time of the last flush and the interval since the one before, in nanoseconds of the monotonic clock.
     var flushedAt: Int64 = .min / 2
     var flushInterval: Int64 = .max
-    /// Nothing leaves while the delegate is asked whether the peer is welcome.
+    /// Holds back all output while the delegate decides whether to admit the peer.
     var isHeld = false
     var receivedFrames: UInt64 = 0
     var hasDelivered = false
@@ -72,7 +74,7 @@ final class PeerConnection: ChannelInboundHandler {
         return "\(address.ipAddress ?? "local"):\(address.port ?? 0)"
     }
 
-    // MARK: The channel's calls
+    // MARK: Channel events
 
     func handlerAdded(context: ChannelHandlerContext) { self.context = context }
 
@@ -97,7 +99,7 @@ final class PeerConnection: ChannelInboundHandler {
         case .established(let shown?):
             certificate = shown
             beginHandshake()
-        case .established(nil): end(.refused(.tls("it shows no certificate")))
+        case .established(nil): end(.refused(.tls("the peer presented no certificate")))
         case .refused(let reason, let holder): end(.refused(.tls(reason + (holder.map { " (\($0))" } ?? ""))))
         case .beginning, nil: break
         }
@@ -113,7 +115,7 @@ final class PeerConnection: ChannelInboundHandler {
 
     func channelInactive(context: ChannelHandlerContext) { end(.closed) }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { end(.failed("\(error)")) }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { end(.failed(peerErrorText(error))) }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var incoming = unwrapInboundIn(data)
@@ -122,7 +124,7 @@ final class PeerConnection: ChannelInboundHandler {
             consume(&incoming)
             keep(incoming)
         } else {
-            // Taken out, so that nothing that happens on the way sees a buffer in use.
+            // Move the buffer out of the property, so that reentrant calls do not see it while it is in use.
             var bytes = unread
             unread = ByteBuffer()
             bytes.writeBuffer(&incoming)
@@ -145,7 +147,7 @@ final class PeerConnection: ChannelInboundHandler {
         if isLong { transport.gotOn(self) }
     }
 
-    // MARK: Bytes in
+    // MARK: Receiving
 
     private func consume(_ buffer: inout ByteBuffer) {
         while phase == .handshake, buffer.readableBytes > 0 {
@@ -156,7 +158,7 @@ final class PeerConnection: ChannelInboundHandler {
         buffer.moveReaderIndex(forwardBy: consumed)
     }
 
-    /// Keeps what is not whole yet, with room for what it is the beginning of.
+    /// Keeps the unconsumed bytes, and reserves capacity for the rest of their frame.
     private func keep(_ rest: ByteBuffer) {
         guard phase != .ended, rest.readableBytes > 0 else { return }
         var rest = rest
@@ -172,7 +174,7 @@ final class PeerConnection: ChannelInboundHandler {
 
     // MARK: Handshake
 
-    /// - Returns: false when nothing more can be made of the bytes yet.
+    /// - Returns: false if the handshake needs more bytes to proceed.
     private func takeHandshake(_ buffer: inout ByteBuffer) -> Bool {
         guard var handshake else { return false }
         let (outcome, byteCount) = buffer.withUnsafeReadableBytes { handshake.take(RawSpan(_unsafeBytes: $0)) }
@@ -217,9 +219,10 @@ final class PeerConnection: ChannelInboundHandler {
         }
     }
 
-    // MARK: The end
+    // MARK: Closing
 
-    /// Ends the connection, once; says so to the transport, and if need be to the other side.
+    /// Closes the connection and notifies the transport. Sends the peer a rejection where appropriate. Later calls do
+    /// nothing.
     func end(_ reason: ConnectionEnd) {
         guard phase != .ended else { return }
         let reason = phase == .handshake && reason == .closed ? .refused(.cutShort) : reason

@@ -2,49 +2,49 @@ import CoreTypes
 import NIOCore
 import PeerWire
 
-/// What is to be sent to one peer and was not given to its channel yet.
+/// The send queue for one peer: the output that has not been passed to its channel yet.
 ///
-/// Bodies leave in the order in which they came, but for urgent ones, which pass those that wait. A large one leaves in
-/// parts, if the peer can put them together: so an urgent one waits for a few batches at the most, and not for megabytes.
+/// Bodies are sent in order, except that urgent ones overtake waiting ones. A large body is split into parts if the
+/// peer supports that, so an urgent body waits for at most a few batches rather than for megabytes.
 struct PeerOutput {
-    /// What the channel is given at a time, or little more; and the longest part of a body.
+    /// The approximate size of a batch passed to the channel, and the maximum size of a part.
     static let batchByteCount = 65_536
-    /// A larger buffer is given back once it is empty.
+    /// A buffer with a larger capacity is freed once it is empty.
     private static let keptByteCountMax = 1_048_576
 
-    /// Whether the peer puts parts together.
+    /// Whether the peer can reassemble split bodies.
     var sendsParts = false
-    /// Frames that leave next.
+    /// The encoded frames of the next batch.
     private var frames = ByteBuffer()
     private var frameCount: UInt64 = 0
-    /// The bodies behind them, in order, each behind its length, a u32. The length of the first one is taken out when its
-    /// first part is.
+    /// The bodies queued after `frames`, in order, each prefixed with its length as a u32. The prefix is consumed with
+    /// the body's first part.
     private var waiting = ByteBuffer()
-    /// What is left of the body that is leaving in parts; 0 if none is.
+    /// The unsent bytes of the body that is being split, or 0 if there is none.
     private var restByteCount = 0
 
-    /// All that is here.
+    /// The total number of queued bytes.
     var byteCount: Int { frames.readableBytes + waiting.readableBytes }
 
-    /// Whether more is here than leaves next.
+    /// Whether any body is queued after the next batch.
     var hasWaiting: Bool { waiting.readableBytes > 0 }
 
-    /// Appends bytes that are no frame: those of a handshake.
+    /// Appends unframed handshake bytes.
     mutating func append(_ bytes: [UInt8]) { frames.writeBytes(bytes) }
 
-    /// Appends a body, which is not empty.
+    /// Appends a body, which must not be empty.
     mutating func append(_ body: RawSpan) {
         let isNext =
             body.byteCount <= PeerOutput.batchByteCount
             && (!hasWaiting && frames.readableBytes < PeerOutput.batchByteCount || PeerWire.isUrgent(body))
         if isNext { return appendFrame(body, .whole) }
-        // What was taken out of a buffer that never gets empty must not add up.
+        // Discard consumed bytes, which would otherwise accumulate in a buffer that never empties.
         if waiting.readerIndex > waiting.readableBytes { waiting.discardReadBytes() }
         waiting.writeInteger(UInt32(truncatingIfNeeded: body.byteCount), endianness: .little)
         _ = body.withUnsafeBytes { waiting.writeBytes($0) }
     }
 
-    /// Takes out what the channel is to be given next; nil if there is nothing.
+    /// Removes and returns the next batch for the channel, or nil if the queue is empty.
     mutating func takeBatch() -> ByteBuffer? {
         while frames.readableBytes < PeerOutput.batchByteCount, hasWaiting { takeWaiting() }
         if !hasWaiting { PeerOutput.empty(&waiting) }
@@ -53,14 +53,14 @@ struct PeerOutput {
         return frames
     }
 
-    /// Takes back a batch that was written whole, for its memory.
+    /// Reuses the memory of a batch that has been written completely.
     mutating func reuse(_ batch: inout ByteBuffer) {
         guard frames.readableBytes == 0 else { return }
         PeerOutput.empty(&batch)
         swap(&frames, &batch)
     }
 
-    /// Makes a frame of the first body that waits, or of its next part.
+    /// Encodes the first waiting body, or its next part, as a frame.
     private mutating func takeWaiting() {
         let isBegun = restByteCount > 0
         if !isBegun { restByteCount = Int(waiting.readInteger(endianness: .little, as: UInt32.self) ?? 0) }
@@ -79,7 +79,7 @@ struct PeerOutput {
         frameCount += 1
     }
 
-    /// In place, so that memory that nobody else refers to is kept.
+    /// Empties a buffer in place, so that uniquely referenced storage is reused.
     private static func empty(_ buffer: inout ByteBuffer) {
         if buffer.capacity <= keptByteCountMax { buffer.clear() } else { buffer = ByteBuffer() }
     }

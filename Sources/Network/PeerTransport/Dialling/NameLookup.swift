@@ -4,23 +4,23 @@ import NIOPosix
 import PosixIO
 import Synchronization
 
-/// Looks up the names of peers on threads of its own: a name server that does not answer holds a look-up up for seconds,
-/// and must hold up nothing else.
+/// Resolves the host names of peers on dedicated threads. An unresponsive DNS server blocks a lookup for seconds, and
+/// must not delay other work.
 ///
 /// Threads: any.
 final class NameLookup: Sendable {
-    /// Gives the addresses of a name. Blocks.
+    /// Resolves a host name. It blocks.
     typealias Find = @Sendable (String) throws -> [HostAddress]
 
-    /// Names that are looked up at the same time.
+    /// The maximum number of concurrent lookups.
     private static let threadCountMax = 8
 
     private let find: Find
     private let pool: NIOThreadPool
-    /// Who is told; nil after `stop`, when it may be gone before a look-up is.
+    /// The event loop that receives the results. It is nil after `stop`, because a lookup may outlive the loop.
     private let eventLoop: Mutex<(any EventLoop)?>
 
-    /// Must be stopped.
+    /// The owner must call `stop`.
     init(nameCount: Int, for eventLoop: any EventLoop, _ find: @escaping Find) {
         self.find = find
         self.eventLoop = Mutex(eventLoop)
@@ -28,7 +28,7 @@ final class NameLookup: Sendable {
         pool.start()
     }
 
-    /// - Parameter then: called on the event loop, unless this is stopped before.
+    /// - Parameter then: called on the event loop, unless `stop` is called first.
     func addresses(
         of peer: PeerAddress, _ then: @escaping @Sendable (Result<[SocketAddress], any Error>) -> Void
     ) {
@@ -39,7 +39,7 @@ final class NameLookup: Sendable {
         }
     }
 
-    /// Does not wait for look-ups that are under way; nobody hears of them.
+    /// Stops without waiting for the lookups in progress. Their results are discarded.
     func stop() {
         eventLoop.withLock { $0 = nil }
         pool.shutdownGracefully { _ in }
@@ -57,23 +57,23 @@ extension HostAddress {
     }
 }
 
-/// The addresses that a peer's name was last found to stand for, and which of them is tried next: the same as before, as
-/// long as it is good.
+/// The addresses to which a peer's host name last resolved, and the one to try next. An address stays selected until it
+/// fails.
 struct PeerPlaces {
     private var all: [SocketAddress] = []
     private var index = 0
 
-    /// Nil before anything was found.
+    /// The address to try next, or nil before the first successful lookup.
     var next: SocketAddress? { all.isEmpty ? nil : all[index] }
 
-    /// A look-up ended. One that finds nothing changes nothing: a name server may have lost its memory.
+    /// Stores the result of a lookup. An empty result is ignored, because the DNS server may have lost its records.
     mutating func found(_ addresses: [SocketAddress]) {
         guard !addresses.isEmpty else { return }
         index = next.flatMap { addresses.firstIndex(of: $0) } ?? 0
         all = addresses
     }
 
-    /// Nobody who is welcome was there.
+    /// Selects the next address, because no connection could be established with the current one.
     mutating func failed() {
         if !all.isEmpty { index = (index + 1) % all.count }
     }

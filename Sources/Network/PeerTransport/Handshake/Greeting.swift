@@ -1,7 +1,7 @@
 import Consensus
 import CoreTypes
 
-/// The first bytes of either side of a connection between replicas:
+/// The first message that each side sends on a peer connection:
 ///
 /// ```
 /// 0        8       10       12      14       16                48       49
@@ -11,10 +11,10 @@ import CoreTypes
 /// +--------+--------+--------+-------+--------+-----------------+--------+-------
 /// ```
 ///
-/// Frames and messages are the lowest versions that the sender knows; the highest ones are among its facts.
+/// `frames` and `messages` are the lowest versions that the sender supports. The highest are in its `PeerInfo`.
 ///
-/// The first 16 bytes, and `Rejection`, stay as they are in every version, so that any two can tell each other why they
-/// part.
+/// The first 16 bytes and `Rejection` are the same in every version, so that any two versions can report why they
+/// refuse each other.
 struct Greeting: Equatable {
     static let magic: [UInt8] = Array("AVIARYPR".utf8)
     static let headByteCount = 16
@@ -22,13 +22,13 @@ struct Greeting: Equatable {
     private static let factsOffset = headByteCount + nonceByteCount + 1
     private static let secretFlag: UInt16 = 1
 
-    /// The sender shares a secret with the other replicas.
+    /// Whether the sender authenticates with a shared secret.
     var hasSecret: Bool
-    /// 32 bytes never used before.
+    /// 32 random bytes, fresh for each connection.
     var nonce: [UInt8]
-    /// To whom this is said.
+    /// The replica that the sender intends to reach.
     var receiver: ReplicaID
-    /// Of the sender.
+    /// The sender's description of itself.
     var facts: PeerFacts
 
     func append(to builder: ByteBuilder) {
@@ -46,16 +46,17 @@ struct Greeting: Equatable {
         builder.overwrite(at: start + 14, littleEndian: UInt16(follow))
     }
 
-    /// What bytes from outside turn out to be.
+    /// The result of parsing received bytes as a greeting.
     enum Reading: Equatable {
-        /// A greeting so far.
+        /// The bytes are a valid prefix of a greeting.
         case needsMore
-        /// This many bytes are a greeting.
+        /// The first `byteCount` bytes are a complete greeting.
         case whole(Greeting, byteCount: Int)
         case refused(Refusal)
     }
 
-    /// - Parameter own: what this side knows. A greeting of which the lowest versions are higher may look otherwise.
+    /// - Parameter own: the versions that this side supports. A greeting that requires a newer version is refused
+    ///   unparsed, because its layout may differ.
     static func read(_ bytes: RawSpan, own: PeerVersions) -> Reading {
         for index in 0..<min(bytes.byteCount, magic.count)
         where bytes.byte(at: index) != magic[index] {

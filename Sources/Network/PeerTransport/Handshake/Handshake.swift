@@ -1,21 +1,21 @@
 import Consensus
 import CoreTypes
 
-/// How two replicas get to know each other, as a value: bytes in, bytes out and an outcome.
+/// The mutual authentication of two replicas, as a state machine without I/O.
 ///
-/// 1. The dialler sends its greeting: a fresh nonce, whom it wants, and its facts.
+/// 1. The dialler sends its greeting: a fresh nonce, the ID that it wants to reach, and its `PeerInfo`.
 /// 2. The acceptor checks it, and answers with its own greeting.
 /// 3. The dialler checks that, and sends its proof over both greetings.
-/// 4. The acceptor checks the proof; only then does it send its own. It regards the connection as made.
-/// 5. The dialler checks the acceptor's proof, and regards the connection as made.
+/// 4. The acceptor checks the proof, and only then sends its own. For the acceptor, the connection is established.
+/// 5. The dialler checks the acceptor's proof. For the dialler, the connection is established.
 ///
-/// Frames may follow each side's proof at once, in the same bytes. Whoever finds something wrong says so by a
-/// `Rejection`, if the other side is a replica at all, and closes.
+/// Frames may follow each side's proof immediately, in the same write. A side that detects an error closes the
+/// connection, after sending a `Rejection` if the other side appears to be a replica.
 struct Handshake {
-    /// What this side knows beforehand.
+    /// The local inputs to a handshake.
     struct Terms {
         var facts: PeerFacts
-        /// Nil: none is shared.
+        /// The shared secret, or nil if there is none.
         var secret: [UInt8]?
         /// 32 random bytes, for one handshake.
         var nonce: [UInt8]
@@ -27,11 +27,11 @@ struct Handshake {
     }
 
     enum Outcome: Equatable {
-        /// The bytes are the beginning of what must come.
+        /// The bytes are an incomplete handshake message.
         case needsMore
-        /// Something was used up, more may follow.
+        /// One handshake message was consumed, and more may follow.
         case proceeded
-        /// The peer is who it says. For the acceptor `output` now ends with its own proof.
+        /// The peer is authenticated. On the acceptor, `output` now ends with its own proof.
         case proved(PeerFacts)
         case refused(Refusal)
     }
@@ -44,15 +44,15 @@ struct Handshake {
 
     private var terms: Terms
     private let side: Proof.Side
-    /// Whom the dialler dialled; none for the acceptor.
+    /// The replica that was dialled, or `none` on the acceptor.
     private let target: ReplicaID
     private var phase = Phase.awaitingGreeting
     /// The greetings so far, the dialler's first.
     private var greetings: [UInt8] = []
-    /// To be sent, and emptied, by the owner.
+    /// The bytes to send. The owner sends them and clears the array.
     var output: [UInt8] = []
 
-    /// Of the side that connects: begins with its greeting in `output`.
+    /// Starts the dialler's side, with its greeting in `output`.
     init(dialling target: ReplicaID, _ terms: Terms) {
         self.terms = terms
         self.target = target
@@ -60,16 +60,17 @@ struct Handshake {
         greet(target)
     }
 
-    /// Of the side that is connected to.
+    /// Starts the acceptor's side.
     init(accepting terms: Terms) {
         self.terms = terms
         target = .none
         side = .acceptor
     }
 
-    /// Takes the next part of what the other side sent.
+    /// Processes the next handshake message from the peer.
     ///
-    /// - Returns: what came of it, and how many bytes it used up: none of those that are needed again.
+    /// - Returns: the outcome and the number of bytes consumed. The caller passes unconsumed bytes again in the next
+    ///   call.
     mutating func take(_ bytes: RawSpan) -> (outcome: Outcome, byteCount: Int) {
         guard bytes.byteCount > 0 else { return (.needsMore, 0) }
         let first = bytes.byte(at: 0)
@@ -95,7 +96,7 @@ struct Handshake {
         }
     }
 
-    /// Whether both sides know bodies in parts.
+    /// Whether both sides support split bodies.
     func agreesOnParts(with facts: PeerFacts) -> Bool {
         min(terms.facts.versions.frames.upperBound, facts.versions.frames.upperBound) >= PeerVersions.framesWithParts
     }

@@ -1,15 +1,16 @@
 package import ReplicaEngine
 package import TLS
 
-/// How replicas use TLS with each other. Within it the certificates say who is who, and the secret has no part.
+/// The TLS settings for peer connections. On a TLS connection, certificates authenticate the replicas and the shared
+/// secret is not used.
 package struct PeerTLS: Sendable {
     package let keys: WatchedFiles<TLSKeys>
-    /// Whether this replica speaks TLS where it dials; it answers it in any case.
+    /// Whether outgoing connections use TLS. Incoming TLS connections are accepted in either case.
     package let isDialled: Bool
-    /// Whether others may connect without, and prove the secret.
+    /// Whether peers may connect without TLS and authenticate with the shared secret.
     let allowsPlain: Bool
 
-    /// Reads the files.
+    /// Loads the key and certificate files.
     ///
     /// - Throws: `TLSError`.
     package init(_ settings: TLSSettings, isDialled: Bool, allowsPlain: Bool) throws {
@@ -22,10 +23,10 @@ package struct PeerTLS: Sendable {
 
     private static let numberPrefix = "urn:aviary:server:"
 
-    /// Why the holder of a trusted certificate is not the replica that it says it is; nil if it is. What is missing never
-    /// stands for "any".
+    /// Checks that a trusted certificate belongs to `replica`. Returns the reason for refusal, or nil if it does. A
+    /// missing name never acts as a wildcard.
     ///
-    /// - Parameter hosts: where that replica is known to be.
+    /// - Parameter hosts: the known host names or addresses of that replica.
     package func refusal(of certificate: ShownCertificate, as replica: ServerID, hosts: [String]) -> String? {
         let name = Self.numberPrefix + "\(replica.rawValue)"
         let numbers = certificate.names(.uri).filter { $0.hasPrefix(Self.numberPrefix) }
@@ -35,6 +36,6 @@ package struct PeerTLS: Sendable {
         let keys = keys.value
         if !keys.settings.checksHost || hosts.contains(where: { keys.finds(host: $0, in: certificate) }) { return nil }
         return hosts.first.map { "\(start): it names neither \($0) nor \(name)" }
-            ?? "\(start): it does not name \(name), and no host of that server is known here"
+            ?? "\(start): it does not name \(name), and this server knows no host name for that ID"
     }
 }

@@ -1,15 +1,16 @@
 internal import CoreTypes
 internal import PeerWire
 
-/// What a program can say to other replicas, hear from them, and execute with them.
+/// The protocol and command versions that a binary supports.
 ///
-/// Two programs talk in the highest versions that both know, so that the servers of a cluster can be exchanged one by one.
+/// Two servers use the highest versions that both support, which allows rolling upgrades.
 package struct PeerVersions: Hashable, Sendable {
-    /// Of handshake and frames. 2: large bodies go in parts.
+    /// The versions of the handshake and the framing. Version 2 splits large bodies into parts.
     package var frames: ClosedRange<UInt16>
-    /// Of the messages in them: `PeerWire.version`.
+    /// The versions of the message format; see `PeerWire.version`.
     package var messages: ClosedRange<UInt16>
-    /// The highest version of the state machine that the program executes. Which one is in force is the engines' to say.
+    /// The highest version of the state machine that the binary can execute. The engines decide which version is
+    /// active.
     package var commands: UInt16
 
     package init(frames: ClosedRange<UInt16>, messages: ClosedRange<UInt16>, commands: UInt16) {
@@ -18,15 +19,15 @@ package struct PeerVersions: Hashable, Sendable {
         self.commands = commands
     }
 
-    /// Those of this program.
+    /// The versions that this binary supports.
     package static func own(commands: UInt16) -> PeerVersions {
         PeerVersions(frames: 1...2, messages: PeerWire.versionMin...PeerWire.version, commands: commands)
     }
 
-    /// The frames' version from which on bodies go in parts.
+    /// The first framing version that supports split bodies.
     static let framesWithParts: UInt16 = 2
 
-    /// Whether there is a version of everything that both know.
+    /// Whether the two have both a framing version and a message version in common.
     func overlaps(_ other: PeerVersions) -> Bool {
         frames.overlaps(other.frames) && messages.overlaps(other.messages)
     }
@@ -40,17 +41,17 @@ extension PeerVersions: CustomStringConvertible {
     }
 }
 
-/// The lowest versions stand in the head of a greeting; the highest ones in its offer, little-endian:
+/// The header of a greeting holds the lowest versions. Its offer holds the highest, little-endian:
 ///
 /// ```
-/// u16 frames    u16 messages    u16 commands    what later versions add
+/// u16 frames    u16 messages    u16 commands    fields of later versions
 /// ```
 ///
-/// Programs of before there were offers send none, and look at none: they know the lowest versions alone.
+/// Version 0.1 sends no offer and ignores the peer's. It supports only the versions in its header.
 extension PeerVersions {
     static let offerByteCount = 6
 
-    /// What a greeting without an offer says.
+    /// The versions implied by a greeting without an offer.
     static func withoutOffer(frames: UInt16, messages: UInt16) -> PeerVersions {
         PeerVersions(frames: frames...frames, messages: messages...messages, commands: 1)
     }

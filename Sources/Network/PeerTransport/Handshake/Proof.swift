@@ -1,9 +1,9 @@
 import Cryptography
 
-/// What shows that its sender knows the secret and saw exactly these two greetings in this connection: HMAC-SHA256,
-/// keyed with the secret, over the sender's side and both greetings, the dialler's first.
+/// Proves that the sender knows the secret and saw exactly these two greetings on this connection. It is an
+/// HMAC-SHA256, keyed with the secret, over the label of the sender's side and both greetings, the dialler's first.
 ///
-/// Without a secret the key is empty: then the proof shows only that both saw the same greetings.
+/// Without a secret the key is empty, and the proof shows only that both sides saw the same greetings.
 ///
 /// ```
 /// 0   1
@@ -19,7 +19,7 @@ enum Proof {
         case dialler
         case acceptor
 
-        /// No label is the beginning of the other, so that neither side's proof passes for the other's.
+        /// Neither label is a prefix of the other, so one side's proof is never valid for the other side.
         var label: [UInt8] {
             switch self {
             case .dialler: Array("aviary peers 1, dialler\n".utf8)
@@ -34,7 +34,7 @@ enum Proof {
         authenticationCode(for: side.label + greetings, key: secret ?? [])
     }
 
-    /// Takes as long wherever the code is wrong.
+    /// Verifies a proof in constant time.
     static func isValid(_ code: [UInt8], of side: Side, greetings: [UInt8], secret: [UInt8]?) -> Bool {
         areEqualInConstantTime(code, Self.code(of: side, greetings: greetings, secret: secret))
     }

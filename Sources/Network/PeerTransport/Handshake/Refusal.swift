@@ -1,40 +1,40 @@
 import CoreTypes
 import ReplicaEngine
 
-/// Why a connection did not come to be.
+/// The reason why a connection was not established.
 enum Refusal: Equatable {
-    /// The first bytes are not those of a replica.
+    /// The first bytes are not those of the peer protocol.
     case foreign
-    /// There is none that both know.
+    /// The two sides have no protocol version in common.
     case version(PeerVersions, own: PeerVersions)
     case tooLong(byteCount: Int)
     case malformed
     /// One side uses a secret and the other does not.
     case secretOnOneSide(here: Bool)
-    /// The proof is not that of one who knows the secret and saw the same greetings.
+    /// The proof is invalid: the peer has a different secret, or saw different greetings.
     case badProof
-    /// It wants to talk to another replica than the one it got.
+    /// The peer intended to reach a different replica.
     case otherReceiver(ReplicaID)
-    /// It is another replica than the one that was dialled.
+    /// A different replica answered at the dialled address.
     case otherSender(ServerID)
-    /// It has the number of this replica, or one that nobody can have.
+    /// The peer's ID is this replica's own, or is out of range.
     case impossibleReplica(ServerID, own: ServerID)
     case otherCluster(ServerID)
-    /// The engine does not want it.
+    /// The engine refused the peer.
     case unwelcome(String)
-    /// The other side says so.
+    /// The peer sent a `Rejection` with this text.
     case byPeer(String)
     case tooSlow(milliseconds: Int)
     case crowded
-    /// Without a secret only this machine's replicas are taken.
+    /// The peer is on another machine, and there is no shared secret or certificate to authenticate it.
     case notLoopback
-    /// It ended before the handshake did.
+    /// The connection closed during the handshake.
     case cutShort
     case unreachable(String)
-    /// TLS failed, or the certificate is that of somebody else.
+    /// The TLS handshake failed, or the certificate belongs to a different replica.
     case tls(String)
 
-    /// One word for those that are alike, for the log.
+    /// The category by which log lines are rate-limited.
     var kind: String {
         switch self {
         case .foreign: "foreign"
@@ -54,12 +54,13 @@ enum Refusal: Equatable {
         case .notLoopback: "not loopback"
         case .cutShort: "cut short"
         case .unreachable: "unreachable"
-        // Those of OpenSSL and of `TLSEvent`, before the name of a holder.
+        // The prefix distinguishes the reasons from OpenSSL and `TLSEvent`, and ends before the name of a certificate's
+        // holder.
         case .tls(let reason): "TLS " + reason.prefix(19)
         }
     }
 
-    /// True when the other side is told: when it is a replica at all, and listens.
+    /// Whether to send the peer a `Rejection`. That is useful only if it appears to be a replica and is still reading.
     var isAnswered: Bool {
         switch self {
         case .foreign, .tooLong, .byPeer, .cutShort, .unreachable, .crowded: false
@@ -73,33 +74,40 @@ enum Refusal: Equatable {
 extension Refusal: CustomStringConvertible {
     var description: String {
         switch self {
-        case .foreign: "its first bytes are not those of a replica, or only it speaks TLS"
+        case .foreign:
+            "the first bytes are not Aviary's peer protocol; check the address, and that both servers agree on TLS"
         case .version(let theirs, let own):
-            "its version is \(theirs), and this one's is \(own): no version is known to both"
-        case .tooLong(let byteCount): "a greeting of \(byteCount) bytes is too long"
-        case .malformed: "its greeting or proof is malformed"
-        case .secretOnOneSide(true): "it shares no secret, and this replica does"
-        case .secretOnOneSide(false): "it shares a secret, and this replica does not"
-        case .badProof: "its secret is another one"
-        case .otherReceiver(let replica): "it wants replica \(replica.rawValue), which is not here"
-        case .otherSender(let replica): "it is replica \(replica.rawValue), not the one that was dialled"
+            "no common protocol version: the refused server supports \(theirs), and the refusing server \(own)"
+        case .tooLong(let byteCount): "a handshake greeting of \(byteCount) bytes is too long"
+        case .malformed: "malformed handshake message"
+        case .secretOnOneSide(true): "only the refusing server has a shared secret; give all servers the same secret"
+        case .secretOnOneSide(false): "only the refused server has a shared secret; give all servers the same secret"
+        case .badProof: "authentication failed: the shared secrets differ; give all servers the same secret"
+        case .otherReceiver(let replica):
+            """
+            the connection was meant for server \(replica.rawValue) but reached a different server; check the \
+            addresses in the server list
+            """
+        case .otherSender(let replica):
+            "server \(replica.rawValue) answered at another server's address; check the addresses in the server list"
         case .impossibleReplica(let replica, let own):
             replica.collision(with: own)
                 ?? "it says that it is replica \(replica.rawValue): give it a number of its own"
         case .otherCluster(let replica): "replica \(replica.rawValue) belongs to another cluster"
         case .unwelcome(let reason): reason
-        case .byPeer(let reason): "the other side says: \(reason)"
-        case .tooSlow(let milliseconds): "no handshake within \(milliseconds) ms"
-        case .crowded: "too many connections have not proved who they are"
-        case .notLoopback: "it is not on this machine, and no secret is shared"
-        case .cutShort: "it ended before the handshake did"
+        case .byPeer(let reason): "refused by the peer: \(reason)"
+        case .tooSlow(let milliseconds): "the handshake timed out after \(milliseconds) ms"
+        case .crowded: "too many unauthenticated connections"
+        case .notLoopback:
+            "a server on another machine needs a shared secret or a TLS certificate; configure one on all servers"
+        case .cutShort: "the connection closed during the handshake"
         case .unreachable(let reason): reason
         case .tls(let reason): "TLS: \(reason)"
         }
     }
 }
 
-/// What one side tells the other before it closes a connection whose handshake failed:
+/// The message that one side sends before it closes a connection whose handshake failed:
 ///
 /// ```
 /// 0   1   2       4
@@ -120,9 +128,10 @@ enum Rejection {
         builder.append(bytes.span.bytes)
     }
 
-    /// Its text, of which only printable ASCII is kept: whoever sent it may be anybody.
+    /// Decodes the text of a rejection. Bytes other than printable ASCII become "?", because the sender is
+    /// unauthenticated.
     ///
-    /// - Returns: nil while it is not whole.
+    /// - Returns: nil if the message is incomplete.
     static func read(_ bytes: RawSpan) -> String? {
         guard bytes.byteCount >= headByteCount else { return nil }
         let byteCount = min(Int(bytes.integer(at: 2, UInt16.self)), textByteCountMax)
