@@ -3,7 +3,8 @@ import Testing
 
 @testable import PeerWire
 
-/// Every layout, byte for byte. `REWRITE=1` writes the file anew; a change of it is a change of `PeerWire.version`.
+/// Checks every message layout byte for byte. `REWRITE=1` regenerates the file. A change to the file requires a new
+/// `PeerWire.version`.
 @Suite("Golden messages")
 struct GoldenTests {
     private static let path =
@@ -30,7 +31,7 @@ struct GoldenTests {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    @Test("one of every message is encoded as ever")
+    @Test("the encoding of every message is unchanged")
     func encoding() throws {
         if getenv("REWRITE") != nil {
             let file = try #require(fopen(Self.path, "w"))

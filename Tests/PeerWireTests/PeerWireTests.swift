@@ -4,7 +4,7 @@ import Testing
 
 @testable import PeerWire
 
-@Suite("Messages of any bytes")
+@Suite("Decoding arbitrary bytes")
 struct PeerWireTests {
     private func reason(of body: [UInt8]) -> PeerWireError.Reason? {
         do throws(PeerWireError) {
@@ -19,7 +19,7 @@ struct PeerWireTests {
         try #require(Sample.all.first { $0.name == name }).sample.encoded
     }
 
-    @Test("what is encoded is decoded to the same", arguments: [1, 2, 3])
+    @Test("messages round-trip", arguments: [1, 2, 3])
     func roundTrip(seed: UInt64) throws {
         var source = RandomSample(seed: seed)
         for _ in 0..<5_000 {
@@ -32,7 +32,7 @@ struct PeerWireTests {
         }
     }
 
-    @Test("a message that is cut anywhere, or has a byte too many, is refused")
+    @Test("a truncated message, or one with a trailing byte, is rejected")
     func cut() throws {
         for (name, sample) in Sample.all {
             let body = sample.encoded
@@ -54,7 +54,7 @@ struct PeerWireTests {
         }
     }
 
-    @Test("changed bytes are refused or decoded to what encodes to them, and never trap", arguments: [11, 12, 13])
+    @Test("mutated bytes are rejected or re-encode identically, and never trap", arguments: [11, 12, 13])
     func mutated(seed: UInt64) throws {
         var source = RandomSample(seed: seed)
         var refused = 0
@@ -137,7 +137,7 @@ struct PeerWireTests {
         #expect(reason(of: try body("touches").dropLast()) == .payloadByteCount(expected: 16, actual: 15))
     }
 
-    @Test("counts are bounded by their limit and by the bytes that are there")
+    @Test("counts are checked against their limits and the remaining bytes")
     func counts() throws {
         var promise = try body("promise")
         promise[18] = 3
@@ -158,7 +158,7 @@ struct PeerWireTests {
         #expect(reason(of: touches) == .countTooLarge(1_048_577))
     }
 
-    @Test("the largest value fits into the body that a peer may send, and no larger one is taken")
+    @Test("the largest value fits in a frame body, and a larger one is rejected")
     func largest() throws {
         let byteCount = UInt32(Limits.proposalByteCountMax)
         let value = ValueDescriptor(byteCount: byteCount, checksum: 1, commandCount: 1)

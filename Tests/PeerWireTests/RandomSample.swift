@@ -3,13 +3,13 @@ import CoreTypes
 
 @testable import PeerWire
 
-/// Messages of which every field may be anything that fits.
+/// Generates messages with random values in every field.
 struct RandomSample {
     var random: SplitMix64
 
     init(seed: UInt64) { random = SplitMix64(seed: seed) }
 
-    /// Small numbers and large ones alike.
+    /// A random number of random magnitude.
     private mutating func number() -> UInt64 { random.next() >> UInt64.random(in: 0...63, using: &random) }
     private mutating func flag() -> Bool { Bool.random(using: &random) }
     private mutating func slot() -> Slot { Slot(rawValue: number()) }

@@ -13,14 +13,14 @@ struct Sample: Hashable {
         self.payload = payload
     }
 
-    /// The frame body.
+    /// The encoded frame body.
     var encoded: [UInt8] {
         let builder = ByteBuilder()
         PeerWire.append(message, payload: payload.span.bytes, to: builder)
         return Sample.array(builder.bytes)
     }
 
-    /// What a frame body holds.
+    /// Decodes a frame body.
     init(decoding body: [UInt8]) throws(PeerWireError) {
         let (message, payloadOffset) = try PeerWire.decode(body.span.bytes)
         self.init(message, [UInt8](body[payloadOffset...]))
@@ -41,7 +41,7 @@ extension Sample {
 
     private static func slot(_ number: UInt64) -> Slot { Slot(rawValue: 0x3132_3334_3536_3700 + number) }
 
-    /// One of every kind, and of every form of a kind.
+    /// One sample of every message kind and of each of its variants.
     static let all: [(name: String, sample: Sample)] = elections + replication + repair + engines
 
     private static let elections: [(name: String, sample: Sample)] = [

@@ -1,7 +1,7 @@
 internal import Consensus
 internal import CoreTypes
 
-/// The fields of messages, written. `PeerFieldReader` reads them, in the same order.
+/// Encodes message fields. `PeerFieldReader` decodes them in the same order.
 extension ByteBuilder {
     func append(fieldsOf message: Message) {
         switch message {

@@ -1,7 +1,7 @@
 internal import Consensus
 internal import CoreTypes
 
-/// Reads the fields that a message is made of, front to back; throws where they do not fit, whatever the bytes.
+/// Decodes the fields of a message in order. It throws on malformed input and never traps.
 struct PeerFieldReader: ~Escapable {
     private var reader: ByteReader
 
@@ -47,7 +47,7 @@ struct PeerFieldReader: ~Escapable {
     @_lifetime(self: copy self)
     mutating func slot() throws(PeerWireError) -> Slot { Slot(rawValue: try integer()) }
 
-    /// A flag and a slot, which is none without the flag.
+    /// Reads a presence flag and a slot. The slot must be 0 if the flag is clear.
     @_lifetime(self: copy self)
     mutating func optionalSlot() throws(PeerWireError) -> Slot? {
         let isThere = try flag()
@@ -56,7 +56,7 @@ struct PeerFieldReader: ~Escapable {
         return isThere ? slot : nil
     }
 
-    /// Two slots, the second no lower than the first.
+    /// Reads a range as two slots. The second must not be lower than the first.
     @_lifetime(self: copy self)
     mutating func slots() throws(PeerWireError) -> SlotRange {
         let first = try slot()
@@ -82,7 +82,7 @@ struct PeerFieldReader: ~Escapable {
         return ValueDescriptor(byteCount: byteCount, checksum: checksum, commandCount: commandCount, kind: kind)
     }
 
-    /// A count of things, bounded.
+    /// Reads a count, which must not exceed `max`.
     @_lifetime(self: copy self)
     mutating func count(max: Int) throws(PeerWireError) -> UInt32 {
         let count = try integer(UInt32.self)
@@ -91,9 +91,9 @@ struct PeerFieldReader: ~Escapable {
     }
 }
 
-/// The fields of messages, read, in the order in which `ByteBuilder` writes them.
+/// Decodes message fields in the order in which `ByteBuilder` writes them.
 extension PeerFieldReader {
-    /// Kind and fields of a message; what is left is its payload.
+    /// Reads the kind and the fields of a message. The remaining bytes are its payload.
     @_lifetime(self: copy self)
     mutating func message() throws(PeerWireError) -> PeerMessage {
         switch try kind() {
@@ -158,7 +158,7 @@ extension PeerFieldReader {
         case .askLease: return .askLease(token: ReadToken(rawValue: try integer()), ballot: try ballot())
         case .lease: return .lease(token: ReadToken(rawValue: try integer()), ballot: try ballot(), floor: try slot())
         case .forward, .touches, .digest, .formation, .fetchSnapshot, .snapshotPiece, .admission, .standing, .synced:
-            invariantBroken("no message of consensus", #fileID, #line)
+            invariantBroken("not a consensus message", #fileID, #line)
         }
     }
 
@@ -175,7 +175,7 @@ extension PeerFieldReader {
         var promise = Promise(ballot: try ballot(), chosenThrough: try slot(), entries: [], unknown: [])
         let entryCount = Int(try count(max: Limits.promiseEntryCountMax))
         let rangeCount = Int(try count(max: Limits.promiseRangeCountMax))
-        // Before anything is reserved: no count may ask for more memory than its bytes take.
+        // Check the length before reserving memory, so that a false count cannot cause a large allocation.
         let expected = entryCount * Self.entryByteCount + rangeCount * Self.rangeByteCount
         guard remaining == expected else {
             throw PeerWireError(.payloadByteCount(expected: expected, actual: remaining), offset: offset)

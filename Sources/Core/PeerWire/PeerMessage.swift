@@ -1,35 +1,41 @@
 package import Consensus
 package import CoreTypes
 
-/// What one replica says to another: a message of consensus, or one of the engines to each other.
+/// A message between replicas: either a consensus message, or a message between their engines.
 ///
-/// Bytes that belong to a message but mean nothing to consensus are its payload; see `PeerWire`.
+/// A message may have a payload, which is opaque to consensus; see `PeerWire`.
 package enum PeerMessage: Hashable, Sendable {
-    /// Payload: the value's bytes for `accept`, `learn` and `held`, none for a no-op; otherwise none.
+    /// The payload of `accept`, `learn` and `held` is the value's bytes. No-ops and other messages have no payload.
     case consensus(Message)
-    /// Commands for the leader, from the replica that holds the clients' connections. Payload: the commands, back to back,
-    /// as in a proposal.
+    /// Client commands that a replica forwards to the leader. The payload is the concatenated commands, as in a
+    /// proposal.
     case forward(commandCount: UInt32)
-    /// Sessions that were heard of. Payload: their numbers, 8 bytes each. A number below 2^56 is none, but what the clock of
-    /// the sender shows.
+    /// Reports the sessions that were recently active. The payload is their IDs, 8 bytes each. A number below 2^56 is
+    /// not a session ID, but a reading of the sender's clock.
     case touches(count: UInt32)
     /// The digest of the sender's tree and sessions after it applied `slot`.
     case digest(slot: Slot, digest: UInt64)
-    /// Send me a snapshot that reaches beyond `after`, from `offset` on: this one, or any where the name is `none`.
+    /// Requests bytes from `offset` on of a snapshot that extends beyond slot `after`. If the name is `none`, any such
+    /// snapshot will do.
     case fetchSnapshot(after: Slot, SnapshotName, offset: UInt64)
-    /// A piece of the snapshot that was asked for, from `offset` on. Payload: its bytes, at most
-    /// `Limits.snapshotPieceByteCountMax`. Without a name: the sender has none that serves. With a name, an offset other
-    /// than 0 and no bytes: the sender is at work, and has done so much of so many bytes.
+    /// A piece of the requested snapshot, starting at `offset`. The payload is at most
+    /// `Limits.snapshotPieceByteCountMax` bytes.
+    ///
+    /// If the name is `none`, the sender has no suitable snapshot. A message with a name, a nonzero offset and no
+    /// payload is a progress report: the sender is still preparing the snapshot, and has processed `offset` of its
+    /// bytes.
     case snapshotPiece(SnapshotName, offset: UInt64)
-    /// What a replica tells of itself while the cluster forms. Payload: at most `Limits.formationByteCountMax` bytes of
-    /// the layer above.
+    /// A replica's description of itself during cluster bootstrap. The payload is opaque to this module, and at most
+    /// `Limits.formationByteCountMax` bytes.
     case formation
-    /// The sender's directory took the place of one that was lost: it asks the leader to be readmitted under the
-    /// incarnation that the transport has proven. No payload.
+    /// Asks the leader to let the sender rejoin as a voter, after its data directory was lost and replaced. The new
+    /// incarnation is the one that the transport authenticated. There is no payload.
     case admission
-    /// The sender has every slot through `durableThrough` applied and on its disk, and keeps up with a leader or does not.
+    /// A progress report. The sender has applied and synced every slot through `durableThrough`. `isCurrent` says
+    /// whether it is keeping up with a leader.
     case standing(durableThrough: Slot, isCurrent: Bool)
-    /// The sender knows that the receiver had synced this much. It is the first message of the engine on a connection.
+    /// The position through which the sender knows that the receiver has synced its log. It is the engine's first
+    /// message on a connection.
     case synced(SyncedPosition)
 }
 
@@ -47,7 +53,7 @@ package struct SyncedPosition: Hashable, Sendable {
 }
 
 extension Message {
-    /// Bytes of the value that travels with the message.
+    /// The size of the value that the message carries, or 0.
     var payloadByteCount: UInt32 {
         switch self {
         case .accept(let accept): accept.value.byteCount
@@ -60,14 +66,14 @@ extension Message {
     }
 }
 
-/// Names one snapshot file among all that a replica ever had: a transfer that was interrupted goes on only with the same
-/// file of the same replica.
+/// Identifies one snapshot file among all that a replica has ever had. An interrupted transfer can resume only with the
+/// same file from the same replica.
 package struct SnapshotName: Hashable, Sendable {
-    /// The last slot whose commands are in it.
+    /// The last slot that the snapshot includes.
     package var slot: Slot
-    /// Bytes of the file.
+    /// The size of the file.
     package var byteCount: UInt64
-    /// Of header and rows.
+    /// The checksum of the header and the rows.
     package var checksum: UInt64
 
     package init(slot: Slot, byteCount: UInt64, checksum: UInt64) {

@@ -1,7 +1,7 @@
 internal import Consensus
 
-/// The first byte of a message. Numbers are never used again for another meaning; 0 is none, so that zeros are no
-/// message.
+/// The first byte of a message. A number is never reused for another kind. 0 is unassigned, so that zeros never decode
+/// as a message.
 enum PeerMessageKind: UInt8, CaseIterable {
     case preVote = 1
     case preVoteReply = 2

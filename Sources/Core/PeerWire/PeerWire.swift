@@ -1,15 +1,15 @@
 package import CoreTypes
 
-/// Messages between replicas as bytes.
+/// The wire format of messages between replicas.
 ///
-/// One message is one frame body: its kind, its fields, little-endian and without gaps, and then the payload, which
-/// runs to the end of the body. Nothing in a body says how long it is; that, and a checksum, is up to whoever carries
-/// it. Every message has exactly one encoding, and `decode` takes no other.
+/// Each message is one frame body: its kind, its fields (little-endian, without padding), and a payload that runs to
+/// the end of the body. The transport supplies the length and the checksum. Every message has exactly one encoding, and
+/// `decode` accepts no other.
 ///
-/// The layout of every message stands in the article of this module.
+/// The article of this module gives the layout of every message.
 package enum PeerWire {
-    /// Of all the layouts together: the newest that this code knows, and the oldest that it still speaks. Replicas that
-    /// connect talk in the newest that both know.
+    /// The newest version of the message format that this binary supports; `versionMin` is the oldest. Two replicas use
+    /// the newest version that both support.
     package static let version: UInt16 = 3
     package static let versionMin: UInt16 = 2
     /// The version that added `PeerMessage.synced`.
@@ -18,8 +18,8 @@ package enum PeerWire {
     /// Appends one frame body.
     ///
     /// - Parameters:
-    ///   - message: limits are those of its maker; a message beyond them is refused by whoever decodes it.
-    ///   - payload: as long as `message` says; see `PeerMessage`.
+    ///   - message: the caller must keep it within the limits, or the receiver rejects it.
+    ///   - payload: must have the length that `message` specifies; see `PeerMessage`.
     package static func append(_ message: PeerMessage, payload: RawSpan, to builder: ByteBuilder) {
         builder.append(littleEndian: PeerMessageKind(message).rawValue)
         let expected: Int?
@@ -59,15 +59,15 @@ package enum PeerWire {
             expected = 0
         }
         invariant(
-            expected == nil || expected == payload.byteCount, "a payload other than its message says")
+            expected == nil || expected == payload.byteCount, "the payload length does not match the message")
         builder.append(payload)
     }
 
-    /// Reads one frame body, whatever its bytes.
+    /// Decodes one frame body. It is safe to call with untrusted bytes.
     ///
-    /// - Returns: the message, and where its payload begins, which ends with the body.
-    /// - Complexity: of the fields; the payload is not looked at.
-    /// - Throws: when the body is not exactly what `append` writes for a message within its limits.
+    /// - Returns: the message and the offset of its payload, which runs to the end of the body.
+    /// - Complexity: linear in the size of the fields. The payload is not read.
+    /// - Throws: if the body is not exactly the output of `append` for a message within its limits.
     package static func decode(
         _ body: RawSpan
     ) throws(PeerWireError) -> (message: PeerMessage, payloadOffset: Int) {
@@ -91,7 +91,7 @@ package enum PeerWire {
         return (message, reader.offset)
     }
 
-    /// The payload of a body of kind `formation`; nil for one of another kind.
+    /// Returns the payload of a bootstrap message, or nil if the body is of another kind.
     @_lifetime(copy body)
     package static func formationPayload(_ body: RawSpan) throws(PeerWireError) -> RawSpan? {
         guard body.byteCount > 0,
@@ -100,10 +100,11 @@ package enum PeerWire {
         return body.extracting(try decode(body).payloadOffset...)
     }
 
-    /// Whether a body may pass others that wait to be sent before it: it is small, somebody counts the milliseconds until
-    /// it comes, and it means the same before them as behind them.
+    /// Whether a body may overtake others in the send queue. That is true of small, latency-sensitive messages whose
+    /// meaning does not depend on their order relative to the others.
     ///
-    /// Not so of what is chosen, which would be asked for before it comes, or of commands, which would come with gaps.
+    /// `chosen` is not urgent, because the receiver would fetch values that are still in transit. `forward` is not
+    /// urgent, because commands would arrive with gaps.
     package static func isUrgent(_ body: RawSpan) -> Bool {
         guard body.byteCount > 0, let kind = PeerMessageKind(rawValue: body.byte(at: 0)) else {
             return false
