@@ -1,10 +1,10 @@
 import PosixIO
 import Testing
 
-@Suite("The memory that a process can have")
+@Suite("The memory available to a process")
 struct AllowedMemoryTests {
     @Test(
-        "is the least of the machine's and of the limits of its groups",
+        "is the lowest of the machine's RAM and its cgroup limits",
         arguments: [
             ("", [:], 8_192_000),
             ("0::/a/b", ["a/b/memory.max": "max"], 8_192_000),

@@ -4,7 +4,7 @@ import Synchronization
 import SystemPackage
 import Testing
 
-@Suite("The file system in memory")
+@Suite("The in-memory file system")
 struct MemoryFileSystemTests {
     let directory: FilePath = "/d"
 
@@ -53,7 +53,7 @@ struct MemoryFileSystemTests {
         #expect(crashed[511] == 0 && crashed[512] == 7 && crashed[1023] == 7 && crashed[1024] == 0)
     }
 
-    @Test("a write that waits for the disk is durable when it returns, and not before")
+    @Test("an O_DSYNC write is durable when it returns, and not before")
     func dataSync() throws {
         let fileSystem = try make()
         let file = try makeFile(fileSystem, byteCount: 8192, [.dataSync, .direct])
@@ -100,7 +100,7 @@ struct MemoryFileSystemTests {
         #expect(bytes(fileSystem.image).last == 0)
     }
 
-    @Test("the n-th call of a kind fails as asked, and a failed write leaves what was asked of it")
+    @Test("the n-th call of a kind fails as injected, and a failed write keeps the configured prefix")
     func faults() throws {
         let fileSystem = try make()
         let file = try makeFile(fileSystem, byteCount: 4096)
@@ -116,7 +116,7 @@ struct MemoryFileSystemTests {
         #expect(throws: FileError.self) { _ = try read(other, count: 6) }
     }
 
-    @Test("what a failed sync left behind is not saved by a later one")
+    @Test("a later sync does not save the blocks of a failed sync")
     func failedSync() throws {
         let fileSystem = try make()
         let file = try makeFile(fileSystem, byteCount: 4096)
@@ -138,7 +138,7 @@ struct MemoryFileSystemTests {
         #expect(throws: FileError(.write, file.path, offset: 4096, errno: .noSpace)) { try file.write([1], at: 4096) }
     }
 
-    @Test("a directory is locked for one opener")
+    @Test("a directory lock has one holder at a time")
     func locks() throws {
         let fileSystem = try make()
         let lock = try fileSystem.lockDirectory(directory)
@@ -171,7 +171,7 @@ struct MemoryFileSystemTests {
         #expect(bytes(fileSystem.image) == model, "seed \(seed)")
     }
 
-    @Test("a read past the page cache gives what the disk has after a failed sync")
+    @Test("after a failed sync, a direct read returns the data on disk")
     func directRead() throws {
         let fileSystem = try make()
         let file = try makeFile(fileSystem, byteCount: 4096)
@@ -185,7 +185,7 @@ struct MemoryFileSystemTests {
         #expect(try read(fileSystem.open(path, .direct), count: 4096)[0] == 0)
     }
 
-    @Test("directories that an earlier process made, and the names in them, are durable once they are asked for")
+    @Test("createDirectories syncs directories and entries that an earlier process created")
     func directories() throws {
         let fileSystem = try make()
         fileSystem.inject(FaultInjection(.syncDirectory, errno: .ioError, isPersistent: true))
@@ -193,7 +193,7 @@ struct MemoryFileSystemTests {
         fileSystem.inject()
         try fileSystem.createDirectory("/d/e/f")
         _ = try fileSystem.open("/d/e/f/a", [.write, .create])
-        // Killed here; the next process finds everything, and the machine goes behind it.
+        // The process is killed here. The next process finds everything, and then the machine crashes.
         let next = MemoryFileSystem(image: fileSystem.image)
         try next.createDirectories("/d/e")
         try next.createDirectories("/d/e/f")

@@ -20,7 +20,7 @@ struct RealFileSystemTests {
     }
 
     @Test(
-        "a large file goes gradually, and stays whole for who has it open or by another name",
+        "a large file is removed gradually, and stays intact if it is open or has another link",
         arguments: ["", "open", "link"])
     func removesGradually(keeper: String) throws {
         let directory = try ScratchDirectory("gradually")
@@ -28,7 +28,7 @@ struct RealFileSystemTests {
         try files.open(path, [.write, .create]).resize(to: 9 << 20)
         let reader = keeper == "open" ? try files.open(path, []) : nil
         if keeper == "link" { try #require(link(path.string, other.string) == 0) }
-        // O_PATH, which is no reader: it lets the test see the file without its name.
+        // An O_PATH descriptor does not count as a reader, and lets the test inspect the unlinked file.
         let handle = Glibc.open(path.string, 0o10000000)
         defer { close(handle) }
         try files.removeGradually(path)
@@ -66,7 +66,7 @@ struct RealFileSystemTests {
         #expect(throws: FileError.self) { try fileSystem.remove(directory.path.appending("b")) }
     }
 
-    @Test("a file is replaced in one step, and a temporary one left by a crash does not disturb")
+    @Test("a file is replaced atomically, even if a crash left a temporary file")
     func replaces() throws {
         let directory = try ScratchDirectory("replace")
         let path = directory.path.appending("a")
@@ -78,7 +78,7 @@ struct RealFileSystemTests {
         #expect(throws: FileError.self) { _ = try directory.fileSystem.readFile(path, byteCountMax: 2) }
     }
 
-    @Test("a locked directory is refused to a second opener, who is told who has it, until it is released")
+    @Test("a second lock on a directory is refused, naming the holder, until the first is released")
     func locks() throws {
         let directory = try ScratchDirectory("lock")
         let first = try directory.fileSystem.lockDirectory(directory.path)
@@ -103,7 +103,7 @@ struct RealFileSystemTests {
         try directory.fileSystem.lockDirectoryItself(directory.path).release()
     }
 
-    @Test("a write that failed is final for the file")
+    @Test("a failed write is permanent for the file")
     func failureIsFinal() throws {
         let full = try RealFileSystem().open("/dev/full", [.write])
         #expect(throws: FileError(.write, "/dev/full", offset: 0, errno: .noSpace)) { try full.write([1], at: 0) }
@@ -127,7 +127,7 @@ struct RealFileSystemTests {
         #expect(memory.fileByteCount == 5_120)
     }
 
-    @Test("a file is given new content in its place")
+    @Test("a file is overwritten in place")
     func overwrites() throws {
         let directory = try ScratchDirectory("overwrite")
         let path = directory.path.appending("a")
@@ -139,7 +139,7 @@ struct RealFileSystemTests {
         }
     }
 
-    @Test("open descriptors are counted, and there may be more")
+    @Test("open descriptors are counted, and the limit can be raised")
     func descriptors() throws {
         let directory = try ScratchDirectory("descriptors")
         let path = directory.path.appending("a")

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("Threads, signals, locks")
 struct ThreadTests {
-    @Test("a signal set before the wait is taken by it, once")
+    @Test("a wait consumes earlier signals, which coalesce")
     func signalFirst() {
         let signal = WakeSignal()
         signal.signal()
@@ -15,7 +15,7 @@ struct ThreadTests {
         #expect(!signal.wait(nanoseconds: 1))
     }
 
-    @Test("two threads hand a turn back and forth without losing a wake-up")
+    @Test("two threads wake each other alternately without losing a wake-up")
     func turns() {
         let ping = WakeSignal()
         let pong = WakeSignal()
@@ -35,7 +35,7 @@ struct ThreadTests {
         #expect(count.load(ordering: .relaxed) == 2000)
     }
 
-    @Test("a thread enters the class of idle processors and comes back with its niceness, where that is allowed")
+    @Test("a thread enters and leaves the idle class and keeps its niceness, if permitted")
     func idleClass() {
         let isAllowed = IdleClass.isAllowed(niceness: 5)
         let seen = Mutex<[Int?]>([])
@@ -44,7 +44,7 @@ struct ThreadTests {
             var policies: [Int?] = []
             if isAllowed {
                 let thread = IdleClass.current
-                // The second time it is there already, and then back already.
+                // Each second call finds the thread already in the target class.
                 for _ in 0..<2 { policies += [IdleClass.enter() ? 1 : -1, SchedulingClass.policy] }
                 for _ in 0..<2 { policies += [IdleClass.leave(thread) ? 1 : -1, SchedulingClass.policy] }
             }

@@ -1,10 +1,10 @@
 internal import CoreTypes
 package import PosixIO
 
-/// The crashes that are tried for one moment of a disk.
+/// Returns the crash states to test for one disk image.
 ///
-/// Up to eight unsynced changes: every subset. Above: every prefix, every single loss, and seeded subsets. And every
-/// block alone torn in a few ways, with everything before it kept.
+/// With up to eight unsynced changes, these are all subsets. With more, they are every prefix, every single loss and
+/// seeded random subsets. In addition, single blocks are torn in a few ways, with all earlier changes kept.
 package func crashes(of image: DiskImage, seed: UInt64, seededCount: Int = 12) -> [DiskImage] {
     let changes = image.unsyncedChanges
     let count = changes.count

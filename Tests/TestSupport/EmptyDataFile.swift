@@ -3,9 +3,10 @@ internal import LMDB
 import PosixIO
 package import SystemPackage
 
-/// A data file of LMDB as a machine would begin it whose pages have another size than this one's.
+/// Creates an empty LMDB data file, as a machine with a different page size would.
 package enum EmptyDataFile {
-    /// Writes the two meta pages. All else LMDB makes itself when it opens the file, for it takes the size from there.
+    /// Writes the two meta pages. LMDB reads the page size from them, and creates everything else when it opens the
+    /// file.
     package static func write(_ path: FilePath, pageByteCount: Int) throws {
         let format = try FileFormat.linked(for: path.string)
         let pages = ByteBuilder(capacity: 2 * pageByteCount)
@@ -15,7 +16,7 @@ package enum EmptyDataFile {
             pages.append(littleEndian: format.rawValue)
             pages.append(zeros: 8)  // the map's address
             pages.append(littleEndian: UInt64(1) << 40)  // and size
-            // The list of free pages; its first word is where the size stands, the second says that keys are integers.
+            // The free list's record. Its first word holds the page size, and its flags select integer keys.
             appendEmptyDatabase(UInt32(pageByteCount), flags: 8, to: pages)
             appendEmptyDatabase(0, flags: 0, to: pages)
             pages.append(littleEndian: UInt64(1))  // the last page

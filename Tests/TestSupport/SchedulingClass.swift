@@ -1,8 +1,8 @@
 import Foundation
 
-/// What the kernel says of how the calling thread is scheduled: proc(5), `/proc/thread-self/stat`.
+/// The calling thread's scheduling parameters, from `/proc/thread-self/stat`; see proc(5).
 package enum SchedulingClass {
-    /// Field 41: 0 for ordinary threads, 5 for those that run only while no other wants their processor.
+    /// Field 41: 0 for `SCHED_OTHER`, 5 for `SCHED_IDLE`.
     package static var policy: Int? { field(41) }
 
     /// Field 19.
@@ -12,7 +12,7 @@ package enum SchedulingClass {
         guard let text = try? String(contentsOfFile: "/proc/thread-self/stat", encoding: .utf8),
             let end = text.lastIndex(of: ")")
         else { return nil }
-        // Behind the name comes the third field.
+        // The third field follows the name.
         let fields = text[text.index(after: end)...].split(separator: " ")
         return number - 3 < fields.count ? Int(fields[number - 3]) : nil
     }

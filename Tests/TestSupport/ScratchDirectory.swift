@@ -21,7 +21,7 @@ package final class ScratchDirectory {
         try fileSystem.readFile(file(name), byteCountMax: 1 << 32)
     }
 
-    /// Gives a file in it these bytes; not durable.
+    /// Replaces a file's contents, without a sync.
     package func write(_ bytes: [UInt8], to name: String) throws {
         let path = file(name)
         if try fileSystem.exists(path) { try fileSystem.remove(path) }
@@ -29,7 +29,7 @@ package final class ScratchDirectory {
         try target.write(bytes.span.bytes, at: 0)
     }
 
-    /// A copy of all files in memory, under the same paths: there reads can fail.
+    /// Copies all files to an in-memory file system under the same paths, so that tests can inject read failures.
     package func copyInMemory() throws -> MemoryFileSystem {
         let copy = MemoryFileSystem()
         for ancestor in ["/tmp", path] { try copy.createDirectory(ancestor) }

@@ -22,6 +22,6 @@ package func withScratchDirectory<Result>(_ body: (String) async throws -> Resul
 /// Removes a file, or a directory with everything in it.
 package func removeTree(_ path: FilePath, _ fileSystem: RealFileSystem) {
     for name in (try? fileSystem.list(path)) ?? [] { removeTree(path.appending(name), fileSystem) }
-    // A directory too, which `fileSystem.remove` is not for.
+    // Also removes an empty directory.
     _ = Glibc.remove(path.string)
 }

@@ -39,13 +39,13 @@ int aviary_open(const char *path, int options) {
     if (options & AVIARY_OPEN_ENSURE) flags |= O_CREAT;
     if (options & AVIARY_OPEN_DIRECT) flags |= O_DIRECT;
     if (options & AVIARY_OPEN_DSYNC) flags |= O_DSYNC;
-    // Disks are mounted elsewhere and linked to; a file of ours that is a link was put there by somebody else.
+    // A directory may be a symbolic link to another disk. Aviary never creates a file as a link, so it follows none.
     flags |= (options & AVIARY_OPEN_DIRECTORY) ? O_DIRECTORY : O_NOFOLLOW;
     int descriptor = RETRY(open(path, flags, 0600));
     return descriptor < 0 ? -errno : descriptor;
 }
 
-// Linux releases the descriptor even when close reports EINTR: it is never repeated.
+// Linux releases the descriptor even when close reports EINTR, so the call is never retried.
 int aviary_close(int descriptor) { return close(descriptor) == 0 || errno == EINTR ? 0 : -errno; }
 
 ssize_t aviary_read_at(int descriptor, void *bytes, size_t count, uint64_t offset) {
@@ -76,7 +76,7 @@ int aviary_poll(struct pollfd *entries, size_t count) {
     return ready < 0 ? -errno : ready;
 }
 
-// A failed sync is not repeated, EINTR included: after it nobody knows which pages were written.
+// A failed sync is never retried, even after EINTR, because it is unknown which pages were written.
 int aviary_sync_data(int descriptor) { return fdatasync(descriptor) == 0 ? 0 : -errno; }
 
 int aviary_sync_all(int descriptor) { return fsync(descriptor) == 0 ? 0 : -errno; }
@@ -95,7 +95,7 @@ int aviary_resize(int descriptor, uint64_t count) {
     return RETRY(ftruncate(descriptor, (off_t)count)) == 0 ? 0 : -errno;
 }
 
-// Not posix_fallocate: where the file system cannot, that one writes a byte into every block.
+// Avoids posix_fallocate, which writes a byte into every block if the file system does not support fallocate.
 int aviary_allocate(int descriptor, uint64_t count) {
     return RETRY(fallocate(descriptor, 0, 0, (off_t)count)) == 0 ? 0 : -errno;
 }
@@ -104,8 +104,9 @@ int aviary_make_directory(const char *path) { return mkdir(path, 0700) == 0 ? 0 
 
 int aviary_rename(const char *source, const char *target) { return rename(source, target) == 0 ? 0 : -errno; }
 
-// Whether nobody can see the bytes of a file any more, not after a crash either: it has no name, that is durable, and a lease is given
-// only to a file's only user. Who opens it during the lease makes the system send a signal, and SIGURG is one that is ignored.
+// Returns whether a file's contents are unreachable, even after a crash. The file must have no links, the unlink must
+// be durable, and no other descriptor may be open: the kernel grants a write lease only to a file's sole user. An open
+// during the lease raises a signal, so the signal is set to SIGURG, which is ignored by default.
 static int is_unseen(int descriptor, const char *directory, struct stat *status) {
     int folder = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int is_durable = folder >= 0 && fsync(folder) == 0;
@@ -121,7 +122,7 @@ int aviary_remove_gradually(const char *path, const char *directory) {
     if (descriptor < 0) return outcome;
     struct stat status;
     if (outcome == 0 && is_unseen(descriptor, directory, &status)) {
-        // Pieces of 2 MiB held a disk up for 2 ms each, 25 MiB at once for 10 ms.
+        // Truncate in steps, because freeing many blocks at once stalls the disk (2 ms for 2 MiB, 10 ms for 25 MiB).
         off_t piece = status.st_size / 256 > 2 << 20 ? status.st_size / 256 : 2 << 20;
         for (off_t left = status.st_size - piece; left > 0 && ftruncate(descriptor, left) == 0; left -= piece) usleep(4000);
     }
@@ -200,12 +201,12 @@ int64_t aviary_raise_descriptor_limit(void) {
 }
 
 int64_t aviary_descriptor_count(void) {
-    // Since Linux 6.2 the size of the directory is the number; before, it is 0.
+    // Since Linux 6.2, the directory's size is the number of open descriptors. Earlier kernels report 0.
     struct stat status;
     if (stat("/proc/self/fd", &status) == 0 && status.st_size > 0) return (int64_t)status.st_size;
     DIR *directory = opendir("/proc/self/fd");
     if (directory == NULL) return -errno;
-    // Without ".", ".." and the descriptor that reads them.
+    // Exclude ".", ".." and the descriptor that reads the directory.
     int64_t count = -3;
     while (readdir(directory) != NULL) count++;
     closedir(directory);
@@ -248,7 +249,7 @@ static void *thread_main(void *argument) {
     struct thread_start start = *(struct thread_start *)argument;
     free(argument);
     pthread_setname_np(pthread_self(), start.name);
-    // On Linux a niceness belongs to one thread. Refusal is no error: the work is done all the same.
+    // On Linux, niceness is per thread. A failure is harmless: the thread just keeps its priority.
     if (start.niceness != 0) (void)setpriority(PRIO_PROCESS, (id_t)syscall(SYS_gettid), start.niceness);
     return start.body(start.context);
 }
@@ -283,7 +284,7 @@ uint64_t aviary_thread_self(void) { return (uint64_t)pthread_self(); }
 
 int aviary_thread_number(void) { return (int)syscall(SYS_gettid); }
 
-// The system calls themselves: not every C library has functions that take a thread's number. The niceness stays.
+// Uses raw system calls, because not every C library has wrappers that take a thread ID. The niceness is unchanged.
 static int move_thread(int number, int from, int to) {
     struct sched_param none = {0};
     long policy = syscall(SYS_sched_getscheduler, number);
@@ -294,8 +295,8 @@ static int move_thread(int number, int from, int to) {
 
 int aviary_thread_enter_idle_class(void) {
     int number = aviary_thread_number();
-    // Said, not derived from the scheduling class as it is otherwise, unless somebody has: ioprio_set(2). Class 2 is best
-    // effort.
+    // Set the I/O priority explicitly, unless it is already set. Otherwise the kernel derives it from the scheduling
+    // class; see ioprio_set(2). Class 2 is best effort.
     int niceness = getpriority(PRIO_PROCESS, (id_t)number);
     if (syscall(SYS_ioprio_get, 1, number) >> 13 == 0)
         (void)syscall(SYS_ioprio_set, 1, number, 2 << 13 | (niceness + 20) / 5);
@@ -307,8 +308,8 @@ int aviary_thread_leave_idle_class(int number) {
     return outcome == -EBUSY && syscall(SYS_sched_getscheduler, number) == SCHED_OTHER ? 0 : outcome;
 }
 
-// The kernel asks for the same right before it lets a thread come back from the idle class. Without it, it is one niceness
-// less urgent from then on.
+// Tests the privilege by raising the niceness by one and lowering it again. The kernel requires the same privilege for
+// leaving the idle class. Without the privilege, the calling thread's niceness stays one higher.
 int aviary_thread_may_rise(void) {
     int number = aviary_thread_number();
     int niceness = getpriority(PRIO_PROCESS, (id_t)number);
@@ -330,10 +331,10 @@ void aviary_futex_wake(uint32_t *word, int count) {
 }
 
 void aviary_lock_slow(uint32_t *word) {
-    // A holder keeps the lock for nanoseconds: look again a few times before sleeping.
+    // The lock is held for nanoseconds, so spin briefly before sleeping.
     for (int attempt = 0; attempt < 64; attempt++) {
         uint32_t free = 0;
-        // Looked at first: to try is to take the word's memory from whoever is about to give it back.
+        // Load first: a compare-and-swap would take the cache line from the thread that is about to unlock.
         if (__atomic_load_n(word, __ATOMIC_RELAXED) == 0
             && __atomic_compare_exchange_n(word, &free, 1, 0, __ATOMIC_ACQUIRE, __ATOMIC_RELAXED)) return;
 #if defined(__x86_64__)
@@ -347,7 +348,7 @@ int aviary_wake_wait(uint32_t *word, uint64_t timeout_nanoseconds) {
     uint64_t deadline = timeout_nanoseconds == 0 ? 0 : aviary_monotonic_nanoseconds() + timeout_nanoseconds;
     for (;;) {
         uint32_t nothing = 0;
-        // 0 becomes "asleep"; "asleep" is left from a wake-up for no reason; "signalled" is taken.
+        // Change 0 to "asleep". A spurious wake-up leaves "asleep" in place. Consume "signalled".
         if (!__atomic_compare_exchange_n(word, &nothing, 2, 0, __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST) && nothing == 1) {
             __atomic_exchange_n(word, 0, __ATOMIC_SEQ_CST);
             return 1;
@@ -366,7 +367,7 @@ int aviary_look_up(const char *name, struct aviary_address *addresses, int max) 
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     struct addrinfo *found = NULL;
     int error = getaddrinfo(name, NULL, &hints, &found);
-    // Linux gives negative numbers already; others do not.
+    // The error codes of getaddrinfo are negative on Linux, but positive on other systems.
     if (error != 0) return error < 0 ? error : -error;
     int count = 0;
     for (struct addrinfo *next = found; next != NULL && count < max; next = next->ai_next) {

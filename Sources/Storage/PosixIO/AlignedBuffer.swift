@@ -1,23 +1,23 @@
 internal import CPosix
 internal import CoreTypes
 
-/// Memory aligned to 4096 bytes and zero at first, as writes past the page cache need it.
+/// Zero-initialized memory aligned to 4096 bytes, as direct I/O requires.
 ///
-/// Not safe across threads: whoever holds it owns it. Spans taken from it end with the borrow.
+/// Not thread-safe: it has one owner at a time. Its spans are valid only during the borrow.
 @usableFromInline
 @safe package final class AlignedBuffer {
-    /// What offsets, counts and addresses of direct writes are multiples of, and the unit of a torn write.
+    /// The alignment of offsets, sizes and addresses for direct I/O, and the granularity of torn writes.
     @inlinable package static var alignment: Int { 4096 }
 
     @usableFromInline let start: UnsafeMutableRawPointer
-    /// Bytes of memory: a multiple of `alignment`.
+    /// The size of the buffer, a multiple of `alignment`.
     @usableFromInline package let byteCount: Int
 
     /// Allocates at least `byteCount` bytes, rounded up to the alignment.
     package init(byteCount: Int) {
         let rounded = Self.roundUp(max(byteCount, 1))
         guard let memory = unsafe aviary_allocate_aligned(rounded, Self.alignment) else {
-            invariantBroken("no memory for a buffer of \(rounded) bytes", #fileID, #line)
+            invariantBroken("cannot allocate a buffer of \(rounded) bytes", #fileID, #line)
         }
         unsafe aviary_zero(memory, rounded)
         unsafe self.start = memory
@@ -39,7 +39,7 @@ internal import CoreTypes
         return unsafe _overrideLifetime(span, borrowing: self)
     }
 
-    /// A part of the memory, for writing. The caller keeps no other span of that part.
+    /// A range of the buffer, for writing. The caller must hold no other span of that range.
     @inlinable
     @_lifetime(borrow self)
     package func mutableBytes(_ range: Range<Int>) -> MutableRawSpan {
@@ -64,7 +64,7 @@ internal import CoreTypes
         unsafe start.storeBytes(of: value.littleEndian, toByteOffset: offset, as: Value.self)
     }
 
-    /// Makes a part zero.
+    /// Zeroes a range of the buffer.
     package func fillWithZeros(_ range: Range<Int>) {
         check(range)
         unsafe aviary_zero(start + range.lowerBound, range.count)
@@ -77,6 +77,6 @@ internal import CoreTypes
 
     @usableFromInline
     func refuse(_ range: Range<Int>) -> Never {
-        invariantBroken("bytes \(range) of a buffer of \(byteCount)", #fileID, #line)
+        invariantBroken("range \(range) is outside a buffer of \(byteCount) bytes", #fileID, #line)
     }
 }

@@ -1,18 +1,19 @@
 internal import SystemPackage
 
-/// How much memory this process can have, its part of the page cache included: that of the machine, or the limit of its container.
+/// The memory available to this process, including its share of the page cache: the machine's RAM or the container's
+/// limit.
 package enum AllowedMemory {
-    /// Bytes; nil where the system does not say.
+    /// The limit in bytes; nil if the system does not report it.
     package static let byteCount: Int? = byteCount { path in
         (try? RealFileSystem().readStream(FilePath(path), byteCountMax: 65_536)).map {
             String(decoding: $0, as: UTF8.self)
         }
     }
 
-    /// The least of all limits, of either version of control groups. A group is bound by those above it; and a container may see its
-    /// own as the topmost one, whatever its name is.
+    /// Returns the lowest of the machine's RAM and all cgroup v1 and v2 limits. Checks every level, because a cgroup is
+    /// also bound by its ancestors, and a container may see its own cgroup as the root regardless of its name.
     ///
-    /// - Parameter text: what a file holds; nil if there is none.
+    /// - Parameter text: returns a file's contents, or nil if the file does not exist.
     package static func byteCount(text: (_ path: String) -> String?) -> Int? {
         func lines(_ path: String) -> [Substring] { text(path)?.split(separator: "\n") ?? [] }
         var limits = lines("/proc/meminfo").filter { $0.hasPrefix("MemTotal:") }.compactMap { line in

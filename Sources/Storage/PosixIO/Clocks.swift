@@ -1,19 +1,19 @@
 internal import CPosix
 package import CoreTypes
 
-/// Time that only goes forward, for time-outs and measurements; it says nothing about the date.
+/// A monotonic clock for timeouts and measurements, unrelated to the date.
 package enum MonotonicClock {
     /// Nanoseconds since some moment before the process began.
     package static var nanoseconds: UInt64 { aviary_monotonic_nanoseconds() }
 
-    /// Nanoseconds that this thread has used a processor: a system call, a quarter of a microsecond.
+    /// The CPU time of the calling thread, in nanoseconds. Costs a system call, about 250 ns.
     package static var threadNanoseconds: UInt64 { aviary_thread_nanoseconds() }
 
-    /// The time in milliseconds, as pure code takes it.
+    /// The time in milliseconds, in the form that deterministic code takes.
     package static var tick: Tick { Tick(rawValue: nanoseconds / 1_000_000) }
 }
 
-/// The date, as the machine believes it; it may jump either way.
+/// The system's date and time, which may jump in either direction.
 package enum WallClock {
     /// Milliseconds since 1970-01-01 00:00 UTC.
     package static var now: WallClockTime { WallClockTime(rawValue: aviary_wall_clock_milliseconds()) }

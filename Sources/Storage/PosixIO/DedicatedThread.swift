@@ -2,14 +2,14 @@ internal import CPosix
 internal import CoreTypes
 internal import Synchronization
 
-/// A thread of the operating system that runs one closure to its end.
+/// An operating system thread that runs one closure.
 ///
-/// All signals are blocked in it. It must be joined: `join` waits for the closure to end.
+/// The thread blocks all signals. The owner must call `join`, which waits for the closure to return.
 package final class DedicatedThread: Sendable {
     private let number: UInt64
     private let isJoined = Atomic<Bool>(false)
 
-    /// What is handed to the new thread.
+    /// The context that is passed to the new thread.
     private final class Body: Sendable {
         let run: @Sendable () -> Void
         init(_ run: @escaping @Sendable () -> Void) { self.run = run }
@@ -18,8 +18,8 @@ package final class DedicatedThread: Sendable {
     /// Starts the thread.
     ///
     /// - Parameters:
-    ///   - name: shown by `top` and debuggers; at most 15 bytes are.
-    ///   - niceness: 0 as the process, up to 19 for work that can wait.
+    ///  - name: shown by `top` and debuggers, truncated to 15 bytes.
+    ///   - niceness: 0 keeps the process's priority; up to 19 for background work.
     package init(name: String, niceness: Int32 = 0, _ run: @escaping @Sendable () -> Void) {
         let body = unsafe Unmanaged.passRetained(Body(run)).toOpaque()
         var started: UInt64 = 0
@@ -31,17 +31,17 @@ package final class DedicatedThread: Sendable {
                 body.run()
                 return nil
             }, body)
-        invariant(outcome == 0, "cannot start the thread \(name): error \(-outcome); raise the limit of threads")
+        invariant(outcome == 0, "cannot start thread \(name): error \(-outcome); raise the thread limit")
         number = started
     }
 
-    /// How many threads can run at one time.
+    /// The number of online CPUs.
     package static var processorCount: Int { Int(aviary_processor_count()) }
 
-    /// Lets other threads run on this processor, if any can.
+    /// Yields the CPU to other runnable threads.
     package static func yield() { aviary_thread_yield() }
 
-    /// Waits until the closure has ended; once, and not from the thread itself.
+    /// Waits for the closure to return. Later calls return immediately. The thread must not join itself.
     package func join() {
         let wasJoined = isJoined.exchange(true, ordering: .acquiringAndReleasing)
         if wasJoined { return }
@@ -49,7 +49,7 @@ package final class DedicatedThread: Sendable {
         invariant(outcome == 0, "cannot join a thread: error \(-outcome)")
     }
 
-    /// Names the calling thread: equal for equal threads.
+    /// An identifier of the calling thread, for equality comparisons.
     package static var current: UInt64 { aviary_thread_self() }
 
     deinit {

@@ -1,16 +1,16 @@
 internal import CPosix
 
-/// How many descriptors (files, connections) this process may have open, and how many it has.
+/// The file descriptor limit of this process, and its current usage.
 package enum DescriptorLimit {
-    /// As many as the system lets it have now: the soft limit. 1024 on many systems.
+    /// The current soft limit, which is 1024 on many systems.
     package static var countMax: Int { Int(max(aviary_descriptor_limit(), 0)) }
 
-    /// Raises it to what the system allows without asking anybody, the hard limit, and gives it. For programs: a library
-    /// leaves the limits of its host alone.
+    /// Raises the soft limit to the hard limit, and returns it. For executables only: a library must not change the
+    /// limits of its host process.
     @discardableResult
     package static func raise() -> Int { Int(max(aviary_raise_descriptor_limit(), 0)) }
 
-    /// How many are open. All, if there is none left to count them with.
+    /// The number of open descriptors. Reports the limit if no descriptor is left for counting them.
     package static var openCount: Int {
         let count = aviary_descriptor_count()
         return count < 0 ? countMax : Int(count)

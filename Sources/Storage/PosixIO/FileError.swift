@@ -1,10 +1,10 @@
 package import SystemPackage
 
-/// A call of the file system that failed: what was asked, of which file, where in it, and the system's answer.
+/// A failed file system call: the operation, the path, the offset and the error number.
 package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
     package var operation: FileOperation
     package var path: FilePath
-    /// Where in the file, for calls that have a place.
+    /// The file offset, for calls that have one.
     package var offset: UInt64?
     package var errno: Errno
 
@@ -15,12 +15,12 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
         self.errno = errno
     }
 
-    /// The disk, or what this user may use of it, is full.
+    /// Whether the disk is full, or a quota or file size limit was reached.
     package var isOutOfSpace: Bool {
         errno == .noSpace || errno == .diskQuotaExceeded || errno == .fileTooLarge
     }
 
-    /// The system lacks something that it will have again: room, a descriptor, memory. Every other failure stays.
+    /// Whether the error is a transient lack of disk space, file descriptors or memory. All other errors are permanent.
     package var isPassing: Bool {
         isOutOfSpace || errno == .tooManyOpenFiles || errno == .tooManyOpenFilesInSystem || errno == .noMemory
     }
@@ -31,21 +31,21 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
         return "cannot \(operation.rawValue) \(path)\(place): \(errno) (\(errno.rawValue))\(advice)"
     }
 
-    /// What to do about it, where the answer of the system says so.
+    /// The remedy, if the error number implies one.
     private var remedy: String? {
         switch errno {
         case .noSpace, .diskQuotaExceeded: "free space on this file system or enlarge it"
         case .permissionDenied, .notPermitted, .readOnlyFileSystem:
-            "the directory and its files must belong to the user of this process and be writable"
-        case .tooManySymbolicLinkLevels: "it must not be a symbolic link"
-        case .ioError: "the disk reports an error; look at the kernel's log and replace the disk"
-        case .tooManyOpenFiles, .tooManyOpenFilesInSystem: "raise the limit of open files"
+            "the directory and its files must be writable and owned by the user that runs this process"
+        case .tooManySymbolicLinkLevels: "the file must not be a symbolic link"
+        case .ioError: "the disk reports an error; check the kernel log and replace the disk"
+        case .tooManyOpenFiles, .tooManyOpenFilesInSystem: "raise the open file limit"
         default: nil
         }
     }
 }
 
-/// The kinds of call that a file system answers: named in errors, counted by recorders, failed by injection.
+/// The kinds of file system call, as used in errors, call recording and fault injection.
 package enum FileOperation: String, Hashable, Sendable, CaseIterable {
     case open
     case create
@@ -67,7 +67,7 @@ package enum FileOperation: String, Hashable, Sendable, CaseIterable {
 
 /// Why a directory could not be locked.
 package enum DirectoryLockError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// Somebody has it: `owner` is what the lock file says of them, or nil.
+    /// The directory is already locked. `owner` is the holder that the lock file names, if any.
     case inUse(directory: FilePath, owner: String?)
     case failed(FileError)
 
@@ -75,10 +75,10 @@ package enum DirectoryLockError: Error, Equatable, Sendable, CustomStringConvert
         switch self {
         case .inUse(let directory, let owner):
             if owner == RealDirectoryLock.ownName {
-                return "\(directory) is in use by this process: close what has it open, or use another directory"
+                return "\(directory) is in use by this process: close the open instance, or use another directory"
             }
             let who = owner.map { "by \($0)" } ?? "by another process"
-            return "\(directory) is in use \(who): stop that process, or give this one a directory of its own"
+            return "\(directory) is in use \(who): stop that process, or use another directory"
         case .failed(let error):
             return error.description
         }

@@ -1,8 +1,8 @@
 package import SystemPackage
 
-/// Whole small files: read, and replaced in one step.
+/// Helpers that read or replace a small file as a whole.
 extension FileSystem {
-    /// All bytes of a file, at most `byteCountMax`: a longer one is refused, not cut.
+    /// Reads a whole file. Throws if it is longer than `byteCountMax`.
     package func readFile(_ path: FilePath, byteCountMax: Int) throws(FileError) -> [UInt8] {
         let file = try open(path, [])
         let size = try file.byteCount()
@@ -10,14 +10,14 @@ extension FileSystem {
         return try file.readPrefix(byteCount: Int(size))
     }
 
-    /// The bytes of a file whose size the system does not tell, as below `/proc`: as many as there are, up to a limit.
+    /// Reads up to `byteCountMax` bytes of a file whose size the system does not report, such as one under `/proc`.
     package func readStream(_ path: FilePath, byteCountMax: Int) throws(FileError) -> [UInt8] {
         try open(path, []).readPrefix(byteCount: byteCountMax)
     }
 
-    /// Gives a file new content in one step: after a crash it has the old bytes or the new ones, whole.
+    /// Replaces a file atomically: after a crash, it has either the complete old contents or the complete new ones.
     ///
-    /// Durable on return. Written under the name with ".new" added, synced, renamed, and the directory synced.
+    /// Writes a temporary file with the suffix ".new", syncs it, renames it and syncs the directory. Durable on return.
     package func replaceFile(_ path: FilePath, with bytes: RawSpan) throws(FileError) {
         let directory = path.removingLastComponent()
         let name = path.lastComponent?.string ?? ""
@@ -37,8 +37,8 @@ extension FileSystem {
         try remove(path)
     }
 
-    /// Gives a file that is there new content in its place: for a disk without room for a second one. Durable on return;
-    /// a crash before that may leave anything.
+    /// Overwrites an existing file in place, for a disk without space for a second copy. Durable on return, but not
+    /// atomic: a crash during the call may leave any contents.
     package func overwriteFile(_ path: FilePath, with bytes: RawSpan) throws(FileError) {
         let file = try open(path, .write)
         try file.write(bytes, at: 0)
@@ -46,12 +46,12 @@ extension FileSystem {
         try file.syncAll()
     }
 
-    /// Makes a directory and those above it that are missing; durable on return, with the names in it.
+    /// Creates a directory and any missing ancestors. The directory and its entries are durable on return.
     ///
-    /// One that is there is synced, too, and its name: an earlier process may have been killed before it did that. Those
-    /// above it had durable names before it was made.
+    /// Also syncs an existing directory and its entry in the parent, because an earlier process may have been killed
+    /// before it did so. Its ancestors need no sync, because they were durable before it was created.
     package func createDirectories(_ path: FilePath) throws(FileError) {
-        // The root is there, and has no parent to end the ascent.
+        // The root always exists and has no parent, so the recursion ends here.
         if path.lastComponent == nil { return }
         let parent = path.removingLastComponent()
         let isThere = try exists(path)
@@ -60,7 +60,8 @@ extension FileSystem {
         do throws(FileError) {
             try syncDirectory(parent.isEmpty ? "." : parent)
         } catch {
-            // A directory that is there may be a mount point, or stand where this process may not look: not its own doing.
+            // This process did not create an existing directory, which may be a mount point or have an inaccessible
+            // parent.
             guard isThere, error.errno != .ioError else { throw error }
         }
         if isThere { try syncDirectory(path) }
@@ -68,7 +69,7 @@ extension FileSystem {
 }
 
 extension File {
-    /// The first bytes, fewer where the file ends.
+    /// Reads the first `byteCount` bytes, or fewer if the file is shorter.
     fileprivate func readPrefix(byteCount: Int) throws(FileError) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: byteCount)
         var span = bytes.mutableSpan

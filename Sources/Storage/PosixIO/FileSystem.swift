@@ -1,24 +1,25 @@
 package import SystemPackage
 
-/// What the house asks of a file system: the real one, or one in memory that can crash and fail.
+/// The file system operations that Aviary needs. Implemented by the real file system, and by an in-memory one that
+/// simulates crashes and failures.
 ///
-/// Calls may be made from any thread. Nothing that changes a directory is durable before `syncDirectory`.
+/// All methods are thread-safe. A change to a directory is durable only after `syncDirectory`.
 package protocol FileSystem: AnyObject, Sendable {
     func open(_ path: FilePath, _ options: FileOptions) throws(FileError) -> any File
 
-    /// Makes a directory with mode 0700; one that is already there is left as it is.
+    /// Creates a directory with mode 0700. Does nothing if it exists.
     func createDirectory(_ path: FilePath) throws(FileError)
 
     /// The names in a directory, in ascending order of their bytes, without "." and "..".
     func list(_ directory: FilePath) throws(FileError) -> [String]
 
-    /// Gives a file another name in one step; a file of that name goes away.
+    /// Renames a file atomically, replacing any file at `target`.
     func rename(_ source: FilePath, to target: FilePath) throws(FileError)
 
     /// Removes a file, or a directory that is empty.
     func remove(_ path: FilePath) throws(FileError)
-    /// The same for a large file, with a second of pauses at most: a disk that is told of free blocks does nothing else meanwhile, so it is told of
-    /// a few at a time. Whoever has the file open, or by another name, keeps all of it.
+    /// Removes a large file in steps, with pauses of at most a second in total, because discarding many blocks at once
+    /// stalls the disk. A file that is still open or has another hard link keeps its contents.
     func removeGradually(_ path: FilePath) throws(FileError)
 
     func exists(_ path: FilePath) throws(FileError) -> Bool
@@ -26,55 +27,56 @@ package protocol FileSystem: AnyObject, Sendable {
     /// Makes created, renamed and removed names of a directory durable.
     func syncDirectory(_ path: FilePath) throws(FileError)
 
-    /// Keeps every other process, and every other opener in this one, out of a directory until the lock is released.
+    /// Locks a directory against other processes and other callers in this process, until the lock is released.
     func lockDirectory(_ path: FilePath) throws(DirectoryLockError) -> any DirectoryLock
 
-    /// The same, but writes nothing into the directory, and knows nothing of `lockDirectory`: one opener may hold one
-    /// directory in both ways.
+    /// Locks a directory without writing a lock file. This lock is independent of `lockDirectory`, so one caller may
+    /// hold both.
     func lockDirectoryItself(_ path: FilePath) throws(DirectoryLockError) -> any DirectoryLock
 
-    /// Bytes that this user may still write below a directory.
+    /// The free space available to this user on the directory's file system.
     func freeByteCount(_ directory: FilePath) throws(FileError) -> UInt64
 }
 
-/// An open file, read and written at offsets; it is closed when the last reference goes away.
+/// An open file with positional reads and writes. It is closed when its last reference is released.
 ///
-/// Reads may be made from any thread at any time. Writes and syncs come from one thread at a time.
+/// Any thread may read at any time. Only one thread at a time may write or sync.
 ///
-/// **A failed write or sync is final**: after it nobody knows which bytes are on disk (Rebello et al., *Can Applications
-/// Recover from fsync Failures?*, ATC 2020), so every later write and sync of the same file throws the first failure
-/// again. A write that failed for lack of space is no exception; make a new file.
+/// **A failed write or sync is permanent**, because the contents on disk are unknown afterwards (Rebello et al., *Can
+/// Applications Recover from fsync Failures?*, ATC 2020). Every later write or sync of the same file rethrows the first
+/// error. That includes a lack of space; to retry, use a new `File`.
 package protocol File: AnyObject, Sendable {
     var path: FilePath { get }
 
-    /// Fills the span from an offset; fewer bytes than asked for only where the file ends.
+    /// Fills the span from an offset. Returns fewer bytes only at the end of the file.
     func read(into bytes: inout MutableRawSpan, at offset: UInt64) throws(FileError) -> Int
 
     /// Writes the whole span at an offset.
     ///
-    /// Durable on return if the file was opened with `.dataSync`, and otherwise after `sync`; provided in both cases
-    /// that the file had this size and these blocks before, or `syncAll` follows.
+    /// The data is durable on return if the file was opened with `.dataSync`, and otherwise after `sync`. In both
+    /// cases, the file must already have had this size and these blocks, or `syncAll` must follow.
     func write(_ bytes: RawSpan, at offset: UInt64) throws(FileError)
 
-    /// Makes written bytes durable, and of the metadata what is needed to read them (`fdatasync`).
+    /// Makes the written data durable, along with the metadata needed to read it (`fdatasync`).
     func sync() throws(FileError)
 
-    /// Sends what was written on its way to the disk, and makes nothing durable: the next sync then holds up other files' for less time.
+    /// Starts writeback of dirty pages, without making them durable. The next sync then delays other files' syncs less.
     func writeBack() throws(FileError)
 
-    /// Makes bytes and metadata durable (`fsync`). The file's name needs `syncDirectory` beside it.
+    /// Makes data and metadata durable (`fsync`). The file's name also needs `syncDirectory`.
     func syncAll() throws(FileError)
 
     func byteCount() throws(FileError) -> UInt64
 
-    /// Cuts the file, or lengthens it with bytes that read as zeros and have no blocks.
+    /// Truncates the file, or extends it with a hole that reads as zeros.
     func resize(to byteCount: UInt64) throws(FileError)
 
-    /// Reserves blocks for the first bytes of the file, if the file system can do that: lack of space shows at once.
+    /// Preallocates the first `byteCount` bytes if the file system supports that, so that a lack of space shows at
+    /// once.
     func allocate(byteCount: UInt64) throws(FileError)
 }
 
-/// How a file is opened. Every file is private (mode 0600), closed on exec, and never reached over a symbolic link.
+/// Options for opening a file. Files are private (mode 0600) and closed on exec, and must not be symbolic links.
 package struct FileOptions: OptionSet, Hashable, Sendable {
     package let rawValue: Int32
 
@@ -82,17 +84,17 @@ package struct FileOptions: OptionSet, Hashable, Sendable {
 
     /// For reading and writing; without it, for reading only.
     package static let write = FileOptions(rawValue: 1)
-    /// Makes the file, and fails if it exists. The name is durable after `syncDirectory`.
+    /// Creates the file, and fails if it exists. The name is durable after `syncDirectory`.
     package static let create = FileOptions(rawValue: 2)
-    /// Makes the file if it does not exist.
+    /// Creates the file if it does not exist.
     package static let ensure = FileOptions(rawValue: 4)
-    /// Past the page cache (`O_DIRECT`): offsets, counts and memory are multiples of 4096.
+    /// Bypasses the page cache (`O_DIRECT`). Offsets, sizes and buffer addresses must be multiples of 4096.
     package static let direct = FileOptions(rawValue: 8)
     /// A write returns when it is durable (`O_DSYNC`).
     package static let dataSync = FileOptions(rawValue: 16)
 }
 
-/// Holds a directory for one opener; released when told so, or with the last reference, or with the process.
+/// An exclusive lock on a directory. It is released by `release`, with its last reference, or when the process exits.
 package protocol DirectoryLock: AnyObject, Sendable {
     func release()
 }

@@ -1,11 +1,11 @@
 internal import CPosix
 internal import Glibc
 
-/// An internet address that a name stands for.
+/// An IPv4 or IPv6 address.
 package struct HostAddress: Hashable, Sendable {
-    /// 4 or 16, in the order of the network.
+    /// 4 or 16 bytes, in network byte order.
     package var bytes: [UInt8]
-    /// The link that the address is good on; 0 for any.
+    /// The IPv6 scope ID; 0 for none.
     package var scope: UInt32
 
     package init(bytes: [UInt8], scope: UInt32 = 0) {
@@ -13,7 +13,7 @@ package struct HostAddress: Hashable, Sendable {
         self.scope = scope
     }
 
-    /// The address that a text is; nil for a name.
+    /// Parses a numeric address. Returns nil for a host name.
     package init?(_ text: String) {
         var bytes = [UInt8](repeating: 0, count: 16)
         if unsafe inet_pton(AF_INET, text, &bytes) == 1 {
@@ -25,25 +25,25 @@ package struct HostAddress: Hashable, Sendable {
         }
     }
 
-    /// An address of this machine alone: 127.0.0.0/8, in IPv6's clothes too, and ::1.
+    /// Whether this is a loopback address: 127.0.0.0/8, its IPv4-mapped form, or ::1.
     package var isLoopback: Bool {
         if bytes.count == 4 { return bytes[0] == 127 }
         let isMapped = bytes.prefix(10).allSatisfy { $0 == 0 } && bytes[10] == 0xFF && bytes[11] == 0xFF
         return isMapped ? bytes[12] == 127 : bytes.dropLast().allSatisfy { $0 == 0 } && bytes[15] == 1
     }
 
-    /// Why a name has no address.
+    /// The reason why a host name could not be resolved.
     package struct Unknown: Error, Hashable, Sendable, CustomStringConvertible {
         package var description: String
 
         package init(_ description: String) { self.description = description }
     }
 
-    /// More addresses of a name than these are left out.
+    /// The maximum number of addresses returned for one name.
     private static let countMax = 16
 
-    /// Asks the system for all addresses of a name, the one to try first first. Blocks: for seconds, if a name server does
-    /// not answer.
+    /// Resolves a host name to its addresses, in order of preference. May block for seconds if a name server does not
+    /// respond.
     package static func lookUp(_ name: String) throws(Unknown) -> [HostAddress] {
         var found = [aviary_address](repeating: aviary_address(), count: countMax)
         let count = unsafe found.withUnsafeMutableBufferPointer { places in

@@ -1,18 +1,19 @@
 internal import CPosix
 internal import Synchronization
 
-/// Threads that run only while no other wants their processor: `SCHED_IDLE`, sched(7).
+/// The `SCHED_IDLE` scheduling class, whose threads run only when no other thread wants the CPU; see sched(7).
 ///
-/// A niceness makes a thread's turns shorter, but a thread that wakes up may still wait for the end of one: milliseconds.
-/// One of this class is put aside at once, and where it runs counts as free when the kernel looks for a processor.
+/// A high niceness shortens a thread's time slices, but a waking thread may still wait milliseconds for one to end. An
+/// idle-class thread is preempted at once, and the kernel counts its CPU as free when it places other threads.
 ///
-/// On a machine that has no time to spare it hardly runs. So only work belongs here that somebody watches, who takes it
-/// back with `leave` when it does not get on, and who does not wait for a lock that such a thread holds; and the kernel
-/// lets only the privileged come back: those with `CAP_SYS_NICE`, or whose `RLIMIT_NICE` covers the thread's niceness.
+/// On a saturated machine, such a thread hardly runs. Use this class only for work that a supervisor monitors. The
+/// supervisor must call `leave` if the work stalls, and must never wait for a lock that the idle thread holds. Leaving
+/// requires `CAP_SYS_NICE`, or an `RLIMIT_NICE` that covers the thread's niceness.
 package enum IdleClass {
-    /// Whether threads of this niceness may enter, which is to say, come back. Costs a thread's start; any thread.
+    /// Returns whether threads with this niceness can leave the class, and so may enter it. Starts a probe thread.
+    /// Thread-safe.
     ///
-    /// A process that gives up its privileges later loses that: then `enter` refuses, and `leave` says so.
+    /// If the process drops its privileges later, `enter` and `leave` return false.
     package static func isAllowed(niceness: Int32) -> Bool {
         let isBack = Atomic(false)
         let probe = DedicatedThread(name: "aviary-probe", niceness: niceness) {
@@ -23,19 +24,20 @@ package enum IdleClass {
         return isBack.load(ordering: .relaxed)
     }
 
-    /// The number of the calling thread.
+    /// The kernel's thread ID of the calling thread.
     package static var current: Int32 { aviary_thread_number() }
 
-    /// The calling thread enters.
+    /// Moves the calling thread into the idle class.
     ///
-    /// - Returns: false if it could not come back, or is in a class other than the ordinary one, this one included.
+    /// - Returns: false if the thread could not leave again, or is not currently in the normal class.
     package static func enter() -> Bool {
-        // Not found out by going there: on a busy machine that would take long, and could not be undone.
+        // Test the privilege without entering the class. On a busy machine, entering would be slow and possibly
+        // irreversible.
         aviary_thread_may_rise() == 1 && aviary_thread_enter_idle_class() == 0
     }
 
-    /// A thread, which must not have ended, comes back, unless it has before; any thread.
+    /// Moves a running thread back to the normal class, unless it is already there. Any thread may call this.
     ///
-    /// - Returns: false if it may not.
+    /// - Returns: false if the kernel refuses.
     package static func leave(_ thread: Int32) -> Bool { aviary_thread_leave_idle_class(thread) == 0 }
 }

@@ -1,9 +1,9 @@
 internal import CPosix
 
-/// A lock for sections of nanoseconds, usable where a closure cannot capture what is to be guarded (spans).
+/// A lock for very short critical sections that use values, such as spans, that a closure cannot capture.
 ///
-/// Uncontended, taking and giving back cost one atomic instruction each; a waiter looks a few times and then sleeps.
-/// Not recursive, not fair. Prefer `Synchronization.Mutex` where a closure will do.
+/// Without contention, locking and unlocking cost one atomic instruction each. A waiter spins briefly and then sleeps.
+/// The lock is neither recursive nor fair. Prefer `Synchronization.Mutex` where a closure works.
 @safe package final class Lock: @unchecked Sendable {
     // Safe to share: the word is only touched with atomic instructions.
     @usableFromInline let word: UnsafeMutablePointer<UInt32>
@@ -25,12 +25,12 @@ internal import CPosix
     package func unlock() { unsafe aviary_unlock(word) }
 }
 
-/// Memory that several processors change by turns.
+/// Allocates memory that several CPUs write, without false sharing.
 enum CacheLine {
-    /// What processors take from one another as a whole; two lines, which some fetch together.
+    /// Two cache lines, because some CPUs fetch lines in pairs.
     private static let byteCount = 128
 
-    /// A word, 0, with nothing beside it: what lay there would go back and forth between the processors with it.
+    /// Allocates a zeroed word on its own cache lines, so that no other data moves between CPUs with it.
     static func allocateWord() -> UnsafeMutablePointer<UInt32> {
         let memory = UnsafeMutableRawPointer.allocate(byteCount: byteCount, alignment: byteCount)
         return unsafe memory.initializeMemory(as: UInt32.self, repeating: 0, count: byteCount / 4)

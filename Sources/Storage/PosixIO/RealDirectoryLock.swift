@@ -2,10 +2,10 @@ internal import CPosix
 internal import Synchronization
 internal import SystemPackage
 
-/// `flock` on the file `LOCK` of a directory, into which the holder writes who it is, or on the directory itself.
+/// An `flock` on a directory's `LOCK` file, which names the holder, or on the directory itself.
 ///
-/// The lock belongs to the open file, so it also keeps out a second opener of the same process. The file stays when
-/// the lock is released: removing it would let two holders lock two files of one name.
+/// The lock belongs to the open file, so it also excludes a second caller in the same process. The file is never
+/// removed, because two holders could then lock different files of the same name.
 package final class RealDirectoryLock: DirectoryLock {
     /// The number of the open descriptor, or -1 once it was released.
     private let descriptor: Atomic<Int32>
@@ -17,7 +17,7 @@ package final class RealDirectoryLock: DirectoryLock {
         descriptor = Atomic(opened)
     }
 
-    /// Locks the directory and no file in it. On a network file system that keeps out this machine's processes only.
+    /// Locks the directory instead of a file in it. On a network file system, this excludes only local processes.
     init(itself directory: FilePath) throws(DirectoryLockError) {
         descriptor = Atomic(try Self.lock(directory, AVIARY_OPEN_DIRECTORY, of: directory))
     }
@@ -46,10 +46,10 @@ package final class RealDirectoryLock: DirectoryLock {
 
     deinit { release() }
 
-    /// What this process writes into the file.
+    /// The holder name that this process writes to the lock file.
     static var ownName: String { "process \(aviary_process_id())" }
 
-    /// What the holder wrote into the file; nil when that is nothing readable.
+    /// Reads the holder name from the lock file. Returns nil if it has no printable text.
     private static func owner(_ descriptor: Int32) -> String? {
         var bytes = [UInt8](repeating: 0, count: 64)
         let count = unsafe bytes.withUnsafeMutableBytes {
@@ -60,7 +60,7 @@ package final class RealDirectoryLock: DirectoryLock {
         return text.isEmpty ? nil : text
     }
 
-    /// A hint for people: that it cannot be written is no reason to refuse.
+    /// Writes the holder name. It is only a hint for operators, so errors are ignored.
     private static func writeOwner(_ descriptor: Int32) {
         let text = Array("\(ownName)\n".utf8)
         guard aviary_resize(descriptor, 0) == 0 else { return }

@@ -6,7 +6,7 @@ package import SystemPackage
 package final class RealFile: File {
     package let path: FilePath
     private let descriptor: OwnedFileDescriptor
-    /// Error number of the first write or sync that failed; 0 as long as none did. Never goes back.
+    /// The error number of the first failed write or sync; 0 if none has failed. Never reset.
     private let firstFailure = Atomic<Int32>(0)
 
     init(path: FilePath, options: FileOptions) throws(FileError) {
@@ -43,7 +43,7 @@ package final class RealFile: File {
         try finish(.sync, aviary_sync_data(descriptor.rawValue), nil)
     }
 
-    /// A failure is that of a sync.
+    /// A writeback error counts as a failed sync.
     package func writeBack() throws(FileError) {
         try refuseAfterFailure(.sync, nil)
         try finish(.sync, aviary_write_back(descriptor.rawValue), nil)
@@ -99,7 +99,7 @@ package struct OwnedFileDescriptor: ~Copyable, Sendable {
         rawValue = opened
     }
 
-    /// Closes, and says if that failed. A failure loses nothing that was synced before.
+    /// Closes the descriptor and reports any error. An error does not affect data that was already synced.
     package consuming func close() throws(Errno) {
         let descriptor = rawValue
         discard self

@@ -12,7 +12,7 @@ package final class RealFileSystem: FileSystem {
     package func createDirectory(_ path: FilePath) throws(FileError) {
         let outcome = unsafe path.withPlatformString { unsafe aviary_make_directory($0) }
         if outcome == -Errno.fileExists.rawValue {
-            // Something has the name: it is a directory, or opening it as one says what is wrong.
+            // The name exists. Opening it as a directory either succeeds or gives the right error.
             do throws(Errno) {
                 try OwnedFileDescriptor(path, [], isDirectory: true).close()
                 return
@@ -58,7 +58,7 @@ package final class RealFileSystem: FileSystem {
 
     package func syncDirectory(_ path: FilePath) throws(FileError) {
         do throws(Errno) {
-            // Whoever syncs a directory over a symbolic link means the directory.
+            // Follows a symbolic link, because the caller wants to sync the directory that it points to.
             let directory = try OwnedFileDescriptor(path, [], isDirectory: true)
             let outcome = aviary_sync_all(directory.rawValue)
             if outcome < 0 { throw Errno(rawValue: -outcome) }
@@ -83,9 +83,9 @@ package final class RealFileSystem: FileSystem {
 }
 
 extension RealFileSystem {
-    /// Unpacks a file that gzip packed to one that is not there yet.
+    /// Decompresses a gzip file into a new file.
     ///
-    /// - Returns: false if it is damaged, or there is no gzip(1).
+    /// - Returns: false if gzip(1) fails, for example because the source is corrupt.
     package func unpackGzip(_ source: FilePath, to target: FilePath) throws(FileError) -> Bool {
         let outcome = unsafe source.withPlatformString { source in
             unsafe target.withPlatformString { unsafe aviary_gunzip(source, $0) }

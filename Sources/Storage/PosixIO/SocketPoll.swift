@@ -1,25 +1,25 @@
 internal import CPosix
 
-/// A list of sockets, and which of them have input: one system call for all, which does not wait.
+/// Checks a list of sockets for input with one non-blocking system call.
 package struct SocketPoll {
     private var entries: [pollfd] = []
 
     package init() {}
 
-    /// - Parameter descriptor: nil holds a place, and never has input.
+    /// - Parameter descriptor: nil adds a placeholder that is never readable.
     package mutating func append(_ descriptor: Int32?) {
         entries.append(pollfd(fd: descriptor ?? -1, events: Int16(POLLIN), revents: 0))
     }
 
-    /// The last one takes its place.
+    /// Removes an entry, and moves the last entry into its place.
     package mutating func remove(at index: Int) {
         entries.swapAt(index, entries.count - 1)
         entries.removeLast()
     }
 
-    /// Asks the system.
+    /// Polls all sockets.
     ///
-    /// - Returns: how many are readable; none if it refuses.
+    /// - Returns: the number of readable sockets; 0 if the system call fails.
     package mutating func look() -> Int {
         let count = entries.count
         let readyCount = unsafe aviary_poll(&entries, count)
@@ -27,6 +27,6 @@ package struct SocketPoll {
         return max(Int(readyCount), 0)
     }
 
-    /// Whether a read would not have waited at the last look: it would have given bytes, the end, or an error.
+    /// Whether the last poll found that a read would return data, end of file or an error without blocking.
     package func isReadable(at index: Int) -> Bool { entries[index].revents != 0 }
 }

@@ -1,10 +1,9 @@
 internal import CPosix
 
-/// Wakes one sleeping thread: a flag that is set, waited for and taken.
+/// A flag that wakes one sleeping thread, which consumes it.
 ///
-/// Setting it is an atomic instruction, and a system call only when the sleeper sleeps. Signals do not add up: the
-/// sleeper looks at everything there is whenever it wakes. Whoever changes what the sleeper looks at changes it first
-/// and signals then.
+/// Signalling costs one atomic instruction, plus a system call if the waiter is asleep. Signals coalesce, so the waiter
+/// must check for all pending work whenever it wakes. A signaller must change the shared state first, and then signal.
 @safe package final class WakeSignal: @unchecked Sendable {
     // Safe to share: the word is only touched with atomic instructions and futex calls.
     @usableFromInline let word: UnsafeMutablePointer<UInt32>
@@ -19,9 +18,9 @@ internal import CPosix
     @inlinable
     package func signal() { unsafe aviary_wake_signal(word) }
 
-    /// Sleeps until the signal is set and takes it; one thread at a time.
+    /// Waits for the signal and consumes it. Only one thread may wait at a time.
     package func wait() { _ = unsafe aviary_wake_wait(word, 0) }
 
-    /// Sleeps until the signal is set and takes it, or until the time runs out; says whether it was set.
+    /// Waits for the signal and consumes it. Returns false on timeout.
     package func wait(nanoseconds: UInt64) -> Bool { unsafe aviary_wake_wait(word, max(nanoseconds, 1)) == 1 }
 }

@@ -6,8 +6,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-// System calls of the house, as functions that Swift can import. A call that fails returns the negative error number,
-// so that nobody reads errno on another thread or too late. Interrupted calls are repeated here and nowhere else.
+// System call wrappers that Swift can import. A failed call returns the negated error number, so that callers never
+// read errno too late or on another thread. Interrupted calls are retried here and nowhere else.
 
 #define AVIARY_OPEN_WRITE 1      // for reading and writing
 #define AVIARY_OPEN_CREATE 2     // make the file, mode 0600, and fail if it exists
@@ -18,41 +18,41 @@
 
 int aviary_open(const char *path, int options);
 int aviary_close(int descriptor);
-// Reads until `count` bytes are there or the file ends; returns how many there are.
+// Reads until it has `count` bytes or the file ends. Returns the number of bytes read.
 ssize_t aviary_read_at(int descriptor, void *bytes, size_t count, uint64_t offset);
-// Writes all `count` bytes; returns 0. `*written` says how many went out, also on failure.
+// Writes all `count` bytes and returns 0. Sets `*written` to the number of bytes written, even on failure.
 int aviary_write_at(int descriptor, const void *bytes, size_t count, uint64_t offset, size_t *written);
-// Does not wait; returns how many of the entries have something to say.
+// Polls without blocking. Returns the number of entries that have events.
 int aviary_poll(struct pollfd *entries, size_t count);
 int aviary_sync_data(int descriptor);
 int aviary_sync_all(int descriptor);
-// Does nothing where the system cannot.
+// Starts writeback of the file's dirty pages. Does nothing if the system does not support that.
 int aviary_write_back(int descriptor);
 int64_t aviary_byte_count(int descriptor);
 int aviary_resize(int descriptor, uint64_t count);
-// Reserves blocks without writing them; -EOPNOTSUPP where the file system cannot.
+// Reserves blocks without writing them. Returns -EOPNOTSUPP if the file system does not support that.
 int aviary_allocate(int descriptor, uint64_t count);
 int aviary_make_directory(const char *path);
 int aviary_rename(const char *source, const char *target);
 int aviary_remove(const char *path);
 int aviary_remove_gradually(const char *path, const char *directory);
-// 1 if there is such a name (a symbolic link is not followed), 0 if not.
+// Returns 1 if the path exists and 0 if not. Does not follow a symbolic link.
 int aviary_exists(const char *path);
-// All names of a directory but "." and "..", each ended by a zero byte, in memory that the caller frees.
+// Lists a directory, except "." and "..". Each name is zero-terminated. The caller frees `*names`.
 ssize_t aviary_list(const char *path, char **names);
 void aviary_free(void *memory);
 int aviary_lock_exclusively(int descriptor);
 int64_t aviary_free_byte_count(const char *path);
 int aviary_process_id(void);
 
-// Unpacks a file with gzip(1) to one that is not there yet. Gives its exit status, or a negative errno.
+// Decompresses a file with gzip(1) into a new file. Returns gzip's exit status, or a negated errno.
 int aviary_gunzip(const char *source, const char *target);
 
-// How many descriptors this process may have open; negative on failure.
+// The file descriptor limit of this process; negative on failure.
 int64_t aviary_descriptor_limit(void);
-// Raises that as far as the system allows without privileges, and returns it.
+// Raises the soft file descriptor limit to the hard limit, and returns the new limit.
 int64_t aviary_raise_descriptor_limit(void);
-// How many it has open.
+// The number of open file descriptors.
 int64_t aviary_descriptor_count(void);
 
 void *aviary_allocate_aligned(size_t count, size_t alignment);
@@ -67,17 +67,18 @@ int aviary_thread_start(uint64_t *thread, const char *name, int niceness, void *
 int aviary_thread_join(uint64_t thread);
 uint64_t aviary_thread_self(void);
 
-// The number that the kernel knows the calling thread by.
+// The kernel's thread ID of the calling thread.
 int aviary_thread_number(void);
-// Moves the calling thread from the ordinary scheduling class to that of idle processors; -EBUSY if it is in another one
-// to begin with, that of idle processors included. Its reads and writes keep the urgency that its niceness gives them.
+// Moves the calling thread from SCHED_OTHER to SCHED_IDLE. Returns -EBUSY if the thread is not in SCHED_OTHER, even if
+// it is already in SCHED_IDLE. The thread keeps the I/O priority that corresponds to its niceness.
 int aviary_thread_enter_idle_class(void);
-// Moves a thread back; 0 also if it is back already. -EPERM if this process may not, -EBUSY if it is in a third class.
+// Moves a thread back to SCHED_OTHER, and returns 0 also if it is already there. Returns -EPERM if the process lacks
+// the privilege, and -EBUSY if the thread is in a third class.
 int aviary_thread_leave_idle_class(int number);
-// 1 if this process may make the calling thread more urgent than it is, up to its niceness of now.
+// Returns 1 if this process may raise the calling thread's priority back to its current niceness.
 int aviary_thread_may_rise(void);
 
-// Lets other threads run on the processor of this one.
+// Yields the CPU to other threads.
 void aviary_thread_yield(void);
 int64_t aviary_processor_count(void);
 
@@ -87,7 +88,7 @@ int64_t aviary_processor_count(void);
 void aviary_futex_wait(uint32_t *word, uint32_t expected, uint64_t timeout_nanoseconds);
 void aviary_futex_wake(uint32_t *word, int count);
 
-// A wake signal: 0 nothing, 1 signalled, 2 asleep. One sleeper, any number of wakers.
+// A wake signal: 0 is idle, 1 signalled, 2 asleep. One thread may wait, and any number may signal.
 static inline void aviary_wake_signal(uint32_t *word) {
     if (__atomic_exchange_n(word, 1, __ATOMIC_SEQ_CST) == 2) aviary_futex_wake(word, 1);
 }
@@ -106,19 +107,19 @@ static inline void aviary_unlock(uint32_t *word) {
     if (__atomic_exchange_n(word, 0, __ATOMIC_RELEASE) == 2) aviary_futex_wake(word, 1);
 }
 
-// Waits for the signal and takes it; returns 1, or 0 when the time ran out (0: no limit).
+// Waits for the signal and consumes it. Returns 1, or 0 on timeout. A timeout of 0 means no limit.
 int aviary_wake_wait(uint32_t *word, uint64_t timeout_nanoseconds);
 
-// An internet address: 4 or 16 bytes in the order of the network, and the link that it is good on, 0 for any.
+// An IP address: 4 or 16 bytes in network byte order, and the IPv6 scope ID (0 for none).
 struct aviary_address {
     uint8_t bytes[16];
     uint32_t count;
     uint32_t scope;
 };
 
-// Finds up to `max` addresses of a name and returns how many; a negative error number of getaddrinfo on failure. Blocks.
+// Resolves a host name to at most `max` addresses. Returns their number, or a negative getaddrinfo error code. Blocks.
 int aviary_look_up(const char *name, struct aviary_address *addresses, int max);
-// What such a number means.
+// The message for an error code of `aviary_look_up`.
 const char *aviary_look_up_error(int error);
 
 #endif

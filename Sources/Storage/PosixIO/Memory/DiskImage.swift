@@ -1,9 +1,10 @@
 package import SystemPackage
 
-/// A disk in memory: files and names, live and durable. A value, so that a test can keep the disk of every moment.
+/// An in-memory disk with the live and the durable state of its files and names. It is a value type, so a test can keep
+/// a copy from any point in time.
 ///
-/// What is not durable is a list of **unsynced changes**: single blocks of 4 KiB, sizes of files, and names. A crash
-/// keeps any subset of them, whatever their order, as disks and file systems do.
+/// The difference between the two states is a list of **unsynced changes**: single 4 KiB blocks, file sizes and names.
+/// A crash keeps any subset of them regardless of their order, as real disks and file systems do.
 package struct DiskImage: Sendable {
     enum Entry: Hashable, Sendable {
         case directory
@@ -45,7 +46,7 @@ package struct DiskImage: Sendable {
     package enum Survival: Sendable, Equatable {
         case lost
         case kept
-        /// Of a block, the sectors of 512 bytes whose bits are set; a size or a name is kept whole.
+        /// Keeps only the block's 512-byte sectors whose bits are set. A size or a name is kept entirely.
         case torn(sectors: UInt8)
     }
 
@@ -67,7 +68,7 @@ package struct DiskImage: Sendable {
         return changes.sorted { $0.sequence < $1.sequence }
     }
 
-    /// The disk after a crash that does to each unsynced change, by its place in `unsyncedChanges`, what is asked.
+    /// Returns the disk after a crash. `survival` decides the fate of each change, by its index in `unsyncedChanges`.
     package func crashed(_ survival: (Int) -> Survival) -> DiskImage {
         var image = self
         var keptNames: [UInt64] = []
@@ -106,7 +107,7 @@ package struct DiskImage: Sendable {
         if let number = file(path) { files[number]?.damage(at: offset, flipping: mask) }
     }
 
-    /// Puts one block of 4 KiB where another one belongs, as a write does that the disk puts in the wrong place.
+    /// Simulates a misdirected write by copying one 4 KiB block over another.
     package mutating func misdirect(
         _ source: FilePath, at sourceOffset: UInt64, to target: FilePath, at targetOffset: UInt64
     ) {
@@ -120,12 +121,12 @@ package struct DiskImage: Sendable {
         if let number = file(path) { files[number]?.makeUnreadable(at: offset) }
     }
 
-    /// The disk gives everything again.
+    /// Makes all blocks readable again.
     package mutating func makeReadable() {
         for number in files.keys { files[number]?.makeReadable() }
     }
 
-    /// Takes a file away without a trace, as a broken file system does.
+    /// Deletes a file without a trace, as a corrupt file system might.
     package mutating func lose(_ path: FilePath) {
         liveNames[path] = nil
         durableNames[path] = nil
@@ -177,7 +178,7 @@ extension DiskImage {
     }
 }
 
-/// Damage.
+/// Corruption.
 extension DiskImage {
     /// Writes over bytes of a file on the disk itself.
     package mutating func overwrite(_ path: FilePath, at offset: UInt64, with bytes: [UInt8]) {
@@ -188,7 +189,7 @@ extension DiskImage {
         }
     }
 
-    /// Leaves a file its name, and takes all its bytes.
+    /// Discards a file's contents, but keeps its name.
     package mutating func empty(_ path: FilePath) {
         guard case .file(let number)? = liveNames[path] else { return }
         files[number] = FileImage()

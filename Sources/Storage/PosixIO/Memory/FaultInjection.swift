@@ -1,13 +1,13 @@
 package import SystemPackage
 
-/// Makes a call of a file system in memory fail.
+/// A failure to inject into calls of the in-memory file system.
 package struct FaultInjection: Sendable {
     /// The kind of call; nil means any.
     package var operation: FileOperation?
-    /// Counts matching calls from the moment of injection: 1 is the next one.
+    /// The matching call that fails, counted from the injection; 1 is the next one.
     package var ordinal: Int
     package var errno: Errno
-    /// Every matching call from that one on fails too.
+    /// Whether all later matching calls fail too.
     package var isPersistent: Bool
     /// Only calls for a path that contains this.
     package var pathPart: String?
@@ -40,7 +40,7 @@ package struct FaultInjection: Sendable {
     }
 }
 
-/// A call that a file system in memory was asked for, whether it worked or not.
+/// A call to the in-memory file system, successful or not.
 package struct RecordedCall: Sendable, Equatable {
     package var operation: FileOperation
     package var path: FilePath

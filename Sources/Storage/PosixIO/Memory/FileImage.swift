@@ -1,7 +1,6 @@
-/// One file on a disk in memory: what a reader sees now, and what a crash would leave for certain.
+/// One file of an in-memory disk: its live contents, and the durable contents that survive any crash.
 ///
-/// Content is kept in blocks of 4 KiB that are replaced, never changed, so that copying an image costs a few
-/// references.
+/// The contents are copy-on-write blocks of 4 KiB, so copying an image copies only a few references.
 struct FileImage: Sendable {
     typealias Block = [UInt8]
 
@@ -12,7 +11,7 @@ struct FileImage: Sendable {
     struct Unsynced: Sendable {
         /// Its place in the order of all changes to the disk.
         var sequence: UInt64
-        /// A later sync does not save it: one before it failed, and the system took the block for clean.
+        /// Whether a failed sync marked the change as clean, so that later syncs do not make it durable.
         var isAbandoned = false
     }
 
@@ -20,14 +19,14 @@ struct FileImage: Sendable {
     var durableByteCount: UInt64 = 0
     private(set) var live: [Block] = []
     private var durable: [Block] = []
-    /// By number of block. Every block that is not here is the same live and durable.
+    /// Indexed by block number. All other blocks have equal live and durable contents.
     private(set) var unsyncedBlocks: [Int: Unsynced] = [:]
     /// Set while the sizes differ.
     private(set) var unsyncedByteCount: Unsynced?
-    /// Blocks that the disk does not give, until they are written again.
+    /// Blocks that fail to read until they are rewritten.
     private var unreadableBlocks: Set<Int> = []
 
-    /// - Parameter isDirect: past the page cache: of a block whose sync failed, what the disk has.
+    /// - Parameter isDirect: bypasses the page cache, so a block whose sync failed returns its durable contents.
     func read(into bytes: inout MutableRawSpan, at offset: UInt64, isDirect: Bool = false) -> Int {
         guard offset < liveByteCount else { return 0 }
         let count = min(bytes.byteCount, Int(liveByteCount - offset))
@@ -84,7 +83,7 @@ struct FileImage: Sendable {
         live[index] = block
     }
 
-    /// Cuts or lengthens; bytes beyond the end read as zeros if the file grows over them again.
+    /// Truncates or extends the file. Truncated bytes read as zeros if the file grows again.
     mutating func resize(to byteCount: UInt64, sequence: inout UInt64) {
         if byteCount < liveByteCount {
             let kept = Int(byteCount)
@@ -106,7 +105,7 @@ struct FileImage: Sendable {
         unsyncedBlocks[index] = Unsynced(sequence: sequence)
     }
 
-    /// What a sync does that works: everything not abandoned becomes durable.
+    /// Simulates a successful sync: every change that is not abandoned becomes durable.
     mutating func sync() {
         for (index, unsynced) in unsyncedBlocks where !unsynced.isAbandoned {
             keep(index)
@@ -118,7 +117,7 @@ struct FileImage: Sendable {
         }
     }
 
-    /// What a write does that waits for the disk: its own blocks become durable, and the size.
+    /// Simulates an `O_DSYNC` write: the written blocks and the file size become durable.
     mutating func syncBlocks(_ range: Range<UInt64>) {
         guard !range.isEmpty else { return }
         let blockByteCount = UInt64(Self.blockByteCount)
@@ -131,7 +130,7 @@ struct FileImage: Sendable {
         unsyncedByteCount = nil
     }
 
-    /// What a sync does that fails: the system takes the blocks for clean, whether they are on disk or not.
+    /// Simulates a failed sync: the kernel marks the blocks as clean, whether or not they reached the disk.
     mutating func abandonUnsynced() {
         for index in unsyncedBlocks.keys { unsyncedBlocks[index]?.isAbandoned = true }
         unsyncedByteCount?.isAbandoned = true
@@ -154,7 +153,7 @@ struct FileImage: Sendable {
         }
     }
 
-    /// The file after a crash: what is durable, live again.
+    /// Simulates a crash by resetting the live state to the durable state.
     mutating func crash() {
         live = durable
         liveByteCount = durableByteCount
@@ -170,7 +169,7 @@ struct FileImage: Sendable {
         if index < durable.count { durable[index][position] ^= mask }
     }
 
-    /// Puts a block of some file where another one belongs, live and durable.
+    /// Overwrites a block in both the live and the durable state.
     mutating func replaceBlock(at offset: UInt64, with block: [UInt8]) {
         let index = Int(offset) / Self.blockByteCount
         if index < live.count { live[index] = block }
@@ -180,12 +179,12 @@ struct FileImage: Sendable {
     /// The block at an offset, as it is live.
     func liveBlock(at offset: UInt64) -> [UInt8] { block(Int(offset) / Self.blockByteCount, of: live) }
 
-    /// The disk does not give a block any more.
+    /// Makes reads of a block fail.
     mutating func makeUnreadable(at offset: UInt64) { unreadableBlocks.insert(Int(offset) / Self.blockByteCount) }
 
     mutating func makeReadable() { unreadableBlocks.removeAll() }
 
-    /// Does the disk give all these bytes?
+    /// Returns whether all bytes in the range are readable.
     func isReadable(_ bytes: Range<UInt64>) -> Bool {
         if unreadableBlocks.isEmpty { return true }
         let blockByteCount = UInt64(Self.blockByteCount)

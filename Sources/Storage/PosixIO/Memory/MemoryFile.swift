@@ -7,7 +7,7 @@ final class MemoryFile: File {
     private let fileSystem: MemoryFileSystem
     private let number: UInt64
     private let options: FileOptions
-    /// The first write or sync that failed: it is the answer to all later ones.
+    /// The error of the first failed write or sync, which all later ones rethrow.
     private let firstFailure = Mutex<Errno?>(nil)
 
     init(_ fileSystem: MemoryFileSystem, path: FilePath, number: UInt64, options: FileOptions) {
@@ -35,7 +35,7 @@ final class MemoryFile: File {
         try refuseAfterFailure(call)
         try checkAlignment(call)
         guard options.contains(.write) else { throw FileError(.write, path, offset: offset, errno: .badFileDescriptor) }
-        // The content is made outside the lock's closure, which cannot take a span along.
+        // Copy the bytes first, because the lock's closure cannot capture a span.
         let copy = unsafe bytes.withUnsafeBytes { unsafe [UInt8]($0) }
         try change(call) { [number] state, fault throws(Errno) in
             let end = offset + UInt64(copy.count)
@@ -103,7 +103,7 @@ final class MemoryFile: File {
         }
     }
 
-    /// Does a call that changes the file; the closure sees the fault that was injected for it.
+    /// Runs a call that changes the file. The closure receives the injected fault, if any.
     private func change(
         _ call: RecordedCall, _ body: (inout MemoryFileSystem.State, FaultInjection?) throws(Errno) -> Void
     ) throws(FileError) {

@@ -18,7 +18,7 @@ package final class MemoryFileSystem: FileSystem {
         var locked: [FilePath] = []
         var capacityByteCount: UInt64 = .max
         var observer: (@Sendable (RecordedCall, DiskImage) -> Void)?
-        /// Parents of paths that were asked for: taking paths apart is slow, and crash tests do it a million times.
+        /// Caches parent paths, because splitting a path is slow and crash tests do it a million times.
         private static let parents = Mutex<[FilePath: FilePath]>([:])
         private static let parentCountMax = 10_000
 
@@ -42,24 +42,24 @@ package final class MemoryFileSystem: FileSystem {
     /// The disk now.
     package var image: DiskImage { state.withLock { $0.image } }
 
-    /// Changes the disk behind the back of whoever has files open: damage.
+    /// Modifies the disk directly, even under open files, to simulate corruption.
     package func change(_ body: (inout DiskImage) -> Void) { state.withLock { body(&$0.image) } }
 
-    /// Calls to come that fail. Replaces what was injected before.
+    /// Sets the faults for future calls, replacing any earlier ones.
     package func inject(_ faults: FaultInjection...) { inject(faults) }
 
-    /// The same for any number of them.
+    /// Sets the faults for future calls from an array, replacing any earlier ones.
     package func inject(_ faults: [FaultInjection]) { state.withLock { $0.faults = faults } }
 
-    /// How many bytes all files together may have; beyond, growing fails with ENOSPC.
+    /// Limits the total size of all files. Growing beyond the limit fails with ENOSPC.
     package func limit(toByteCount count: UInt64) { state.withLock { $0.capacityByteCount = count } }
 
-    /// Is called in the middle of every call that changes the disk; it must not call the file system.
+    /// Sets an observer that runs in the middle of every call that changes the disk. It must not call the file system.
     package func observe(_ observer: (@Sendable (RecordedCall, DiskImage) -> Void)?) {
         state.withLock { $0.observer = observer }
     }
 
-    /// Starts to keep every call, or stops and forgets.
+    /// Starts or stops recording calls, and clears the recorded ones.
     package func record(_ isRecording: Bool) {
         state.withLock {
             $0.isRecording = isRecording
@@ -114,7 +114,7 @@ package final class MemoryFileSystem: FileSystem {
     package func list(_ directory: FilePath) throws(FileError) -> [String] {
         try perform(RecordedCall(operation: .list, path: directory)) { state throws(Errno) in
             guard state.image.liveNames[directory] == .directory else { throw Errno.noSuchFileOrDirectory }
-            // By text: taking paths apart is slow, and crash tests list directories thousands of times.
+            // Compare strings, because splitting paths is slow and crash tests list directories thousands of times.
             let prefix = directory.string == "/" ? "/" : directory.string + "/"
             var names: [String] = []
             for path in state.image.liveNames.keys {
@@ -187,7 +187,7 @@ package final class MemoryFileSystem: FileSystem {
         }
     }
 
-    /// Counts a call, fails it if that was asked for, and else does it.
+    /// Counts a call, and runs it unless an injected fault applies.
     func perform<Result: Sendable>(
         _ call: RecordedCall, _ body: (inout State) throws(Errno) -> Result
     ) throws(FileError) -> Result {
@@ -220,7 +220,7 @@ extension MemoryFileSystem.State {
     }
 }
 
-/// Keeps a directory of a file system in memory for one opener.
+/// A directory lock of the in-memory file system.
 final class MemoryDirectoryLock: DirectoryLock {
     private let fileSystem: MemoryFileSystem
     private let path: FilePath
