@@ -19,7 +19,7 @@ struct AtlasTests {
         }
     }
 
-    @Test("of three replicas one may be damaged at each slot, and different ones at different slots")
+    @Test("with three replicas, only one may be damaged at each slot, but different ones at different slots")
     func three() {
         var atlas = Atlas(voters: [replica(1), replica(2), replica(3)])
         #expect(denial(&atlas, .log(slots(5, 9)), 1) == nil)
@@ -32,7 +32,7 @@ struct AtlasTests {
         #expect(atlas.damagedCount(at: Slot(rawValue: 7)) == 1)
     }
 
-    @Test("a damage that begins inside a wider one is seen, where it begins")
+    @Test("damage that overlaps other damage is denied at the first slot with too few copies")
     func inside() {
         var atlas = Atlas(voters: (1...5).map { replica($0) })
         #expect(denial(&atlas, .log(slots(1, 100)), 1) == nil)
@@ -40,7 +40,7 @@ struct AtlasTests {
         #expect(denial(&atlas, .log(slots(40, 70)), 3) == .lastCopy(Slot(rawValue: 50)))
     }
 
-    @Test("a wiped replica counts at every slot, and a quorum must be left to take it back")
+    @Test("a wiped replica counts as damaged at every slot, and a quorum must remain to readmit it")
     func wiped() {
         var atlas = Atlas(voters: [replica(1), replica(2), replica(3)])
         #expect(denial(&atlas, .wiped, 1) == nil)
@@ -56,7 +56,7 @@ struct AtlasTests {
         #expect(denial(&four, .wiped, 2) == .noQuorum)
     }
 
-    @Test("what was repaired may be damaged elsewhere; a repair in the middle leaves both sides")
+    @Test("repaired slots may be damaged at another replica, and the slots around them stay damaged")
     func repaired() {
         var atlas = Atlas(voters: [replica(1), replica(2), replica(3)])
         #expect(denial(&atlas, .log(slots(1, 10)), 1) == nil)
@@ -66,20 +66,20 @@ struct AtlasTests {
         #expect(denial(&atlas, .log(slots(7, 7)), 2) == .lastCopy(Slot(rawValue: 7)))
     }
 
-    @Test("alone, or not voting, nothing may be damaged")
+    @Test("damage to a sole voter or a non-voter is denied")
     func alone() {
         var atlas = Atlas(voters: [replica(1)])
         #expect(denial(&atlas, .log(slots(1, 1)), 1) == .lastCopy(Slot(rawValue: 1)))
         #expect(denial(&atlas, .wiped, 2) == .unknownReplica)
     }
 
-    @Test("whatever is granted, every quorum keeps a whole copy of every slot")
+    @Test("after any permitted damage, every quorum keeps an intact copy of every slot")
     func everyQuorum() {
         for seed in 0..<50 as Range<UInt64> {
             var generator = SplitMix64(seed: seed)
             let count = 3 + Int(generator.next() % 3)
             var atlas = Atlas(voters: (1...UInt8(count)).map { replica($0) })
-            // By replica, the damaged slots of 1 to 20: kept apart from the atlas.
+            // An independent record of which slots from 1 to 20 are damaged at each replica.
             var damaged = Array(repeating: Array(repeating: false, count: 21), count: count)
             for _ in 0..<60 {
                 let index = Int(generator.next() % UInt64(count))

@@ -2,7 +2,7 @@ import CoreTypes
 import Simulation
 import ZooKeeperWire
 
-/// Tries every order, with a model of its own. For histories of a few operations.
+/// A reference linearizability checker that tries every order, with its own model. Only for very short histories.
 struct BruteForce {
     private struct Node: Equatable {
         var version: Int32
@@ -34,7 +34,7 @@ struct BruteForce {
         return false
     }
 
-    /// The state that follows; nil if the operation's results do not.
+    /// The state after the operation; nil if `before` does not explain the operation's results.
     private func execute(_ index: Int, _ before: [PathID: Node]) -> [PathID: Node]? {
         let operation = history.operations[index]
         let isJudged = operation.outcome == .answered
@@ -48,7 +48,7 @@ struct BruteForce {
         return state
     }
 
-    /// The error of the action; nil if it succeeds and shows something else.
+    /// The action's error code; nil if the action succeeds with a different result than recorded.
     private func execute(
         _ action: Action, _ result: ActionResult, _ state: inout [PathID: Node], isJudged: Bool
     ) -> ErrorCode? {
@@ -59,7 +59,7 @@ struct BruteForce {
         }
         if action.kind == .create { return .nodeExists }
         if action.version != -1 && action.version != node.version { return .badVersion }
-        // What an action shows matters only where it is said to have succeeded, as every action of its operation is.
+        // Compare the returned values only if the action, and with it the whole operation, is recorded as successful.
         switch action.kind {
         case .delete: state[action.path] = nil
         case .set:

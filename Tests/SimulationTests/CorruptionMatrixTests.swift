@@ -2,10 +2,12 @@ import Testing
 
 @testable import Simulation
 
-/// A slice of the matrix; `simulate matrix` runs all of it.
+/// Runs a sample of the matrix. `simulate matrix` runs all of it.
 @Suite("The corruption matrix")
 struct CorruptionMatrixTests {
-    @Test("every row: nothing acknowledged is lost, and what has a copy comes back", arguments: MatrixRow.allCases)
+    @Test(
+        "in every row, no acknowledged write is lost, and the cluster recovers if a copy exists",
+        arguments: MatrixRow.allCases)
     func slice(row: MatrixRow) {
         let tally = CorruptionMatrix(seed: 1).run(row, stride: row.caseCount / 24)
         #expect(tally.caseCount >= 24)
@@ -25,29 +27,29 @@ struct CorruptionMatrixTests {
         }
     }
 
-    @Test("what no replica has is not served as if it had never been")
+    @Test("a cluster that lost every copy of a slot does not serve without it")
     func withoutCopy() {
         let result = CorruptionMatrix(seed: 1).run(.payload, 0b0001_0001_0001)
         #expect(result.expectation == .noCopy)
         #expect(result.outcome != .correct && !result.isFailure)
     }
 
-    @Test("a log whose first segment is gone does not deny what stood there")
+    @Test("a log that lost its first segment does not report those slots as never accepted")
     func firstSegmentMissing() {
-        // At two replicas of three.
+        // In case 14, two of the three replicas have this fault.
         let result = CorruptionMatrix(seed: 1).run(.files, 14)
         #expect(!result.isFailure, "\(result.outcome)")
     }
 
     @Test(
-        "the only copy of a chosen value may be with one who does not know that it is chosen, or at one who is not sure",
+        "a chosen value is recovered when the only replica with a copy does not know that it is chosen",
         arguments: [193, 384, 490, 524, 672, 912, 1056])
     func onlyCopyElsewhere(number: Int) {
         let result = CorruptionMatrix(seed: 1).run(.lagging, number)
         #expect(result.expectation == .recoverable && result.outcome == .correct, "\(result.outcome)")
     }
 
-    @Test("equal seeds draw equal cases, other seeds other ones")
+    @Test("the same seed draws the same case, and another seed a different one")
     func determinism() {
         func damages(_ seed: UInt64) -> [String] {
             MatrixCases(seed: seed).make(.corruption, 17).damages.map(\.description)

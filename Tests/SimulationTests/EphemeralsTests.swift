@@ -18,7 +18,7 @@ struct EphemeralsTests {
 
     private var there: ActionResult { HistoryScript.shown(7, owner: 1) }
 
-    @Test("there with its session, gone with it, and free for the next; a lagging read still sees it")
+    @Test("an ephemeral exists until its session ends, its path is then reusable, and a stale read may still see it")
     func right() {
         var script = created
         script.get(2, "/a", zxid: 2, shows: there)
@@ -32,7 +32,7 @@ struct EphemeralsTests {
         #expect(verdict(script) == nil)
     }
 
-    @Test("it outlives its session, as a read shows, or a delete that succeeds, or a set")
+    @Test("detects an ephemeral that outlives its session, through a read, a delete or a set")
     func outlives() {
         var script = created
         script.endSession(1, zxid: 3)
@@ -46,7 +46,7 @@ struct EphemeralsTests {
         #expect(verdict(third) == .ownerLives)
     }
 
-    @Test("a session that ended creates another one")
+    @Test("detects an ephemeral created by an ended session")
     func createdAfterEnd() {
         var script = created
         script.endSession(1, zxid: 3, isExpiry: false)
@@ -54,7 +54,7 @@ struct EphemeralsTests {
         #expect(verdict(script) == .ownerLives)
     }
 
-    @Test("it is gone while its session lives; an unanswered delete may be why")
+    @Test("detects a missing ephemeral of a live session, unless an unanswered delete explains it")
     func vanishes() {
         var script = created
         var other = script
@@ -66,7 +66,7 @@ struct EphemeralsTests {
         #expect(verdict(other) == nil)
     }
 
-    @Test("it belongs to somebody else")
+    @Test("detects an ephemeral with the wrong owner")
     func otherOwner() {
         var script = created
         script.exists(2, "/a", zxid: 2, shows: HistoryScript.shown(7, owner: 2))

@@ -2,7 +2,7 @@ import CoreTypes
 import Simulation
 import ZooKeeperWire
 
-/// Writes histories line by line: each call takes the next steps.
+/// Builds a history for a test. Each call uses the next steps.
 struct HistoryScript {
     var history = History()
     private var step: UInt64 = 0
@@ -14,7 +14,7 @@ struct HistoryScript {
         return Step(rawValue: step)
     }
 
-    /// A client asks, and is not answered yet.
+    /// Records a request without its reply.
     mutating func begin(
         _ session: UInt64, _ actions: [Action], isMulti: Bool = false, isSynced: Bool = false
     ) -> Int {
@@ -29,7 +29,7 @@ struct HistoryScript {
         history.answer(operation, zxid: Zxid(rawValue: zxid), results, at: step)
     }
 
-    // MARK: Whole operations
+    // MARK: Complete operations
 
     mutating func create(
         _ session: UInt64, _ text: String, _ content: UInt64 = 0, zxid: UInt64, isEphemeral: Bool = false,
@@ -92,7 +92,7 @@ struct HistoryScript {
         end(operation, zxid: zxid, [result])
     }
 
-    /// Nobody hears of it again.
+    /// Records a request that is never answered.
     @discardableResult
     mutating func lose(_ session: UInt64, _ actions: [Action]) -> Int {
         begin(session, actions, isMulti: actions.count > 1)
@@ -141,7 +141,7 @@ struct HistoryScript {
     static var absent: ActionResult { ActionResult(.noNode) }
 }
 
-/// The rule that a check finds broken; nil if it finds nothing.
+/// The rule that the check reports as violated; nil if the check passes.
 func broken(_ check: () throws(Violation) -> Void) -> Rule? {
     do throws(Violation) {
         try check()

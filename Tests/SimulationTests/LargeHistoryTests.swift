@@ -14,7 +14,7 @@ struct LargeHistoryTests {
         return options
     }
 
-    @Test("all checkers pass a right history of 20,000 operations, its znodes joined by multis or not")
+    @Test("all checkers accept a correct history of 20,000 operations, with and without multis")
     func right() throws {
         for multis in [0, 5] as [UInt64] {
             let history = RandomHistory.draw(options(multis: multis), seed: 7 + multis).history
@@ -29,7 +29,7 @@ struct LargeHistoryTests {
         }
     }
 
-    @Test("without zxids the search finds an order as well, and hardly ever turns back")
+    @Test("the search finds an order without zxids, with little backtracking")
     func searched() throws {
         let history = RandomHistory.draw(options(multis: 0), seed: 7).history
         let summary = try Linearizability.check(history, usesZxids: false)

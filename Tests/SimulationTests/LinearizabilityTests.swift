@@ -27,7 +27,7 @@ struct LinearizabilityTests {
         }
     }
 
-    @Test("a stale synced read, a stale local one not being its business")
+    @Test("rejects a stale synced read, and ignores a stale local read")
     func staleRead() {
         for isSynced in [true, false] {
             var script = HistoryScript()
@@ -50,7 +50,7 @@ struct LinearizabilityTests {
         #expect(verdict(script) == (hasEnded ? nil : .linearizable))
     }
 
-    @Test("a read that goes back while the write it saw is still under way")
+    @Test("rejects a read of the old value after another read saw a write that is still in flight")
     func goesBack() {
         var script = HistoryScript()
         script.create(1, "/a", 7, zxid: 1)
@@ -62,7 +62,7 @@ struct LinearizabilityTests {
         #expect(verdict(script) == .linearizable)
     }
 
-    @Test("a write that was executed twice, or lost")
+    @Test("rejects a write that was executed twice or lost")
     func twiceOrNever() {
         for version in [1, 3] as [Int32] {
             var script = HistoryScript()
@@ -73,7 +73,7 @@ struct LinearizabilityTests {
         }
     }
 
-    @Test("two conditional writes that cannot both have succeeded, and one that cannot have failed")
+    @Test("rejects conditional writes with an impossible success or failure")
     func conditional() {
         var script = HistoryScript()
         script.create(1, "/a", 7, zxid: 1)
@@ -85,7 +85,7 @@ struct LinearizabilityTests {
         #expect(verdict(other) == .linearizable)
     }
 
-    @Test("what nobody heard of may happen late, or never, but once")
+    @Test("an unanswered write may take effect late or never, but at most once")
     func unknown() {
         var script = HistoryScript()
         script.create(1, "/a", 7, zxid: 1)
@@ -100,7 +100,7 @@ struct LinearizabilityTests {
         #expect(verdict(script) == .linearizable)
     }
 
-    @Test("a multi that tears")
+    @Test("rejects a partially applied multi")
     func tornMulti() {
         var script = HistoryScript()
         script.create(1, "/a", 1, zxid: 1)
@@ -113,7 +113,7 @@ struct LinearizabilityTests {
         #expect(verdict(script) == .linearizable)
     }
 
-    @Test("a multi that failed changed nothing, and failed for a reason")
+    @Test("a failed multi must change nothing, and the state must explain its error")
     func failedMulti() {
         var script = HistoryScript()
         script.create(1, "/a", 1, zxid: 1)
@@ -127,7 +127,7 @@ struct LinearizabilityTests {
         #expect(verdict(script) == .linearizable)
     }
 
-    @Test("a lost sequential create may have made any name; the end of a session takes its ephemerals")
+    @Test("an unanswered sequential create may have created any name, and ending a session deletes its ephemerals")
     func names() {
         var script = HistoryScript()
         let prefix = script.path("/n-")
@@ -149,7 +149,7 @@ struct LinearizabilityTests {
         #expect(verdict(script) == .linearizable)
     }
 
-    @Test("the report names the shortest prefix that is wrong, and its partition alone")
+    @Test("the report shows only the failing partition and its shortest failing prefix")
     func report() {
         var script = HistoryScript()
         script.create(1, "/other", 1, zxid: 1)
@@ -167,7 +167,7 @@ struct LinearizabilityTests {
         }
     }
 
-    @Test("zxids that claim a wrong order do no harm; a search that takes too long ends undecided")
+    @Test("wrong zxids do not affect the verdict, and a search that reaches its limit is undecided")
     func undecided() throws {
         var script = HistoryScript()
         script.create(1, "/a", 7, zxid: 2)
@@ -178,7 +178,7 @@ struct LinearizabilityTests {
         #expect(givenUp.undecidedCount == 1)
     }
 
-    @Test("agrees with trying every order, on right histories and on spoilt ones", arguments: [1, 2, 3] as [Int])
+    @Test("agrees with brute force on correct and on corrupted histories", arguments: [1, 2, 3] as [Int])
     func againstBruteForce(pathCount: Int) {
         var counts = (right: 0, wrong: 0)
         for seed in 0..<1_500 as Range<UInt64> {
@@ -201,7 +201,7 @@ struct LinearizabilityTests {
         #expect(counts.right > 300 && counts.wrong > 150, "\(counts)")
     }
 
-    /// The same history with one answer exchanged for one that a client might have got at another time.
+    /// Copies the history, replacing one result with a result that a client might have received at another time.
     private func spoilt(_ history: History, seed: UInt64) -> History {
         var generator = SplitMix64(seed: seed ^ 0xFFFF)
         let candidates = history.operations.indices.filter {

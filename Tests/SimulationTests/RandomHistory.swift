@@ -2,17 +2,18 @@ import CoreTypes
 import Simulation
 import ZooKeeperWire
 
-/// Draws a right history: clients that overlap, each operation executed at one point between its two ends.
+/// Draws a correct history with overlapping clients. Each operation executes at one point between its invocation and
+/// its response.
 struct RandomHistory {
     struct Options {
         var clientCount = 3
         var pathCount = 1
         var operationCount = 6
-        /// Of a hundred answers, those that never arrive.
+        /// The percentage of writes whose reply never arrives.
         var lossPercentage: UInt64 = 10
-        /// Of a hundred operations, those that touch two znodes.
+        /// The percentage of operations that are multis with two actions.
         var multiPercentage: UInt64 = 10
-        /// The replicas tell what they executed.
+        /// Whether the replicas report their executions.
         var tellsExecutions = true
     }
 

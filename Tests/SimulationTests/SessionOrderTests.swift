@@ -9,7 +9,7 @@ struct SessionOrderTests {
         broken { () throws(Violation) in try SessionOrder.check(script.history) }
     }
 
-    /// A znode that session 1 made and set: zxids 1 and 2.
+    /// A history in which session 1 creates and sets a znode, with zxids 1 and 2.
     private var begun: HistoryScript {
         var script = HistoryScript()
         script.create(1, "/a", 7, zxid: 1)
@@ -17,7 +17,7 @@ struct SessionOrderTests {
         return script
     }
 
-    @Test("a right history passes; another session may lag behind")
+    @Test("accepts a correct history in which another session lags")
     func right() {
         var script = begun
         script.get(1, "/a", zxid: 2, shows: HistoryScript.shown(8, version: 1, mzxid: 2))
@@ -28,14 +28,14 @@ struct SessionOrderTests {
         #expect(verdict(script) == nil)
     }
 
-    @Test("a header that goes back")
+    @Test("rejects a reply header whose zxid decreases")
     func headerGoesBack() {
         var script = begun
         script.exists(1, "/b", zxid: 1, shows: HistoryScript.absent)
         #expect(verdict(script) == .neverBack)
     }
 
-    @Test("a znode that goes back, though the header does not")
+    @Test("rejects an older znode version even if the header's zxid does not decrease")
     func znodeGoesBack() {
         var script = begun
         script.get(1, "/a", zxid: 2, shows: HistoryScript.shown(7))
@@ -46,7 +46,7 @@ struct SessionOrderTests {
         #expect(verdict(script) == .neverBack)
     }
 
-    @Test("an own write that is not seen: its znode gone, or with other data")
+    @Test("rejects a read that misses the session's own write")
     func ownWrites() {
         var script = begun
         script.exists(1, "/a", zxid: 2, shows: HistoryScript.absent)
@@ -56,7 +56,7 @@ struct SessionOrderTests {
         #expect(verdict(script) == .ownWrites)
     }
 
-    @Test("a deletion by another explains an absence only from its zxid on")
+    @Test("another session's delete explains a missing znode only from its zxid on")
     func laterDeletion() {
         var script = begun
         script.exists(1, "/a", zxid: 2, shows: HistoryScript.absent)
@@ -64,7 +64,7 @@ struct SessionOrderTests {
         #expect(verdict(script) == .ownWrites)
     }
 
-    @Test("a multi that failed has written nothing")
+    @Test("a failed multi counts as having written nothing")
     func failedMulti() {
         var script = begun
         let (a, b) = (script.path("/a"), script.path("/b"))
@@ -76,7 +76,7 @@ struct SessionOrderTests {
         #expect(verdict(script) == .ownWrites)
     }
 
-    @Test("answers out of order")
+    @Test("rejects replies out of order")
     func answersOutOfOrder() {
         var script = begun
         let path = script.path("/a")
@@ -88,7 +88,7 @@ struct SessionOrderTests {
         #expect(verdict(script) == .answersInOrder)
     }
 
-    @Test("writes out of order, one of them known by the word of a replica only")
+    @Test("rejects writes out of order when only a replica's report reveals one of them")
     func writesOutOfOrder() {
         var script = begun
         let path = script.path("/a")
@@ -99,7 +99,7 @@ struct SessionOrderTests {
         #expect(verdict(script) == .executedInOrder)
     }
 
-    @Test("a reply that shows more than its header says")
+    @Test("rejects a reply with data newer than its header's zxid")
     func beyondHeader() {
         var script = begun
         script.get(2, "/a", zxid: 1, shows: HistoryScript.shown(8, version: 1, mzxid: 2))

@@ -6,7 +6,7 @@ import Testing
 struct SimulatedClockTests {
     private let second = SimulatedTime(rawValue: 1_000_000)
 
-    @Test("an exact clock shows its beginning plus the time that passed")
+    @Test("a clock without drift shows its initial value plus the elapsed time")
     func exact() {
         let clock = SimulatedClock(startMicroseconds: 5_000, wallMicroseconds: 1_700_000_000_000_000)
         #expect(clock.tick(at: second) == Tick(rawValue: 1_005))
@@ -22,7 +22,7 @@ struct SimulatedClockTests {
         #expect(clock.monotonicMicroseconds(at: SimulatedTime(rawValue: 2_000_000)) == 2_000_000)
     }
 
-    @Test("the wall clock jumps, back as well, and the monotonic one does not")
+    @Test("the wall clock can jump in both directions without affecting the monotonic clock")
     func jump() {
         var clock = SimulatedClock(wallMicroseconds: 10_000_000)
         let tick = clock.tick(at: second)
@@ -33,7 +33,7 @@ struct SimulatedClockTests {
         #expect(clock.tick(at: second) == tick)
     }
 
-    @Test("the monotonic clock never goes back, whatever happens to it")
+    @Test("the monotonic clock never goes back under drift and jumps")
     func monotonic() {
         var clock = SimulatedClock(wallMicroseconds: 0)
         var generator = SplitMix64(seed: 9)

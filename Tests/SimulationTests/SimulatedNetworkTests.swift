@@ -30,7 +30,7 @@ struct SimulatedNetworkTests {
         }
     }
 
-    @Test("a good network delivers everything once, in order, after the delay")
+    @Test("a network without faults delivers every frame once, in order, after the delay")
     func good() {
         var network = network()
         send(1...100, &network)
@@ -41,7 +41,7 @@ struct SimulatedNetworkTests {
         #expect(network.counters.delivered == 100 && network.nextTime == nil)
     }
 
-    @Test("on a slow link a frame takes time by its size, and those behind it wait, until all is healed")
+    @Test("on a slow link a frame's delay depends on its size and later frames wait, until the network heals")
     func speed() {
         var network = network { $0.delayMicrosecondsSpread = 0 }
         network.setSpeed(10, of: two)
@@ -56,7 +56,7 @@ struct SimulatedNetworkTests {
         #expect(network.nextTime == end.adding(microseconds: 50))
     }
 
-    @Test("frames are lost, doubled and reordered, and counted")
+    @Test("frames are lost, duplicated and reordered, and each fault is counted")
     func faults() {
         var lossy = network { $0.lossChance = 300_000 }
         send(1...200, &lossy)
@@ -75,7 +75,7 @@ struct SimulatedNetworkTests {
         #expect(reordering.counters.reordered > 20)
     }
 
-    @Test("a partition stops frames when they are sent and when they would arrive, and heals")
+    @Test("a partition drops frames on sending and on arrival until it heals")
     func partition() {
         var network = network()
         send(1...1, &network)
@@ -99,7 +99,7 @@ struct SimulatedNetworkTests {
         #expect(network.counters.blocked == 1)
     }
 
-    @Test("the end of a connection loses what is under way, and both ends hear of it, as of the next one")
+    @Test("a disconnect loses frames in flight, and both ends are notified of it and of the reconnection")
     func disconnect() {
         var network = network()
         send(1...3, &network)
@@ -118,7 +118,7 @@ struct SimulatedNetworkTests {
         #expect(network.counters.cutOff == 3 && network.counters.unconnected == 1)
     }
 
-    @Test("a clogged link holds its frames back, in order, until its time or the healing")
+    @Test("a clogged link holds its frames, in order, until the clog ends or the network heals")
     func clog() {
         for isHealed in [false, true] {
             var network = network()
@@ -150,7 +150,7 @@ struct SimulatedNetworkTests {
         #expect(drain(&network).count < 90)
     }
 
-    @Test("a link carries no more than its limit")
+    @Test("a link drops frames beyond its in-flight limit")
     func limit() {
         var network = network { $0.linkFrameCountMax = 4 }
         send(1...10, &network)
@@ -160,7 +160,7 @@ struct SimulatedNetworkTests {
         #expect(drain(&network) == [11, 12])
     }
 
-    @Test("equal seeds give equal traces, other seeds and other orders others")
+    @Test("the same seed gives the same trace hash, and a different seed or framing changes it")
     func traces() {
         func trace(_ seed: UInt64) -> TraceHash {
             var generator = SplitMix64(seed: seed)
@@ -181,7 +181,7 @@ struct SimulatedNetworkTests {
         #expect(left != right)
     }
 
-    @Test("what is due at the same time comes out in the order in which it was put in")
+    @Test("events with equal times come out in insertion order")
     func queue() {
         var queue = EventQueue<Int>()
         var generator = SplitMix64(seed: 5)

@@ -24,7 +24,7 @@ struct SlotAgreementTests {
         return agreement
     }
 
-    @Test("replicas that agree, restart and come from a snapshot")
+    @Test("accepts replicas that agree across restarts and snapshots")
     func right() throws {
         var agreement = try agreed()
         agreement.stopped(one)
@@ -35,7 +35,7 @@ struct SlotAgreementTests {
         #expect(agreement.highestSlot == slot(3))
     }
 
-    @Test("another value in a slot, even after a restart")
+    @Test("rejects a different value in a slot, even after a restart")
     func otherValue() throws {
         var agreement = try agreed()
         agreement.started(one, from: slot(1))
@@ -45,7 +45,7 @@ struct SlotAgreementTests {
         #expect(rule == .oneValue)
     }
 
-    @Test("another state after a slot: by zxid, or by digest")
+    @Test("rejects a different zxid or digest after the same slot")
     func otherState() throws {
         var agreement = try agreed()
         agreement.started(one, from: slot(1))
@@ -57,7 +57,7 @@ struct SlotAgreementTests {
         #expect(byDigest == .oneState)
     }
 
-    @Test("a slot that is left out, applied twice, or applied by who does not run")
+    @Test("rejects a slot that is skipped, applied twice, or applied by a stopped replica")
     func order() throws {
         for (start, next) in [(1, 3), (2, 2), (nil, 1)] as [(UInt64?, UInt64)] {
             var agreement = try agreed()
@@ -70,7 +70,7 @@ struct SlotAgreementTests {
         }
     }
 
-    @Test("an end at different slots")
+    @Test("rejects replicas that end at different slots")
     func unequalEnd() throws {
         var agreement = try agreed()
         agreement.started(one, from: slot(2))
@@ -78,7 +78,7 @@ struct SlotAgreementTests {
         #expect(rule == .slotOrder)
     }
 
-    @Test("what was acknowledged is lost")
+    @Test("rejects the loss of an acknowledged write")
     func lost() throws {
         var agreement = try agreed()
         agreement.acknowledge(zxid(7))
@@ -86,7 +86,7 @@ struct SlotAgreementTests {
         #expect(rule == .acknowledgedStays)
     }
 
-    @Test("zxids that go back from slot to slot")
+    @Test("rejects a zxid that decreases from one slot to the next")
     func zxidsGoBack() throws {
         var agreement = try agreed()
         try agreement.applied(slot(4), checksum: 40, lastZxid: zxid(5), by: one)

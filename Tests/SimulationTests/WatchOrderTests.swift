@@ -22,7 +22,7 @@ struct WatchOrderTests {
 
     private var changed: ActionResult { HistoryScript.shown(8, version: 1, mzxid: 2) }
 
-    @Test("an event, then a read that shows the change, then silence: one watch, one event")
+    @Test("accepts one event per watch, followed by a read that shows the change")
     func right() {
         var script = watched
         script.event(2, .nodeDataChanged, "/a", zxid: 2)
@@ -32,7 +32,7 @@ struct WatchOrderTests {
         #expect(verdict(script, settled: 3) == nil)
     }
 
-    @Test("an event after the read that shows its change")
+    @Test("rejects an event that arrives after a read that shows its change")
     func eventAfterRead() {
         var script = watched
         script.get(2, "/a", zxid: 2, shows: changed)
@@ -40,14 +40,14 @@ struct WatchOrderTests {
         #expect(verdict(script) == .eventFirst)
     }
 
-    @Test("a reply of any other request that covers the change comes too early as well")
+    @Test("rejects any other reply with a later zxid that arrives before the event")
     func eventAfterWrite() {
         var script = watched
         script.create(2, "/b", zxid: 3)
         #expect(verdict(script) == .eventFirst)
     }
 
-    @Test("an event before the reply to something earlier")
+    @Test("rejects an event that arrives before the reply to an earlier operation")
     func eventBeforeEarlierReply() {
         var script = watched
         script.set(1, "/a", 9, zxid: 3, shows: 2)
@@ -64,7 +64,7 @@ struct WatchOrderTests {
         #expect(verdict(script) == .eventInOrder)
     }
 
-    @Test("an event twice")
+    @Test("rejects a duplicate event")
     func twice() {
         var script = watched
         script.event(2, .nodeDataChanged, "/a", zxid: 2)
@@ -72,7 +72,7 @@ struct WatchOrderTests {
         #expect(verdict(script) == .eventWanted)
     }
 
-    @Test("an event that nobody asked for")
+    @Test("rejects an event without a matching watch")
     func unwanted() {
         var script = watched
         script.event(1, .nodeDataChanged, "/a", zxid: 2)
@@ -82,7 +82,7 @@ struct WatchOrderTests {
         #expect(verdict(script) == .eventWanted)
     }
 
-    @Test("an event that is lost, unless its session ended")
+    @Test("rejects a lost event unless its session ended")
     func lost() {
         var script = watched
         #expect(verdict(script, settled: 1) == nil)
@@ -91,7 +91,7 @@ struct WatchOrderTests {
         #expect(verdict(script, settled: 3) == nil)
     }
 
-    @Test("an event that tells of another change than the first, or of none")
+    @Test("rejects an event that does not report the first change")
     func untrue() {
         var script = watched
         script.delete(1, "/a", zxid: 3)
@@ -105,7 +105,7 @@ struct WatchOrderTests {
         #expect(verdict(script) == .eventTrue)
     }
 
-    @Test("after a reconnection an event may tell of the last change, without a zxid")
+    @Test("after a reconnection an event may report the last change, without a zxid")
     func rearmed() {
         var script = watched
         script.delete(1, "/a", zxid: 3)
@@ -113,7 +113,7 @@ struct WatchOrderTests {
         #expect(verdict(script, settled: 3) == nil)
     }
 
-    @Test("exists watches what is not there; children watches tell of children and of the end; one deletion fires both")
+    @Test("exists watches a missing znode, child watches see child changes, and one deletion fires both kinds")
     func kinds() {
         var script = HistoryScript()
         script.exists(2, "/a", zxid: 0, shows: HistoryScript.absent, setsWatch: true)

@@ -3,7 +3,7 @@ import Testing
 
 @testable import Simulation
 
-@Suite("Whole clusters under a seed")
+@Suite("Simulated clusters")
 struct WorldTests {
     private func options(_ seed: UInt64, steps: Int = 4_000) -> WorldOptions {
         var options = WorldOptions(seed: seed)
@@ -11,7 +11,7 @@ struct WorldTests {
         return options
     }
 
-    @Test("nothing of a run stays in memory")
+    @Test("a finished run releases its replicas")
     func memory() {
         weak var replica: SimulatedReplica?
         do {
@@ -22,7 +22,7 @@ struct WorldTests {
         #expect(replica == nil)
     }
 
-    @Test("equal seeds give equal traces, other seeds other ones")
+    @Test("the same seed gives the same trace, and another seed a different one")
     func determinism() {
         let first = World(options(7)).run()
         let second = World(options(7)).run()
@@ -35,7 +35,7 @@ struct WorldTests {
     @Test("more seeds pass with debug assertions", arguments: 6...20)
     func seedsCampaign(seed: UInt64) { seeds(seed: seed) }
 
-    @Test("no promise is broken, and everything comes to its end", arguments: 1...5)
+    @Test("safety and liveness hold", arguments: 1...5)
     func seeds(seed: UInt64) {
         let report = World(options(seed)).run()
         #expect(report.failure == nil, "\(report)")
@@ -49,7 +49,7 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
-    @Test("a replica whose start is refused when the faults end is told of its connections after the next")
+    @Test("a replica that is down when the network heals makes new connections at its next start")
     func refusedStartAtTheEnd() {
         let world = World(options(1))
         for replica in world.replicas { world.start(replica) }
@@ -58,13 +58,13 @@ struct WorldTests {
         world.network.heal(at: world.now)
         #expect(world.network.isConnected(refused.id, other.id))
         world.start(refused)
-        // The new process must connect by itself, or its engine would never hear of the connection.
+        // The new process must connect by itself, or its engine would never be notified of the connection.
         #expect(!world.network.isConnected(refused.id, other.id))
         for replica in world.replicas { world.abandon(replica) }
     }
 
     @Test(
-        "what is lost on a slow link comes again, although the link never rests",
+        "messages lost on a slow link are resent even if the link is never idle",
         arguments: [1_230_001_123, 70_829_532])
     func lostOnSlowLinkCampaign(seed: UInt64) {
         let options = options(seed, steps: 20_000)
@@ -72,9 +72,9 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
-    /// In the first the leader has lost its vote, and the only voter is never to lead. In the second the first value on which a
-    /// replica votes alone is torn.
-    @Test("a cluster that was brought down to one voter goes on", arguments: [1_420_000_072, 1_510_000_317])
+    /// In the first seed, the leader has lost its vote and the only voter is configured never to lead. In the second,
+    /// the first value that a replica accepts as the sole voter is torn.
+    @Test("a cluster that shrinks to one voter keeps working", arguments: [1_420_000_072, 1_510_000_317])
     func lastVoterCampaign(seed: UInt64) {
         var options = options(seed, steps: 20_000)
         options.isChanging = true
@@ -92,7 +92,7 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
-    @Test("a single server, standalone or the only member, keeps every promise", arguments: 1...4)
+    @Test("a single server, standalone or the only member, meets all guarantees", arguments: 1...4)
     func singleServer(seed: UInt64) {
         var options = options(seed, steps: 2_000)
         options.voterCount = 1
@@ -112,7 +112,7 @@ struct WorldTests {
         #expect(report.failure == nil && report.counters.standalonesGrown == 1, "\(report)")
     }
 
-    @Test("five replicas, and one that has no vote")
+    @Test("five voters and one observer meet all guarantees")
     func manyReplicas() {
         var options = options(3)
         options.voterCount = 5
@@ -122,11 +122,11 @@ struct WorldTests {
         #expect(report.failure == nil, "\(report)")
     }
 
-    @Test("a few dozen seeds meet every kind of fault")
+    @Test("a few dozen seeds cover every kind of fault")
     func coverageCampaign() {
         var counters = WorldCounters()
         var network = NetworkCounters()
-        // In so short runs; `simulate --require-all` wants all of them.
+        // These events are rare in such short runs. `simulate --require-all` requires them too.
         let rare = [
             "segments recycled", "behind a write", "torn", "torn groups cut", "refused", "refused requests",
             "snapshots", "snapshots installed", "installations cut", "damaged snapshots", "tampered pieces",
@@ -148,7 +148,7 @@ struct WorldTests {
     }
 
     @Test(
-        "a bug at a seam is found",
+        "the checkers detect each mutant",
         arguments: [
             Mutant.splitBrain, .staleSync, .valueChanged, .eventLost, .versionIgnored, .readBeforeWrites,
             .votesBeforeReadmission, .tailForgotten, .checkpointAhead, .servedUnchecked, .holeAsNoOp,

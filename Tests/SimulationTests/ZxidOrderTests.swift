@@ -9,7 +9,7 @@ struct ZxidOrderTests {
         broken { () throws(Violation) in try ZxidOrder.check(script.history) }
     }
 
-    @Test("a right history passes: creates, sets, deletes, reads, errors, multis, sequences and the end of a session")
+    @Test("accepts a correct history with every kind of operation, errors and a session end")
     func right() {
         var script = HistoryScript()
         script.create(1, "/a", 7, zxid: 1)
@@ -26,7 +26,7 @@ struct ZxidOrderTests {
         #expect(verdict(script) == nil)
     }
 
-    @Test("a multi happens whole or not at all")
+    @Test("a multi is atomic")
     func multi() {
         var script = HistoryScript()
         let (a, b) = (script.path("/a"), script.path("/b"))
@@ -44,7 +44,7 @@ struct ZxidOrderTests {
         #expect(verdict(script) == .replay)
     }
 
-    @Test("a write that was lost is seen")
+    @Test("detects a lost write")
     func lostWrite() {
         var script = HistoryScript()
         script.create(1, "/a", 7, zxid: 1)
@@ -53,7 +53,7 @@ struct ZxidOrderTests {
         #expect(verdict(script) == .replay)
     }
 
-    @Test("a write that was executed twice is seen by the next version")
+    @Test("detects a write that was executed twice, from the next version number")
     func executedTwice() {
         var script = HistoryScript()
         script.create(1, "/a", 7, zxid: 1)
@@ -62,7 +62,7 @@ struct ZxidOrderTests {
         #expect(verdict(script) == .replay)
     }
 
-    @Test("one operation under two zxids, by the word of the replicas")
+    @Test("rejects one operation that replicas report with two zxids")
     func twoZxids() {
         var script = HistoryScript()
         script.create(1, "/a", 7, zxid: 1)
@@ -72,7 +72,7 @@ struct ZxidOrderTests {
         #expect(verdict(script) == .executedOnce)
     }
 
-    @Test("two operations under one zxid")
+    @Test("rejects two operations with the same zxid")
     func oneZxidTwice() {
         var script = HistoryScript()
         script.create(1, "/a", zxid: 1)
@@ -99,7 +99,7 @@ struct ZxidOrderTests {
         #expect(verdict(script) == nil)
     }
 
-    @Test("a synced read sees what was answered before it; a local one need not")
+    @Test("a synced read must see all previously answered writes, and a local read need not")
     func staleRead() {
         for isSynced in [false, true] {
             var script = HistoryScript()
@@ -110,7 +110,7 @@ struct ZxidOrderTests {
         }
     }
 
-    @Test("a reply does not show what has not begun")
+    @Test("rejects a reply whose zxid covers a write that had not begun")
     func future() {
         var script = HistoryScript()
         script.exists(2, "/b", zxid: 5, shows: HistoryScript.absent)
@@ -118,7 +118,7 @@ struct ZxidOrderTests {
         #expect(verdict(script) == .realTime)
     }
 
-    @Test("an operation that nobody heard of counts if a replica executed it")
+    @Test("an unanswered operation counts if a replica executed it")
     func unknown() {
         var script = HistoryScript()
         script.create(1, "/a", 7, zxid: 1)
@@ -130,7 +130,7 @@ struct ZxidOrderTests {
         #expect(verdict(script) == nil)
     }
 
-    @Test("what was refused must not be executed")
+    @Test("a refused operation must not be executed")
     func refused() {
         var script = HistoryScript()
         let path = script.path("/a")
@@ -150,7 +150,7 @@ struct ZxidOrderTests {
         #expect(verdict(script) == .replay)
     }
 
-    @Test("an ephemeral that outlives its session is seen")
+    @Test("detects an ephemeral that outlives its session")
     func outliving() {
         var script = HistoryScript()
         script.create(1, "/a", 7, zxid: 1, isEphemeral: true)

@@ -1,33 +1,34 @@
 import ArgumentParser
 import Simulation
 
-/// Starts clusters on damaged disks.
+/// Runs the corruption matrix.
 struct MatrixCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "matrix",
-        abstract: "Starts clusters of three on damaged disks, and counts what comes of it.",
+        abstract: "Start three-replica clusters on corrupt disks and count the outcomes.",
         discussion: """
-            Every case must come back with everything that was acknowledged, if there is a copy of it, or else say that it \
-            cannot. One case alone (--case) is told step by step.
-
-            Exit status: 0 all is well; 64 wrong command line; 129 a case was unsafe or needlessly unavailable.
+            Each cluster must recover every acknowledged write that still has a copy, and must otherwise refuse to \
+            serve. With --case, a single case is printed step by step.
+            Exit status: 0 success; 64 invalid command line; 129 a case was unsafe or needlessly unavailable.
             """)
 
-    @Option(help: "Rows, with commas between them; \"all\" for every one.") var rows = "all"
-    @Option(help: "About how many cases of each row; \"all\" for every one.") var cases = "all"
-    @Option(help: "One row, with --case.") var row: String?
-    @Option(name: .customLong("case"), help: "One case of the row.") var number: Int?
-    @Option(help: "What the cases that are drawn at random are drawn from.") var seed: UInt64 = 1
-    @Flag(help: "Prints a line of JSON for each row.") var json = false
+    @Option(help: "Comma-separated rows to run, or \"all\".") var rows = "all"
+    @Option(help: "Approximate number of cases to run per row, or \"all\".") var cases = "all"
+    @Option(help: "A single row to run. Required with --case.") var row: String?
+    @Option(name: .customLong("case"), help: "Run only this case of --row, and print each step.") var number: Int?
+    @Option(help: "Seed for the randomly drawn cases.") var seed: UInt64 = 1
+    @Flag(help: "Print one line of JSON per row.") var json = false
 
     func validate() throws {
         for name in names where MatrixRow(rawValue: name) == nil {
-            throw ValidationError("no row \(name); there are: \(MatrixRow.allCases.map(\.rawValue))")
+            throw ValidationError("unknown row \(name); valid rows: \(MatrixRow.allCases.map(\.rawValue))")
         }
-        if cases != "all", Int(cases).map({ $0 < 1 }) ?? true { throw ValidationError("--cases: a number, or all") }
+        if cases != "all", Int(cases).map({ $0 < 1 }) ?? true {
+            throw ValidationError("--cases must be a positive number or \"all\"")
+        }
         guard let number else { return }
         guard let row = row.flatMap(MatrixRow.init), (0..<row.caseCount).contains(number) else {
-            throw ValidationError("--case needs a --row, and a number of it")
+            throw ValidationError("--case requires --row, and must be less than that row's number of cases")
         }
     }
 

@@ -1,6 +1,6 @@
 import Simulation
 
-/// What a row of the matrix came to, in words.
+/// Formats the results of one matrix row.
 struct MatrixReport {
     private let tally: MatrixTally
     private let seed: UInt64

@@ -1,6 +1,6 @@
 import Simulation
 
-/// What several seeds came to, in words.
+/// Sums and formats the results of several seeds.
 struct ReportSums {
     private(set) var counters = WorldCounters()
     private var network = NetworkCounters()
@@ -27,11 +27,11 @@ struct ReportSums {
         let hours = Double(microseconds) / 3.6e9
         var lines = counters.named.map { "  \($0.name): \($0.count)" }
         lines.append("  frames: \(network)")
-        lines.append("  operations: \(operationCount); partitions not decided: \(undecidedCount)")
+        lines.append("  operations: \(operationCount); undecided partitions: \(undecidedCount)")
         lines.append(
-            "\(failedCount == 0 ? "all well" : "\(failedCount) FAILED"): \(seedCount) seeds, \(stepCount) steps, \(rounded(hours)) simulated hours in "
-                + "\(rounded(seconds)) s: \(Int(Double(stepCount) / seconds)) steps and "
-                + "\(rounded(hours / seconds * 3_600)) simulated seconds a second")
+            "\(failedCount == 0 ? "passed" : "\(failedCount) FAILED"): \(seedCount) seeds, \(stepCount) steps, "
+                + "\(rounded(hours)) simulated hours in \(rounded(seconds)) s: \(Int(Double(stepCount) / seconds)) steps and "
+                + "\(rounded(hours / seconds * 3_600)) simulated seconds per second")
         return lines.joined(separator: "\n")
     }
 

@@ -2,45 +2,43 @@ import ArgumentParser
 import Glibc
 import Simulation
 
-/// Runs whole clusters under seeds, and stops at the first one that breaks a promise.
+/// Simulates a cluster for each seed, and stops at the first seed that violates a guarantee.
 
 struct RunCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
-        abstract: "Runs a cluster of real engines over simulated network, clocks and disks, and checks every promise.",
+        abstract: "Run real engines over a simulated network, clocks and disks, and check all guarantees.",
         discussion: """
-            A seed decides everything; the same options give the same trace hash on every machine. With --mutant the \
-            engine has a bug, and it is a failure if no seed finds it.
-
-            Every kind of fault and repair is counted. With --require-all, and with 2000 seeds or more, it is a failure \
-            if something never happened.
-
-            Exit status: 0 all is well; 64 wrong command line; 128 something does not come to its end; 129 a promise \
-            was broken, or a mutant was not found; 130 something that is counted never happened.
+            The seed determines the whole run: the same options give the same trace hash on every machine. With \
+            --mutant, a bug is injected, and the command fails if no seed detects it.
+            Every kind of fault and repair is counted. With --require-all, or with 2000 seeds or more, the command \
+            fails if some kind never occurred.
+            Exit status: 0 success; 64 invalid command line; 128 liveness failure; 129 safety violation or \
+            undetected mutant; 130 some kind of fault or repair never occurred.
             """)
 
-    @Option(help: "How many seeds.") var seeds: UInt64 = 20
-    @Option(help: "The first of them.") var firstSeed: UInt64 = 1
-    @Option(help: "Replicas that vote. A single one is standalone in most seeds.") var replicas = 3
-    @Option(help: "Replicas that do not.") var observers = 0
-    @Flag(help: "The first replica starts standalone or as the sole voter.") var growing = false
-    @Flag(help: "Servers join, leave and change roles all the time; leases come and go.") var changing = false
-    @Option(help: "Clients for each replica.") var clients = 2
-    @Option(help: "Events of the phase in which things go wrong.") var steps = 20_000
-    @Option(help: "A bug to build in; \"all\" for every one in turn.") var mutant: String?
-    @Flag(help: "Goes on behind a seed that fails.") var keepGoing = false
-    @Flag(help: "It is a failure if a fault or repair of some kind never happens.") var requireAll = false
-    @Flag(help: "Says what each seed drew, and what came of it.") var verbose = false
-    @Flag(help: "Tells everything that happens, a line each: messages, crashes, what is applied.") var trace = false
+    @Option(help: "Number of seeds to run.") var seeds: UInt64 = 20
+    @Option(help: "The first seed.") var firstSeed: UInt64 = 1
+    @Option(help: "Number of voters. A single voter is standalone in most seeds.") var replicas = 3
+    @Option(help: "Number of observers.") var observers = 0
+    @Flag(help: "Start the first replica standalone or as the sole voter.") var growing = false
+    @Flag(help: "Keep changing the server list, roles and leases.") var changing = false
+    @Option(help: "Number of clients per replica.") var clients = 2
+    @Option(help: "Number of events in the fault-injection phase.") var steps = 20_000
+    @Option(help: "Name of a bug to inject, or \"all\" to try each in turn.") var mutant: String?
+    @Flag(help: "Continue after a seed fails.") var keepGoing = false
+    @Flag(help: "Fail if some kind of fault or repair never occurs.") var requireAll = false
+    @Flag(help: "Print the parameters and results of each seed.") var verbose = false
+    @Flag(help: "Print one line per event: messages, crashes and applied slots.") var trace = false
     @Option(help: "Start the trace at this step. A full trace takes about a second for each 1000 steps.") var traceFrom:
         UInt64?
 
     func validate() throws {
         guard replicas > 0, observers >= 0, clients > 0, replicas + observers < 10 else {
-            throw ValidationError("from 1 to 9 replicas, with at least one client each")
+            throw ValidationError("use 1 to 9 replicas in all, with at least one voter and one client per replica")
         }
         if let mutant, mutant != "all", Mutant(rawValue: mutant) == nil {
-            throw ValidationError("no mutant \(mutant); there are: \(Mutant.allCases.map(\.rawValue))")
+            throw ValidationError("unknown mutant \(mutant); valid mutants: \(Mutant.allCases.map(\.rawValue))")
         }
     }
 
@@ -65,7 +63,7 @@ struct RunCommand: ParsableCommand {
         return options
     }
 
-    /// Every seed must be green.
+    /// Runs the seeds, all of which must pass.
     private func check() throws {
         let line = "simulate --seeds \(seeds) \(options(firstSeed))"
         print(line)
@@ -82,7 +80,7 @@ struct RunCommand: ParsableCommand {
             guard let failure = report.failure else { continue }
             print("FAILED: \(failure)")
             print("simulate --seeds 1 \(report.options)")
-            // A long run may be ended from outside, and what it found must not go with it.
+            // Flush now, so that the failure is not lost if a long run is killed.
             fflush(nil)
             exit = ExitCode(failure.kind == .liveness ? 128 : 129)
             if !keepGoing { break }
@@ -100,7 +98,7 @@ struct RunCommand: ParsableCommand {
         return world.run()
     }
 
-    /// What never happens is not tested.
+    /// Fails if some kind of fault or repair never occurred, because it was then not tested.
     private func requireAll(_ sums: ReportSums) throws {
         let missing = sums.counters.missing(isChanging: changing)
         guard requireAll || seeds >= 2_000, !missing.isEmpty else { return }
@@ -108,7 +106,7 @@ struct RunCommand: ParsableCommand {
         throw ExitCode(130)
     }
 
-    /// One seed at least must be red, before as many as the mutant states.
+    /// Requires that at least one of `mutant.seedCountMax` seeds fails.
     private func hunt(_ mutant: Mutant) throws {
         for seed in firstSeed..<(firstSeed + UInt64(mutant.seedCountMax)) {
             var options = options(seed)

@@ -5,6 +5,6 @@ import ArgumentParser
 struct Simulate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "simulate",
-        abstract: "Runs clusters of real engines over simulated network, clocks and disks, and checks every promise.",
+        abstract: "Run real engines over a simulated network, clocks and disks, and check all guarantees.",
         subcommands: [RunCommand.self, MatrixCommand.self], defaultSubcommand: RunCommand.self)
 }

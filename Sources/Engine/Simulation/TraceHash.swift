@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// A hash of all that happened, in its order: equal seeds must give equal traces.
+/// An order-dependent hash of all events of a run. Equal seeds must give equal hashes.
 package struct TraceHash: Hashable, Sendable {
     package private(set) var value: UInt64 = 0
 
@@ -8,7 +8,7 @@ package struct TraceHash: Hashable, Sendable {
 
     package mutating func add(_ number: UInt64) { value = mixedBits(mixedBits(value) &+ number) }
 
-    /// Adds bytes and their count, so that it matters where one frame ends and the next begins.
+    /// Adds the bytes and their count, so that frame boundaries affect the hash.
     package mutating func add(_ bytes: [UInt8]) {
         add(UInt64(bytes.count))
         var word: UInt64 = 0

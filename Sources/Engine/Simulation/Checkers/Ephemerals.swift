@@ -1,13 +1,13 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// Holds ephemerals to the lives of their sessions: there from their creation until somebody deletes them or, in zxid
-/// order, their session ends, and never after.
+/// Checks the lifetime of ephemeral znodes. An ephemeral exists from its creation until a client deletes it or its
+/// session ends, in zxid order, and never afterwards.
 ///
-/// Judges by what the history says of creates, deletes and ends alone, in one pass by zxid: it needs no replay. Where a
-/// delete's outcome is unknown and no replica says that it was executed, an absence of the znode is not judged.
+/// The check uses only the history's creates, deletes and session ends, in one pass by zxid, without a replay. If a
+/// delete has an unknown outcome and no replica reports executing it, the znode is allowed to be missing.
 package enum Ephemerals {
-    /// - Throws: the first rule that is broken, by rising zxid.
+    /// - Throws: the first violation, in zxid order.
     package static func check(_ history: History) throws(Violation) {
         let executed = try ExecutedWrites(history)
         var walk = EphemeralWalk(history, executed)
@@ -32,21 +32,21 @@ package enum Ephemerals {
 
 private struct EphemeralWalk {
     private enum State: Equatable {
-        /// Not there, or no ephemeral.
+        /// The znode is absent or not ephemeral.
         case other
         case ephemeral(SessionID)
         /// Deleted with its session.
         case ended(SessionID)
-        /// Something happened that the history does not tell.
+        /// The history does not determine the znode's state.
         case unknown
     }
 
     private var states: [State]
-    /// Paths with deletes of which nobody knows whether they were executed.
+    /// By path: whether a delete of the path may or may not have been executed.
     private var isUncertain: [Bool]
-    /// By session: those that ended, and when.
+    /// The zxid at which each ended session ended.
     private var ends = HashTable<SessionID, Zxid>()
-    /// Paths on which a session's ephemerals may be.
+    /// The paths at which each session may own ephemerals.
     private var owned = HashTable<SessionID, [PathID]>()
 
     init(_ history: History, _ executed: ExecutedWrites) {
@@ -82,7 +82,7 @@ private struct EphemeralWalk {
         if let zxid = endZxid(of: operation.session) {
             throw Violation(
                 .ownerLives,
-                "the session ended at zxid \(zxid.rawValue) and goes on to write: \(history.describe(index))")
+                "the session ended at zxid \(zxid.rawValue) but wrote afterwards: \(history.describe(index))")
         }
         let isAnswered = operation.outcome == .answered
         if history.hasFailed(operation) { return }
@@ -101,7 +101,7 @@ private struct EphemeralWalk {
 
     private mutating func create(_ action: Action, at path: PathID, _ session: SessionID, isCertain: Bool) {
         guard path != .none else { return }
-        // An unanswered create may have failed, and an unanswered sequential one has a name that nobody told.
+        // An unanswered create may have failed. If it was sequential, the created name is unknown too.
         states[path.index] = !isCertain ? .unknown : action.isEphemeral ? .ephemeral(session) : .other
         guard action.isEphemeral, isCertain else { return }
         let hash = mixedBits(session.rawValue)
@@ -119,12 +119,12 @@ private struct EphemeralWalk {
         states[path.index] = .other
     }
 
-    /// What found a znode must not have found one that went with its session.
+    /// Throws if the operation found a znode that should have been deleted with its session.
     private func expectLife(_ path: PathID, _ index: Int, _ history: History) throws(Violation) {
         guard case .ended(let session) = states[path.index], let zxid = endZxid(of: session) else { return }
         throw Violation(
             .ownerLives,
-            "session \(session.rawValue) ended at zxid \(zxid.rawValue), its ephemeral did not: "
+            "session \(session.rawValue) ended at zxid \(zxid.rawValue), but its ephemeral still exists: "
                 + history.describe(index))
     }
 
@@ -143,19 +143,22 @@ private struct EphemeralWalk {
         guard case .ephemeral(let session) = states[path.index], !isUncertain[path.index] else { return }
         throw Violation(
             .ephemeralStays,
-            "session \(session.rawValue) lives and nobody deleted its ephemeral: \(history.describe(index))")
+            """
+            the ephemeral of live session \(session.rawValue) vanished without a delete: \
+            \(history.describe(index))
+            """)
     }
 
     private func present(_ path: PathID, _ owner: SessionID, _ index: Int, _ history: History) throws(Violation) {
         if owner != .none, let zxid = endZxid(of: owner) {
             throw Violation(
                 .ownerLives,
-                "its owner, session \(owner.rawValue), ended at zxid \(zxid.rawValue): \(history.describe(index))")
+                "the owner, session \(owner.rawValue), ended at zxid \(zxid.rawValue): \(history.describe(index))")
         }
         try expectLife(path, index, history)
         if case .ephemeral(let session) = states[path.index], session != owner, !isUncertain[path.index] {
             throw Violation(
-                .ownerTrue, "session \(session.rawValue) created it: \(history.describe(index))")
+                .ownerTrue, "the owner should be session \(session.rawValue): \(history.describe(index))")
         }
     }
 }

@@ -1,50 +1,50 @@
-/// What a checker holds a history to. The raw value names the rule in a report.
+/// A property that a checker verifies. The raw value describes the rule in a failure report.
 package enum Rule: String, Sendable, CaseIterable {
     // MARK: Linearizability
 
-    case linearizable = "writes and synced reads have an order that explains their results"
+    case linearizable = "writes and synced reads are linearizable"
 
     // MARK: ZxidOrder
 
     case zxidOnce = "a zxid belongs to one command"
     case executedOnce = "an operation is executed once"
-    case realTime = "what ends before something begins has the lower zxid"
-    case replay = "results are those of a replay in zxid order"
+    case realTime = "an operation that ends before another begins has the lower zxid"
+    case replay = "results match a replay in zxid order"
 
     // MARK: SessionOrder
 
-    case answersInOrder = "the answers of a session come in the order of its requests"
-    case executedInOrder = "the writes of a session are executed in the order of its requests"
-    case neverBack = "a session never sees the state go back"
+    case answersInOrder = "a session receives replies in request order"
+    case executedInOrder = "a session's writes are executed in request order"
+    case neverBack = "a session never sees an older state than it has already seen"
     case ownWrites = "a session sees its own writes"
-    case withinHeader = "a reply shows nothing that is newer than its header says"
+    case withinHeader = "a reply contains nothing newer than the zxid in its header"
 
     // MARK: WatchOrder
 
     case eventFirst = "an event comes before the reply that shows its change"
-    case eventInOrder = "an event comes after the replies to what was executed before its change"
-    case eventWanted = "an event finds a watch, which it uses up"
-    case eventTrue = "an event tells of the first change after its watch was set"
-    case eventArrives = "no event is lost while its session lives"
+    case eventInOrder = "an event comes after the replies to operations executed before its change"
+    case eventWanted = "an event matches a watch and consumes it"
+    case eventTrue = "an event reports the first change after its watch was set"
+    case eventArrives = "no event is lost while its session is alive"
 
     // MARK: Ephemerals
 
-    case ownerLives = "no ephemeral is there after its session's end"
-    case ephemeralStays = "an ephemeral is there until it is deleted or its session ends"
+    case ownerLives = "no ephemeral outlives its session"
+    case ephemeralStays = "an ephemeral exists until it is deleted or its session ends"
     case ownerTrue = "an ephemeral belongs to the session that created it"
 
     // MARK: SlotAgreement
 
-    case slotOrder = "a life of a replica applies one slot after the other"
-    case oneValue = "a slot has one value for ever"
-    case oneState = "equal slots have equal states"
-    case acknowledgedStays = "what was acknowledged is in the final state"
+    case slotOrder = "each run of a replica applies slots consecutively"
+    case oneValue = "a slot's value never changes"
+    case oneState = "all replicas have the same state after the same slot"
+    case acknowledgedStays = "the final state contains every acknowledged write"
 }
 
-/// A rule was broken, and how.
+/// A violated rule and the evidence for it.
 package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
     package var rule: Rule
-    /// What was seen, in words, for a person who looks for the error.
+    /// A description of the evidence, for debugging.
     package var text: String
 
     package init(_ rule: Rule, _ text: String) {
@@ -52,5 +52,5 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         self.text = text
     }
 
-    package var description: String { "broken: \(rule.rawValue). \(text)" }
+    package var description: String { "violated rule: \(rule.rawValue). \(text)" }
 }

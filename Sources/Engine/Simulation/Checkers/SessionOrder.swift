@@ -1,12 +1,12 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// Holds each session to what ZooKeeper promises it, whatever replicas it was served by: answers and effects in the
-/// order of its requests, its own writes seen, and never a step back.
+/// Checks ZooKeeper's per-session guarantees, across all replicas that served the session. Replies and effects follow
+/// request order, a session sees its own writes, and it never sees an older state.
 ///
-/// Needs no writes of others but deletes, and no execution records, which make it sharper.
+/// Of other sessions' writes, the check needs only the deletes. Execution records are optional and make it stricter.
 package enum SessionOrder {
-    /// - Throws: the first rule that is broken, by rising session, then in the order of its requests.
+    /// - Throws: the first violation, ordered by session and then by request.
     package static func check(_ history: History) throws(Violation) {
         let executed = try ExecutedWrites(history)
         let removals = Removals(history, executed)
@@ -22,23 +22,23 @@ package enum SessionOrder {
     }
 }
 
-/// What one session has seen so far.
+/// The state that one session has seen so far.
 private struct SessionView {
     private struct Sight {
         var mzxid: Zxid = .zero
         var version: Int32 = 0
         var content: UInt64 = 0
         var isContentKnown = false
-        /// The session that these fields are about, so that they need not be cleared for the next one.
+        /// Identifies the session that these fields belong to, so that they need not be cleared for the next session.
         var generation = 0
     }
 
     private var sights: [Sight]
     private var generation = 0
-    /// Of the headers of its answers, the highest, and whose it was.
+    /// The highest zxid in the session's reply headers. `lastAnswered` is the operation with that reply.
     private var zxid: Zxid = .zero
     private var lastAnswered: Int?
-    /// The last of its writes that was executed, answered or not.
+    /// The session's last executed write, whether or not it was answered.
     private var lastWrite: Int?
     private var lastWriteZxid: Zxid = .zero
 
@@ -61,7 +61,7 @@ private struct SessionView {
                 throw Violation(
                     .executedInOrder,
                     "zxid \(executed.zxids[index].rawValue) after zxid \(lastWriteZxid.rawValue): "
-                        + "\(history.describe(index)); asked for before it: \(history.describe(lastWrite))")
+                        + "\(history.describe(index)); requested before it: \(history.describe(lastWrite))")
             }
             lastWrite = index
             lastWriteZxid = executed.zxids[index]
@@ -71,11 +71,11 @@ private struct SessionView {
             if operation.responded < history.operations[lastAnswered].responded {
                 throw Violation(
                     .answersInOrder,
-                    "\(history.describe(index)); asked for before it: \(history.describe(lastAnswered))")
+                    "\(history.describe(index)); requested before it: \(history.describe(lastAnswered))")
             }
             if operation.zxid < zxid || (operation.isWrite && operation.zxid == zxid) {
                 throw Violation(
-                    .neverBack, "after zxid \(zxid.rawValue) was shown: \(history.describe(index))")
+                    .neverBack, "the session had already seen zxid \(zxid.rawValue): \(history.describe(index))")
             }
         }
         lastAnswered = index
@@ -115,7 +115,7 @@ private struct SessionView {
             if result.error == .noNode, isKnown, !removals.mayBeGone(action.path, after: known.mzxid, through: zxid) {
                 throw Violation(
                     .ownWrites,
-                    "the session knew it from zxid \(known.mzxid.rawValue), and nobody deleted it: "
+                    "the session saw the znode at zxid \(known.mzxid.rawValue), and it was not deleted: "
                         + history.describe(index))
             }
             return
@@ -126,7 +126,8 @@ private struct SessionView {
         if isKnown {
             if result.mzxid < known.mzxid {
                 throw Violation(
-                    .neverBack, "the session knew mzxid \(known.mzxid.rawValue): \(history.describe(index))")
+                    .neverBack, "the session had already seen mzxid \(known.mzxid.rawValue): \(history.describe(index))"
+                )
             }
             let isOther =
                 result.version != known.version
@@ -134,7 +135,7 @@ private struct SessionView {
             if result.mzxid == known.mzxid && isOther {
                 throw Violation(
                     .ownWrites,
-                    "the session knew version \(known.version) content \(known.content) under this mzxid: "
+                    "the session saw version \(known.version) content \(known.content) with this mzxid: "
                         + history.describe(index))
             }
         }
@@ -147,11 +148,11 @@ private struct SessionView {
     }
 }
 
-/// When each path was deleted, as far as that is known.
+/// The known deletions of each path.
 private struct Removals {
-    /// By path, rising.
+    /// By path: the zxids of its deletions, in ascending order.
     private var zxids: [[Zxid]]
-    /// By path: somebody asked to delete it and was not answered, so that it may be gone since any time.
+    /// By path: whether it may have been deleted at an unknown time, for example by an unanswered delete.
     private var isUncertain: [Bool]
 
     init(_ history: History, _ executed: ExecutedWrites) {
@@ -173,7 +174,7 @@ private struct Removals {
         noteEphemerals(history)
     }
 
-    /// Where a session that created ephemerals there may have taken its own with it.
+    /// Marks the paths of ephemerals as uncertain, because the end of a session may have deleted them.
     private mutating func noteEphemerals(_ history: History) {
         guard !history.ends.isEmpty else { return }
         for operation in history.operations where operation.isWrite && operation.outcome != .refused {
@@ -185,7 +186,7 @@ private struct Removals {
         }
     }
 
-    /// Whether what was there at one zxid may be gone at another.
+    /// Whether a znode that existed at zxid `after` may have been deleted by zxid `through`.
     func mayBeGone(_ path: PathID, after: Zxid, through: Zxid) -> Bool {
         if isUncertain[path.index] { return true }
         let list = zxids[path.index]

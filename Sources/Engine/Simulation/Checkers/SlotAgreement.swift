@@ -1,16 +1,16 @@
 package import CoreTypes
 
-/// Sees what every life of every replica applies, and holds them to one another: one value in a slot for ever, one
-/// state after it, nothing lost that was acknowledged.
+/// Checks that all runs of all replicas agree: a slot's value never changes, the state after a slot is the same
+/// everywhere, and no acknowledged write is lost.
 ///
-/// Fed as the cluster runs. About 50 bytes a slot.
+/// The simulator feeds it while the cluster runs. It uses about 50 bytes per slot.
 package struct SlotAgreement: Sendable {
     private struct Value: Sendable {
-        /// Nil until somebody applied it.
+        /// Nil until a replica applies the slot.
         var checksum: UInt64?
-        /// The last zxid given out when it had been applied.
+        /// The last assigned zxid after the slot was applied.
         var lastZxid: Zxid = .zero
-        /// Who was the first to apply it.
+        /// The first replica that applied the slot.
         var replica = ReplicaID.none
     }
 
@@ -19,7 +19,7 @@ package struct SlotAgreement: Sendable {
         var replica: ReplicaID
     }
 
-    /// A run of a replica from its start to its end.
+    /// One process run of a replica.
     private struct Life: Sendable {
         var replica: ReplicaID
         var applied: Slot
@@ -27,49 +27,50 @@ package struct SlotAgreement: Sendable {
 
     /// The slot that the cluster was restored from, or `none`.
     private let base: Slot
-    /// By slot, from `base`, which has no value.
+    /// Indexed by slot, starting at `base`. The entry for `base` has no value.
     private var values: [Value] = [Value()]
     private var states = HashTable<Slot, State>()
-    /// One for each replica that runs, by rising replica.
+    /// One entry for each running replica, sorted by replica ID.
     private var lives: [Life] = []
     private var acknowledged: Zxid = .zero
 
     package init(after base: Slot = .none) { self.base = base }
 
-    /// Slots that somebody applied, from the base on; there may be holes among them.
+    /// The highest slot that any replica has applied. Slots between the base and this one may be unrecorded.
     package var highestSlot: Slot { Slot(rawValue: base.rawValue + UInt64(values.count - 1)) }
 
     // MARK: What replicas do
 
-    /// A replica starts from a checkpoint, or goes on from a snapshot, that stands for `slot`.
+    /// Records that a replica starts from a checkpoint, or continues from a snapshot, taken at `slot`.
     package mutating func started(_ replica: ReplicaID, from slot: Slot) {
         lives.removeAll { $0.replica == replica }
         lives.append(Life(replica: replica, applied: slot))
         lives.sort { $0.replica < $1.replica }
     }
 
-    /// A replica ends, in whatever way.
+    /// Records that a replica stopped or crashed.
     package mutating func stopped(_ replica: ReplicaID) { lives.removeAll { $0.replica == replica } }
 
-    /// A replica applied a slot.
+    /// Records that a replica applied a slot.
     ///
     /// - Parameters:
-    ///   - checksum: of the slot's value.
-    ///   - lastZxid: the last zxid that the state machine has given out.
+    ///   - checksum: the checksum of the slot's value.
+    ///   - lastZxid: the last zxid that the state machine has assigned.
     /// - Throws: `slotOrder`, `oneValue`, `oneState`.
     package mutating func applied(
         _ slot: Slot, checksum: UInt64, lastZxid: Zxid, by replica: ReplicaID
     ) throws(Violation) {
         guard let life = lives.firstIndex(where: { $0.replica == replica }), lives[life].applied.next == slot else {
-            let known = lives.first { $0.replica == replica }.map { "stands at slot \($0.applied.rawValue)" }
+            let known = lives.first { $0.replica == replica }.map { "is at slot \($0.applied.rawValue)" }
             throw Violation(
                 .slotOrder,
-                "replica \(replica.rawValue) \(known ?? "does not run") and applies slot \(slot.rawValue)")
+                "replica \(replica.rawValue) \(known ?? "is not running") but applies slot \(slot.rawValue)")
         }
         lives[life].applied = slot
         guard slot > base else {
             throw Violation(
-                .slotOrder, "replica \(replica.rawValue) applies slot \(slot.rawValue), before the restored one")
+                .slotOrder,
+                "replica \(replica.rawValue) applies slot \(slot.rawValue), which is not after the restored slot")
         }
         let index = Int(slot.rawValue - base.rawValue)
         while values.count <= index { values.append(Value()) }
@@ -91,7 +92,7 @@ package struct SlotAgreement: Sendable {
         }
     }
 
-    /// The digest of a replica's state after a slot: of tree and sessions.
+    /// Records the digest of a replica's tree and sessions after a slot.
     ///
     /// - Throws: `oneState`.
     package mutating func digested(_ slot: Slot, _ digest: UInt64, by replica: ReplicaID) throws(Violation) {
@@ -108,19 +109,20 @@ package struct SlotAgreement: Sendable {
         }
     }
 
-    /// A client was answered, with this zxid.
+    /// Records that a client received a reply with this zxid.
     package mutating func acknowledge(_ zxid: Zxid) { acknowledged = max(acknowledged, zxid) }
 
     // MARK: The end
 
-    /// The cluster has converged: every replica that runs stands at the same slot, and has what was acknowledged.
+    /// Checks that the cluster has converged: all running replicas are at the same slot and have every acknowledged
+    /// write.
     ///
-    /// What is in a slot was compared as it was applied, and zxids are given out in slot order: a replica has a command
-    /// if it stands at the command's slot or a later one.
+    /// Slot values were already compared when they were applied, and zxids are assigned in slot order. A replica
+    /// therefore has a command if it has applied the command's slot.
     ///
     /// - Throws: `slotOrder`, `acknowledgedStays`.
     package func finish() throws(Violation) {
-        guard let first = lives.first else { throw Violation(.acknowledgedStays, "no replica runs") }
+        guard let first = lives.first else { throw Violation(.acknowledgedStays, "no replica is running") }
         for life in lives where life.applied != first.applied {
             throw Violation(
                 .slotOrder,
@@ -132,21 +134,21 @@ package struct SlotAgreement: Sendable {
         if last < acknowledged {
             throw Violation(
                 .acknowledgedStays,
-                "zxid \(acknowledged.rawValue) was acknowledged, and all end at slot \(first.applied.rawValue) with zxid "
-                    + "\(last.rawValue)")
+                "zxid \(acknowledged.rawValue) was acknowledged, but all replicas end at "
+                    + "slot \(first.applied.rawValue) with zxid \(last.rawValue)")
         }
         try checkRising(through: index)
     }
 
-    /// Zxids must not go back from slot to slot.
+    /// Checks that the last zxid never decreases from one slot to the next.
     private func checkRising(through last: Int) throws(Violation) {
         var highest = Zxid.zero
         for index in 0...min(last, values.count - 1) where values[index].checksum != nil {
             if values[index].lastZxid < highest {
                 throw Violation(
                     .acknowledgedStays,
-                    "after slot \(base.rawValue + UInt64(index)) the last zxid is \(values[index].lastZxid.rawValue), and was "
-                        + "\(highest.rawValue) before")
+                    "after slot \(base.rawValue + UInt64(index)) the last zxid decreased from \(highest.rawValue) "
+                        + "to \(values[index].lastZxid.rawValue)")
             }
             highest = values[index].lastZxid
         }

@@ -1,18 +1,18 @@
 package import CoreTypes
 import ZooKeeperWire
 
-/// Holds the events of one-shot watches to what ZooKeeper promises: each tells of the first change after its watch was
-/// set, comes before any reply that shows the change and after the replies to everything earlier, uses its watch up, and
-/// is not lost while the session lives.
+/// Checks the events of one-shot watches against ZooKeeper's guarantees. An event reports the first change after its
+/// watch was set, and consumes the watch. It arrives before any reply that shows the change, and after the replies to
+/// all earlier operations. It is not lost while the session is alive.
 ///
-/// A watch is set by the answer of a read, at the zxid of its header; a replay says what changed after it. The client
-/// sets its watches again, before anything else, when it comes to another replica: the events that this makes say no
-/// zxid, and may tell only of the last of several changes. A watch for a znode that was not there misses what was
-/// created and deleted meanwhile, as in ZooKeeper: a client that moves gives such watches up, which a delivery of
-/// `dataWatchRemoved` tells.
+/// A read's reply sets the watch at the zxid in its header, and a replay determines the later changes. When a client
+/// moves to another replica, it first sets its watches again. The resulting events have no zxid, and may report only
+/// the last of several changes. As in ZooKeeper, a watch on a missing znode does not see a create and delete that both
+/// happen while the client is disconnected. A client that moves therefore drops such watches, which the history records
+/// as a `dataWatchRemoved` delivery.
 package enum WatchOrder {
-    /// - Parameter settled: every session that lives at the end of the history had time to hear of all up to here.
-    /// - Throws: the first rule that is broken, by rising step, then by rising session.
+    /// - Parameter settled: every session that is alive at the end had time to receive the events up to this zxid.
+    /// - Throws: the first violation, ordered by step and then by session.
     package static func check(_ history: History, settledThrough settled: Zxid = .zero) throws(Violation) {
         let executed = try ExecutedWrites(history)
         let changes = ChangeTable(history, executed)
@@ -41,18 +41,18 @@ private struct Watchers {
     private struct Watch {
         var path: PathID
         var kind: Kind
-        /// The header of the read that set it.
+        /// The zxid in the reply header of the read that set the watch.
         var setAt: Zxid
-        /// The change that it waits for; nil if there is none to come.
+        /// The change that will trigger the watch; nil if there is none.
         var due: TreeChange?
     }
 
     private struct Watcher {
         var session: SessionID
         var watches: [Watch] = []
-        /// Not later than the first change that is due.
+        /// A lower bound on the zxid of the first change that triggers one of the watches.
         var firstDue: Zxid = Watchers.never
-        /// Of the last event that said one.
+        /// The zxid of the last event that had one.
         var lastTold = Zxid.zero
     }
 
@@ -60,7 +60,7 @@ private struct Watchers {
 
     private let history: History
     private let changes: ChangeTable
-    /// In the order in which the sessions set their first watches.
+    /// Ordered by when each session set its first watch.
     private var watchers: [Watcher] = []
     private var places = HashTable<SessionID, Int>()
 
@@ -75,7 +75,7 @@ private struct Watchers {
 
     // MARK: What happens
 
-    /// A reply leaves; it must not show what an event is due for. It may set watches.
+    /// Processes a reply. It must not show a change whose event is still undelivered. It may set watches.
     mutating func answered(_ index: Int) throws(Violation) {
         let operation = history.operations[index]
         let place = place(of: operation.session)
@@ -87,7 +87,7 @@ private struct Watchers {
         if let place, watchers[place].firstDue <= operation.zxid {
             if let watch = watchers[place].watches.first(where: { isDue($0, at: operation.zxid) }) {
                 throw Violation(
-                    .eventFirst, "\(describe(watch)) has not heard of it before \(history.describe(index))")
+                    .eventFirst, "\(describe(watch)) got no event before \(history.describe(index))")
             }
         }
         for place in operation.actions where history.actions[place].setsWatch {
@@ -95,12 +95,12 @@ private struct Watchers {
         }
     }
 
-    /// An event arrives; it must be one that a watch waits for.
+    /// Processes an event, which must match a pending watch.
     mutating func delivered(_ delivery: WatchDelivery) throws(Violation) {
         if delivery.type == .dataWatchRemoved { return giveUp(delivery) }
         let text = describe(delivery)
         guard let place = place(of: delivery.session) else {
-            throw Violation(.eventWanted, "the session has no watch at all: \(text)")
+            throw Violation(.eventWanted, "the session has no watches: \(text)")
         }
         let kinds = Watchers.kinds(firedBy: delivery.type)
         watchers[place].lastTold = max(watchers[place].lastTold, delivery.zxid)
@@ -121,21 +121,21 @@ private struct Watchers {
         }
     }
 
-    /// The client does not wait for it any more.
+    /// Removes a watch that the client has dropped.
     private mutating func giveUp(_ delivery: WatchDelivery) {
         guard let place = place(of: delivery.session) else { return }
         watchers[place].watches.removeAll { $0.path == delivery.path && $0.kind == .data }
         watchers[place].firstDue = watchers[place].watches.compactMap { $0.due?.zxid }.min() ?? Watchers.never
     }
 
-    /// The history ends: whoever lives has heard of everything up to here.
+    /// Checks at the end of the history that every live session has received all events up to `settled`.
     func settle(through settled: Zxid) throws(Violation) {
         for watcher in watchers where watcher.firstDue <= settled {
             if history.ends.contains(where: { $0.session == watcher.session }) { continue }
             if let watch = watcher.watches.first(where: { isDue($0, at: settled) }) {
                 throw Violation(
                     .eventArrives,
-                    "session \(watcher.session.rawValue) never heard of it: \(describe(watch))")
+                    "session \(watcher.session.rawValue) never received the event for \(describe(watch))")
             }
         }
     }
@@ -152,7 +152,7 @@ private struct Watchers {
             Watchers.kinds(firedBy: $0).contains(kind)
         }
         let place = place(of: operation.session) ?? add(operation.session)
-        // Setting a watch again changes nothing: it was not due before this reply.
+        // Setting a watch again has no effect, because it had not been triggered before this reply.
         if watchers[place].watches.contains(where: { $0.path == action.path && $0.kind == kind }) { return }
         watchers[place].watches.append(Watch(path: action.path, kind: kind, setAt: operation.zxid, due: due))
         if let due { watchers[place].firstDue = min(watchers[place].firstDue, due.zxid) }
@@ -188,7 +188,7 @@ private struct Watchers {
     }
 }
 
-/// What changed at each path, by rising zxid.
+/// The changes at each path, in zxid order.
 private struct ChangeTable {
     private var changes: [[TreeChange]]
 
@@ -207,7 +207,7 @@ private struct ChangeTable {
         for change in replay.changes { changes[change.path.index].append(change) }
     }
 
-    /// The first change at a path after a zxid whose type is wanted.
+    /// The first change at `path` after `zxid` whose type satisfies `isWanted`.
     func first(at path: PathID, after zxid: Zxid, where isWanted: (WatchEventType) -> Bool) -> TreeChange? {
         let list = changes[path.index]
         var (low, high) = (0, list.count)

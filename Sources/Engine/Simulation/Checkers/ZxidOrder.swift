@@ -1,23 +1,23 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// Holds a history to the order that its zxids claim, in O(n log n).
+/// Checks a history against the order given by its zxids, in O(n log n).
 ///
-/// Every write says its place in one total order, so that no order has to be searched for (as `Linearizability` does,
-/// which trusts no zxid): it is enough that
-/// 1. a zxid belongs to one command, and an operation has one zxid;
-/// 2. the order agrees with real time: what answered before something else began has the lower zxid, and a synced read
-///    sees all that was answered before it began;
-/// 3. a replay of the writes in this order answers each what its client was answered, and shows each read, at the zxid
-///    of its header, what its client was shown.
+/// Each write's zxid gives its position in a total order, so no search is needed (unlike `Linearizability`, which does
+/// not trust zxids). It is sufficient to check that:
+/// 1. each zxid belongs to one command, and each operation has one zxid;
+/// 2. the order agrees with real time: an operation that was answered before another began has the lower zxid, and a
+///    synced read sees every write that was answered before it began;
+/// 3. replaying the writes in this order gives each write the result that its client received, and gives each read its
+///    result at the zxid in its reply header.
 ///
-/// Local reads are held to 3 as well: a replica that serves them is at exactly the zxid it says, in one thread.
+/// Step 3 also covers local reads: a replica serves them on one thread, at exactly the zxid that it reports.
 ///
-/// Writes whose outcome is unknown must be settled by `History.note(_: Execution)`: those that no replica executed by
-/// the end of the run count as never executed. Everything that changes znodes must be in the history: TTLs, containers
-/// and access lists must not be used.
+/// Writes with an unknown outcome must be resolved through `History.note(_: Execution)`. A write that no replica
+/// executed by the end of the run counts as never executed. Every change to a znode must be in the history, so the
+/// workload must not use TTLs, containers or ACLs.
 package enum ZxidOrder {
-    /// - Throws: the first rule that is broken, by rising zxid within each of the three steps.
+    /// - Throws: the first violation, in zxid order within each of the three steps.
     package static func check(_ history: History) throws(Violation) {
         let executed = try ExecutedWrites(history)
         try checkRealTime(history, executed)
@@ -26,7 +26,7 @@ package enum ZxidOrder {
 
     // MARK: Real time
 
-    /// Sweeps over steps, with the highest zxid that was shown to anybody before each invocation.
+    /// Walks the operations by step, tracking the highest zxid that any client had seen before each invocation.
     private static func checkRealTime(_ history: History, _ executed: ExecutedWrites) throws(Violation) {
         var answered = history.operations.indices.filter { history.operations[$0].outcome == .answered }
         answered.sort { history.operations[$0].responded < history.operations[$1].responded }
@@ -46,7 +46,7 @@ package enum ZxidOrder {
                 let zxid = isEarlyWrite ? executed.zxids[index] : operation.zxid
                 throw Violation(
                     .realTime,
-                    "zxid \(zxid.rawValue), begun when zxid \(shown.rawValue) had been answered: "
+                    "zxid \(zxid.rawValue), invoked after zxid \(shown.rawValue) was answered: "
                         + "\(history.describe(index)); before it: \(history.describe(highest))")
             }
         }
@@ -91,7 +91,7 @@ package enum ZxidOrder {
         }
     }
 
-    /// Compares what a reply of this kind carries.
+    /// Compares the fields that a reply of this kind contains.
     private static func agree(_ expected: ActionResult, _ actual: ActionResult, _ kind: Action.Kind) -> Bool {
         guard expected.error == actual.error else { return false }
         if expected.error != .ok { return true }

@@ -1,39 +1,39 @@
 package import Consensus
 package import CoreTypes
 
-/// Knows what is damaged where, and lets only so much be damaged that the cluster can repair it.
+/// Tracks the damage at each replica, and permits only damage that the cluster can repair.
 ///
-/// A chosen value is durable at some quorum; which one nobody outside can say. So for every slot every quorum must keep
-/// a replica whose copy is whole: fewer replicas than a quorum may be damaged at one slot. Those that are whole then
-/// also meet every quorum, so that they can tell what was never chosen. A wiped replica has lost every slot and its
-/// promises; it comes back by a decision of a full quorum that does not count it, so that a quorum must be left.
+/// A chosen value is durable at some quorum, but an outside observer cannot tell which. For every slot, every quorum
+/// must therefore keep an intact copy: fewer replicas than a quorum may be damaged at that slot. The intact replicas
+/// then intersect every quorum, so they can also establish that a value was never chosen. A wiped replica has lost all
+/// its slots and promises. Readmitting it takes a full quorum that does not include it, so such a quorum must remain.
 package struct Atlas: Sendable {
-    /// Why a damage is denied.
+    /// The reason for denying damage.
     package enum Denial: Error, Hashable, Sendable {
-        /// Some quorum would have no whole copy of this slot.
+        /// Some quorum would have no intact copy of this slot.
         case lastCopy(Slot)
-        /// Too few would be left to take the wiped ones back.
+        /// Too few replicas would remain to readmit the wiped ones.
         case noQuorum
-        /// The replica is no voter: its copies count for nothing, and the atlas does not keep them.
+        /// The replica is not a voter, so its copies do not count and the atlas does not track them.
         case unknownReplica
     }
 
     private struct Record: Sendable {
         var replica: ReplicaID
-        /// By rising first slot; may overlap.
+        /// The damaged slots, sorted by first slot. Ranges may overlap.
         var ranges: [SlotRange] = []
         var isWiped = false
     }
 
-    /// By rising replica.
+    /// Sorted by replica ID.
     private var records: [Record]
     package let quorumCount: Int
     package private(set) var grantedCount = 0
     package private(set) var deniedCount = 0
 
-    /// Nothing is damaged.
+    /// Creates an atlas with no damage.
     ///
-    /// - Parameter quorumCount: the smallest quorum, where not all of them vote all the time.
+    /// - Parameter quorumCount: the smallest quorum size, if the set of voters changes during the run.
     package init(voters: [ReplicaID], quorumCount: Int? = nil) {
         invariant(!voters.isEmpty, "a cluster without voters")
         records = voters.sorted().map { Record(replica: $0) }
@@ -42,7 +42,7 @@ package struct Atlas: Sendable {
 
     // MARK: Damage
 
-    /// Grants a damage and remembers it, or says why it must not be.
+    /// Permits and records the damage, or throws the reason for denying it.
     package mutating func grant(_ damage: Damage, to replica: ReplicaID) throws(Denial) {
         do throws(Denial) {
             try judge(damage, to: replica)
@@ -62,12 +62,12 @@ package struct Atlas: Sendable {
         }
     }
 
-    /// Remembers torn writes, if the cluster must recover from them.
+    /// Records torn writes that the cluster is required to recover from.
     ///
-    /// It must whenever every voter still has its directory, however many disks tore the same slot. The tears still count
-    /// against later damage.
+    /// Recovery is required whenever every voter still has its directory, however many disks tore the same slot. The
+    /// torn slots still count against later damage.
     ///
-    /// - Returns: false if a voter is wiped; then a tear counts like any other damage.
+    /// - Returns: false if a voter is wiped; a torn write then counts like any other damage.
     package mutating func grantTears(_ slots: [Slot], to replica: ReplicaID) -> Bool {
         guard let index = index(of: replica), !records.contains(where: \.isWiped) else { return false }
         records[index].ranges += slots.map { SlotRange(first: $0, last: $0) }
@@ -82,7 +82,7 @@ package struct Atlas: Sendable {
             if records.count - wipedCount < quorumCount { throw .noQuorum }
         }
         let range = Atlas.range(of: damage)
-        // The number of the damaged rises only where a damage begins.
+        // The number of damaged replicas can increase only at the first slot of a damaged range.
         var starts = [range.first]
         for other in records.indices where other != index {
             for start in records[other].ranges.map(\.first) where range.contains(start) { starts.append(start) }
@@ -95,7 +95,7 @@ package struct Atlas: Sendable {
 
     // MARK: Repair
 
-    /// The replica has whole copies of these slots again.
+    /// Records that the replica has intact copies of these slots again.
     package mutating func repaired(_ slots: SlotRange, at replica: ReplicaID) {
         guard let index = index(of: replica) else { return }
         var left: [SlotRange] = []
@@ -110,7 +110,7 @@ package struct Atlas: Sendable {
         records[index].ranges = left.sorted { $0.first < $1.first }
     }
 
-    /// A wiped replica votes again, and has whole copies of all slots up to there but those damaged since.
+    /// Records that a wiped replica votes again. It has intact copies of all slots except those damaged since the wipe.
     package mutating func readmitted(_ replica: ReplicaID) {
         guard let index = index(of: replica) else { return }
         records[index].isWiped = false
@@ -118,7 +118,7 @@ package struct Atlas: Sendable {
 
     // MARK: Questions
 
-    /// Voters whose copy of a slot is damaged.
+    /// The number of voters whose copy of the slot is damaged.
     package func damagedCount(at slot: Slot) -> Int { records.indices.count { isDamaged($0, at: slot) } }
 
     private func isDamaged(_ index: Int, at slot: Slot) -> Bool {

@@ -3,32 +3,31 @@ package import CoreTypes
 import DurableLog
 import SystemPackage
 
-/// What a simulation may do to the disk of a replica.
+/// Damage that the simulator can inflict on a replica's disk.
 package enum Damage: Hashable, Sendable {
-    /// Records of these slots in the log.
+    /// The log records of these slots are corrupt.
     case log(SlotRange)
-    /// The store or the snapshot that stands for all slots through this one, where no log can rebuild it.
+    /// The store or snapshot that covers all slots through this one is corrupt, and the log cannot rebuild it.
     case store(through: Slot)
-    /// Everything is gone, the promises too.
+    /// All data is lost, including the promises.
     case wiped
 }
 
-/// What one replica's log cannot tell any more of one slot: the record that stood for it, under this ballot or a lower
-/// one, is damaged on the disk.
+/// A slot that one replica's log has lost: its record, with this ballot or a lower one, is corrupt on disk.
 struct Loss: Hashable {
     var slot: Slot
     var ballot: Ballot
-    /// Goes with this file.
+    /// The segment that holds the record. The loss ends when this file is deleted.
     var segment: FilePath
 }
 
-/// Bytes of a log that something happens to, and what is lost by that.
+/// A byte range of a log that is to be damaged, and the slots that this would lose.
 struct LogDamageSite {
     var path: FilePath
     var bytes: Range<UInt64>
     private(set) var losses: [Loss] = []
 
-    /// Sees what stands in these bytes, by what is whole there.
+    /// Determines from the log map which slots these bytes hold.
     init(_ path: FilePath, _ bytes: Range<UInt64>, in map: LogMap) {
         self.path = path
         self.bytes = bytes
@@ -41,7 +40,7 @@ struct LogDamageSite {
         }
     }
 
-    /// The whole group: what its successor, or its header, says that it may have held.
+    /// Loses every slot that the group may have held, according to its header or the next group.
     private mutating func lose(_ group: LogMap.Group) {
         guard group.highestSlot > .none else { return }
         var slot = group.lowestSlot
@@ -57,7 +56,7 @@ struct LogDamageSite {
 }
 
 extension LogMap {
-    /// What of a log is not whole.
+    /// The slots whose records or group tables are corrupt.
     var losses: [Loss] {
         groups.flatMap { group -> [Loss] in
             if !group.isTableWhole { return LogDamageSite(group.path, group.table, in: self).losses }

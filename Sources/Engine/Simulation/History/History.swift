@@ -1,35 +1,35 @@
 package import CoreTypes
 import ZooKeeperWire
 
-/// All that the clients of a simulation did and saw, and what the replicas say they executed. It only grows.
+/// An append-only record of the clients' operations and events, and of the executions that replicas reported.
 ///
-/// About 300 bytes an operation. Steps must be given in rising order.
+/// It uses about 300 bytes per operation. Steps must be recorded in increasing order.
 package struct History: Sendable {
     package var paths = PathTable()
-    /// By rising invocation.
+    /// Sorted by invocation.
     package private(set) var operations: [Operation] = []
-    /// Of all operations; `Operation.actions` says whose are whose.
+    /// The actions of all operations. `Operation.actions` is a range in this array.
     package private(set) var actions: [Action] = []
-    /// One for each action; meaningless while the operation is not answered.
+    /// One result for each action. A result is valid only after its operation is answered.
     package private(set) var results: [ActionResult] = []
-    /// By rising step.
+    /// Sorted by step.
     package private(set) var deliveries: [WatchDelivery] = []
     package private(set) var ends: [SessionEnd] = []
     package private(set) var executions: [Execution] = []
-    /// The last step noted.
+    /// The last recorded step.
     package private(set) var lastStep = Step(rawValue: 0)
 
     package init() {}
 
-    /// A client sends a request.
+    /// Records that a client sent a request.
     ///
-    /// - Returns: its place in `operations`.
+    /// - Returns: the index in `operations`.
     package mutating func invoke(
         _ actions: [Action], client: UInt32, session: SessionID, replica: ReplicaID, isMulti: Bool = false,
         isSynced: Bool = false, at step: Step
     ) -> Int {
         advance(to: step)
-        invariant(isMulti || actions.count == 1, "\(actions.count) actions in one request that is no multi")
+        invariant(isMulti || actions.count == 1, "a request that is not a multi has \(actions.count) actions")
         invariant(!actions.isEmpty, "an operation with no action")
         let first = self.actions.count
         self.actions.append(contentsOf: actions)
@@ -41,7 +41,7 @@ package struct History: Sendable {
         return operations.count - 1
     }
 
-    /// The answer of an operation that was executed.
+    /// Records the reply to an executed operation.
     package mutating func answer(_ index: Int, zxid: Zxid, _ results: [ActionResult], at step: Step) {
         invariant(results.count == operations[index].actions.count, "an answer with \(results.count) results")
         end(index, .answered, at: step)
@@ -49,7 +49,7 @@ package struct History: Sendable {
         for (action, result) in zip(operations[index].actions, results) { self.results[action] = result }
     }
 
-    /// The answer of an operation that was not executed.
+    /// Records a reply saying that the operation was not executed.
     package mutating func refuse(_ index: Int, at step: Step) { end(index, .refused, at: step) }
 
     package mutating func note(_ delivery: WatchDelivery) {
@@ -61,7 +61,7 @@ package struct History: Sendable {
 
     package mutating func note(_ execution: Execution) { executions.append(execution) }
 
-    /// It was executed, and changed nothing: one of its actions failed.
+    /// Whether the operation was executed but changed nothing, because one of its actions failed.
     func hasFailed(_ operation: Operation) -> Bool {
         operation.outcome == .answered && operation.actions.contains { results[$0].error != .ok }
     }
@@ -80,7 +80,7 @@ package struct History: Sendable {
 }
 
 extension History {
-    /// One line about an operation, for a person who looks for an error.
+    /// A one-line description of an operation, for failure reports.
     package func describe(_ index: Int) -> String {
         let operation = operations[index]
         let actions = operation.actions.map { describe(action: $0, isAnswered: operation.outcome == .answered) }

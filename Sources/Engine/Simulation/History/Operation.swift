@@ -4,40 +4,40 @@ package import ZooKeeperWire
 /// One request of one client, from its invocation to its response.
 package struct Operation: Hashable, Sendable {
     package enum Outcome: UInt8, Sendable {
-        /// No answer came: it may have been executed, may yet be, or never.
+        /// No reply arrived. The operation may have been executed, may be executed later, or never.
         case unknown
-        /// It was executed; failing is a way to be executed.
+        /// The operation was executed, successfully or with an error.
         case answered
-        /// The answer says that it was not executed, and never will be. It took no zxid.
+        /// The reply says that the operation was not executed and never will be. It has no zxid.
         case refused
     }
 
     package var client: UInt32
     package var session: SessionID
-    /// Where the client sent it.
+    /// The replica that the client sent the request to.
     package var replica: ReplicaID
     package var invoked: Step
-    /// `never` as long as nothing came back. Invariant: later than `invoked`.
+    /// `never` until a reply arrives. Invariant: later than `invoked`.
     package var responded: Step = .never
     package var outcome: Outcome = .unknown
     package var isMulti: Bool
-    /// A read that follows a sync: both together are one operation, which is linearizable.
+    /// Whether this is a read preceded by a sync. The pair counts as one linearizable operation.
     package var isSynced: Bool
     package var isWrite: Bool
-    /// Of the reply's header: a write's own, and for a read the last one that the state it saw contains. `zero` until
-    /// it is answered.
+    /// The zxid in the reply header: a write's own zxid, or the last zxid of the state that a read saw. `zero` until
+    /// the reply arrives.
     package var zxid: Zxid = .zero
-    /// Its actions in `History.actions`, and their results in `History.results`. Invariant: never empty.
+    /// The operation's range in `History.actions` and `History.results`. Invariant: never empty.
     package var actions: Range<Int>
 }
 
-/// What an operation asks of one znode. An operation that is no multi has one action.
+/// The part of an operation that concerns one znode. Only a multi can have more than one action.
 package struct Action: Hashable, Sendable {
     package enum Kind: UInt8, Sendable {
         case create, set, delete, check
         case get, exists, children
 
-        /// It goes through the log and takes a zxid, whether it changes something or not.
+        /// Whether the action goes through the log and gets a zxid, even if it changes nothing.
         package var isWrite: Bool {
             switch self {
             case .create, .set, .delete, .check: true
@@ -47,15 +47,15 @@ package struct Action: Hashable, Sendable {
     }
 
     package var kind: Kind
-    /// Of a sequential create, the path before its suffix.
+    /// For a sequential create, the path without its suffix.
     package var path: PathID
-    /// The version that the znode must have; -1 for any. Of set, delete and check.
+    /// The expected version for set, delete and check; -1 for any.
     package var version: Int32
-    /// The number that the data spells. Clients of a simulation write every number once.
+    /// The number encoded in the data. Simulated clients write each number only once.
     package var content: UInt64
     package var isEphemeral: Bool
     package var isSequential: Bool
-    /// Of reads: sets a watch, a child watch if children are read and a data watch otherwise.
+    /// Whether a read sets a watch: a child watch for `children`, otherwise a data watch.
     package var setsWatch: Bool
 
     package init(
@@ -72,34 +72,34 @@ package struct Action: Hashable, Sendable {
     }
 }
 
-/// What an action was answered. Which fields mean something depends on its kind.
+/// The result of an action. The action's kind determines which fields are valid.
 package struct ActionResult: Hashable, Sendable {
-    /// In a multi that failed: `ok` before the action that failed, `runtimeInconsistency` behind it.
+    /// In a failed multi, actions before the failing one have `ok`, and later ones have `runtimeInconsistency`.
     package var error: ErrorCode
-    /// Of get: the number that the data spells.
+    /// For get: the number encoded in the data.
     package var content: UInt64 = 0
-    /// Of set, get and exists. So are the following, up to `owner`.
+    /// Valid for set, get and exists, like the following fields through `owner`.
     package var version: Int32 = 0
     package var czxid: Zxid = .zero
     package var mzxid: Zxid = .zero
-    /// As on the wire: creates and deletes of children.
+    /// The number of child creates and deletes, as in the wire format.
     package var cversion: Int32 = 0
-    /// The session that an ephemeral belongs to; `none` for other znodes.
+    /// The session that owns an ephemeral; `none` for other znodes.
     package var owner: SessionID = .none
-    /// Of children, and of every other that shows a stat.
+    /// Valid for children, and for every other action that returns a stat.
     package var childCount: Int32 = 0
-    /// Of children: the wrapping sum of `PathTable.hash` over the full paths that were listed.
+    /// For children: the wrapping sum of `PathTable.hash` over the full paths of the listed children.
     package var childrenDigest: UInt64 = 0
-    /// Of create: the path as it came back, its suffix included.
+    /// For create: the returned path, including any sequence suffix.
     package var created: PathID = .none
 
     package init(_ error: ErrorCode = .ok) { self.error = error }
 }
 
-/// A replica says that it executed an operation, under a zxid. This is how the fate of operations becomes known whose
-/// clients never heard of them.
+/// A replica's report that it executed an operation with a zxid. It reveals the outcome of operations whose clients
+/// received no reply.
 package struct Execution: Hashable, Sendable {
-    /// Its place in `History.operations`.
+    /// The index in `History.operations`.
     package var operation: Int
     package var zxid: Zxid
     package var replica: ReplicaID
@@ -114,11 +114,12 @@ package struct Execution: Hashable, Sendable {
 /// The end of a session, as the state machine executed it.
 package struct SessionEnd: Hashable, Sendable {
     package var session: SessionID
-    /// Of the command that closed or expired it.
+    /// The zxid of the command that closed or expired the session.
     package var zxid: Zxid
-    /// It was not asked for by its client.
+    /// Whether the session expired, as opposed to being closed by its client.
     package var isExpiry: Bool
-    /// The first step at which it may have been executed: when a client asked for it, or a replica proposed it.
+    /// The earliest step at which the end may have been executed: when the client requested it or a replica proposed
+    /// it.
     package var invoked: Step
 
     package init(session: SessionID, zxid: Zxid, isExpiry: Bool, invoked: Step) {
@@ -129,12 +130,13 @@ package struct SessionEnd: Hashable, Sendable {
     }
 }
 
-/// An event as it reached a client.
+/// A watch event that a client received.
 package struct WatchDelivery: Hashable, Sendable {
     package var session: SessionID
     package var path: PathID
     package var type: WatchEventType
-    /// Of the command that caused it. `zero` when it does not say: it was made when the client set its watches again.
+    /// The zxid of the command that caused the event. `zero` if the event resulted from setting watches again after a
+    /// reconnection.
     package var zxid: Zxid
     package var step: Step
 
@@ -147,14 +149,14 @@ package struct WatchDelivery: Hashable, Sendable {
     }
 }
 
-/// A place in the run of a simulation: every event of the whole cluster has one of its own, so that steps tell exactly
-/// what came before what, in real time.
+/// A position in a simulation run. Every event in the cluster has a unique step, so steps give the exact real-time
+/// order.
 package struct Step: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// After every step: the response of an operation that nobody heard of again.
+    /// Later than every step. It is the response step of an operation that was never answered.
     package static var never: Step { Step(rawValue: .max) }
 
     package static func < (left: Step, right: Step) -> Bool { left.rawValue < right.rawValue }

@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// Gives paths numbers, in the order in which they are first named. Parents are numbered before their children.
+/// Numbers paths in order of first use. A parent is numbered before its children.
 package struct PathTable: Sendable {
     private struct Entry: Sendable {
         var text: String
@@ -18,16 +18,16 @@ package struct PathTable: Sendable {
 
     package func text(of path: PathID) -> String { path == .none ? "(none)" : entries[path.index].text }
 
-    /// The path above; `none` for the root.
+    /// The parent path; `none` for the root.
     package func parent(of path: PathID) -> PathID { entries[path.index].parent }
 
-    /// What a child adds to the digest of a list of children: see `ActionResult.childrenDigest`.
+    /// The path's contribution to the digest of a child list; see `ActionResult.childrenDigest`.
     package func digest(of path: PathID) -> UInt64 { entries[path.index].hash }
 
-    /// The number of a path, given out now if it has none.
+    /// Returns the path's number, assigning one if necessary.
     package mutating func number(of text: String) -> PathID {
         if let known = find(text) { return known }
-        invariant(text.hasPrefix("/"), "\(text) is no path")
+        invariant(text.hasPrefix("/"), "\(text) is not an absolute path")
         let slash = text.lastIndex(of: "/") ?? text.startIndex
         let parent = slash == text.startIndex ? "/" : String(text[..<slash])
         let above = number(of: parent)
@@ -48,7 +48,7 @@ package struct PathTable: Sendable {
         return path
     }
 
-    /// The same in every process: FNV-1a, its bits mixed.
+    /// FNV-1a followed by bit mixing. Unlike `Hasher`, it gives the same result in every process.
     package static func hash(_ text: String) -> UInt64 {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         for byte in text.utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
@@ -56,18 +56,18 @@ package struct PathTable: Sendable {
     }
 }
 
-/// A path of one history's `PathTable`. Numbers mean nothing from one history to another.
+/// A path's number in one history's `PathTable`. Numbers from different histories are not comparable.
 package struct PathID: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt32
 
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
-    /// "/", which every table knows.
+    /// "/", which is in every table.
     package static var root: PathID { PathID(rawValue: 0) }
     /// No path.
     package static var none: PathID { PathID(rawValue: .max) }
 
-    /// Its place in arrays that have an element for every path.
+    /// The index into arrays that have one element per path.
     var index: Int { Int(rawValue) }
 
     package static func < (left: PathID, right: PathID) -> Bool { left.rawValue < right.rawValue }

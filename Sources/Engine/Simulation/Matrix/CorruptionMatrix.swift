@@ -1,26 +1,26 @@
 import CoreTypes
 
-/// The corruption matrix of protocol-aware recovery: clusters of three start on disks that are damaged in every way, and
-/// must have everything that was acknowledged, or say that they cannot.
+/// The corruption matrix from the paper on protocol-aware recovery. Three-replica clusters start on damaged disks, and
+/// must either recover every acknowledged write or refuse to serve.
 package final class CorruptionMatrix {
     private let cases: MatrixCases
 
     package init(seed: UInt64) { cases = MatrixCases(seed: seed) }
 
-    /// Runs cases of a row.
+    /// Runs the cases of a row.
     ///
-    /// - Parameter stride: every how manyth case.
+    /// - Parameter stride: run only every nth case.
     package func run(_ row: MatrixRow, stride step: Int = 1) -> MatrixTally {
         var tally = MatrixTally(row)
         for number in stride(from: 0, to: row.caseCount, by: max(step, 1)) { tally.add(run(row, number)) }
         return tally
     }
 
-    /// Runs one case and says what happens.
+    /// Runs one case and describes each step through `say`.
     package func explain(_ row: MatrixRow, _ number: Int, say: (String) -> Void) {
         withoutActuallyEscaping(say) { say in
             let result = run(row, number, say)
-            say("expected: \(result.expectation.rawValue); came to: \(result.outcome)")
+            say("expected: \(result.expectation.rawValue); outcome: \(result.outcome)")
         }
     }
 
@@ -39,23 +39,23 @@ package final class CorruptionMatrix {
     }
 }
 
-/// One case of the matrix: a history, what is wrong with its disks, and who starts late.
+/// One case of the matrix: a history, the damage to its disks, and optionally a replica that starts late.
 struct MatrixCase {
     var row: MatrixRow
     var number: Int
     var plan: MatrixHistoryPlan
     var damages: [MatrixDamage] = []
-    /// A replica that starts only when the others have been at it for a while.
+    /// The index of a replica that starts some time after the others.
     var latePlace: Int?
 }
 
-/// What was expected of a case, and what came of it.
+/// The expected and actual outcome of a case.
 struct MatrixResult {
     var number: Int
     var expectation: MatrixExpectation
     var outcome: MatrixOutcome
 
-    /// Whether the cluster did what it must not.
+    /// Whether the outcome violates the expectation.
     var isFailure: Bool {
         switch (expectation, outcome) {
         case (.undecidable, _), (_, .correct): false
@@ -65,13 +65,13 @@ struct MatrixResult {
     }
 }
 
-/// What came of a case.
+/// The outcome of a case.
 enum MatrixOutcome: Equatable, CustomStringConvertible {
-    /// The cluster serves and has everything that was acknowledged.
+    /// The cluster serves clients and has every acknowledged write.
     case correct
-    /// Something acknowledged is gone, or is something else, and the cluster says nothing.
+    /// An acknowledged write was silently lost or replaced.
     case unsafe(String)
-    /// The cluster, or a replica that runs, does not come to serve.
+    /// The cluster, or one of its running replicas, never starts serving.
     case unavailable(String)
 
     var description: String {
@@ -83,12 +83,12 @@ enum MatrixOutcome: Equatable, CustomStringConvertible {
     }
 }
 
-/// What the cases of a row came to.
+/// The outcome counts of one row.
 package struct MatrixTally: Sendable {
     package let row: MatrixRow
-    /// By expectation, and in it: correct, unsafe, unavailable.
+    /// For each expectation, the counts of correct, unsafe and unavailable cases, in that order.
     private var counts: [MatrixExpectation: [Int]] = [:]
-    /// Cases that are unsafe or needlessly unavailable, with what happened.
+    /// The cases that were unsafe or needlessly unavailable, each with a description.
     package private(set) var failures: [(number: Int, text: String)] = []
 
     init(_ row: MatrixRow) { self.row = row }
@@ -106,7 +106,7 @@ package struct MatrixTally: Sendable {
 
     package var caseCount: Int { counts.values.reduce(0) { $0 + $1.reduce(0, +) } }
 
-    /// Name and number, in the order in which they are printed.
+    /// The named counts, in output order.
     package var figures: [(name: String, count: Int)] {
         let recoverable = counts[.recoverable] ?? [0, 0, 0]
         let noCopy = counts[.noCopy] ?? [0, 0, 0]

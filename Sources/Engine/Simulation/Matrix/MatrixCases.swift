@@ -4,14 +4,14 @@ import PosixIO
 import SystemPackage
 import ZnodeTree
 
-/// Makes cases from their numbers. A case depends on seed, row and number alone.
+/// Generates cases. A case depends only on the seed, the row and its number.
 final class MatrixCases {
     private let seed: UInt64
     private var histories: [MatrixHistoryPlan: MatrixHistory] = [:]
 
     init(seed: UInt64) { self.seed = seed }
 
-    /// The history of a plan, made once.
+    /// Returns the history for a plan, and caches it.
     func history(_ plan: MatrixHistoryPlan) -> MatrixHistory {
         if let known = histories[plan] { return known }
         let history = MatrixHistory(plan)
@@ -48,7 +48,7 @@ final class MatrixCases {
 
     // MARK: Every combination
 
-    /// Damages, for each bit of the number that is set, one entry at one replica.
+    /// Damages one entry at one replica for each set bit of `number`.
     private func targeted(
         _ row: MatrixRow, _ number: Int, _ plan: MatrixHistoryPlan,
         offset: (LogMap.Group, LogMap.Record) -> UInt64
@@ -72,7 +72,7 @@ final class MatrixCases {
 
     // MARK: At random
 
-    /// Damages blocks that hold groups, each with a probability that is drawn for its disk.
+    /// Damages the blocks that hold groups, with a probability that is drawn for each disk.
     private func random(
         _ row: MatrixRow, _ number: Int, _ plan: MatrixHistoryPlan, _ generator: inout SplitMix64
     ) -> MatrixCase {
@@ -94,7 +94,7 @@ final class MatrixCases {
 
     // MARK: Files
 
-    /// One replica lacks what the logs of the others do not have any more, and their snapshots are damaged.
+    /// One replica lacks slots that the other logs no longer hold, and snapshots are damaged.
     private func snapshots(_ number: Int, _ generator: inout SplitMix64) -> MatrixCase {
         var plan = MatrixHistoryPlan()
         plan.entryCount = 48
@@ -118,7 +118,7 @@ final class MatrixCases {
         return made
     }
 
-    /// Every replica has one of the faults, or none.
+    /// Gives each replica one `MatrixFileFault`, which may be `nothing`.
     private func files(_ number: Int) -> MatrixCase {
         var plan = MatrixHistoryPlan()
         plan.entryCount = 24
@@ -134,7 +134,7 @@ final class MatrixCases {
 
     private static let blockByteCount = 4_096
 
-    /// Zeros, noise, another block of the same disk, or a single bit that is flipped.
+    /// Draws the damage for a block: zeros, noise, a copy of another block of the same disk, or one flipped bit.
     private func kind(
         _ disk: MatrixHistory.Disk, at start: UInt64, _ generator: inout SplitMix64
     ) -> MatrixDamage.Kind {
@@ -159,6 +159,6 @@ final class MatrixCases {
 }
 
 extension MatrixRow {
-    /// So that rows draw different cases.
+    /// Makes each row draw different cases from the same seed.
     fileprivate var salt: UInt64 { rawValue.utf8.reduce(0) { $0 << 8 ^ $0 >> 56 ^ UInt64($1) } }
 }

@@ -4,26 +4,26 @@ import PosixIO
 import ReplicaEngine
 import ZnodeTree
 
-/// Three engines on one thread, and a network that delivers everything at once.
+/// Three engines on one thread, with a network that delivers messages immediately.
 ///
-/// The corruption matrix needs no more, and runs tens of thousands of clusters. What goes wrong on the way is the
-/// business of `World`.
+/// This is enough for the corruption matrix, which runs tens of thousands of clusters. `World` tests faults at run
+/// time.
 final class MatrixCluster {
     let replicas: [MatrixReplica]
     private(set) var now: Tick
-    /// Messages to and from it are lost.
+    /// Messages to and from this replica are dropped.
     var isolated: ReplicaID?
 
     static let tickMilliseconds: UInt64 = 20
     static let replicaCount = 3
 
-    /// Three empty disks.
+    /// Creates a cluster with three empty disks.
     convenience init(_ plan: MatrixHistoryPlan) {
         self.init(at: Tick(rawValue: 1_000_000))
         for replica in replicas { replica.recyclesLog = plan.recyclesLog }
     }
 
-    /// The disks of a history, in the state in which its processes died.
+    /// Creates a cluster with the disks of a history, as they were when its processes died.
     convenience init(_ history: MatrixHistory) {
         self.init(at: history.endTick.adding(milliseconds: 10_000))
         for (replica, disk) in zip(replicas, history.disks) {
@@ -40,7 +40,7 @@ final class MatrixCluster {
                 incarnation: Incarnation(Identifier128(high: 9, low: UInt64(number))))
         }
         guard let membership = Membership(members.map { Member(identity: $0, isVoter: true) }) else {
-            invariantBroken("three replicas are no cluster", #fileID, #line)
+            invariantBroken("invalid membership of three replicas", #fileID, #line)
         }
         replicas = members.map { MatrixReplica($0, membership) }
         for replica in replicas { replica.tick(now) }
@@ -48,9 +48,9 @@ final class MatrixCluster {
 
     var leader: MatrixReplica? { replicas.first { $0.isLeading && $0.id != isolated } }
 
-    /// Lets everything happen that needs no time to pass.
+    /// Runs the replicas and delivers messages, without advancing time, until nothing more is sent.
     ///
-    /// - Returns: false if it never ends.
+    /// - Returns: false if the replicas are still sending after 500 rounds.
     @discardableResult
     func settle() -> Bool {
         for _ in 0..<500 {
@@ -72,9 +72,9 @@ final class MatrixCluster {
         try? unsafe replicas[Int(receiver.rawValue) - 1].engine?.receive(body.span.bytes, from: sender.identity)
     }
 
-    /// Lets time pass until something is so.
+    /// Advances time until the condition holds or `milliseconds` have passed.
     ///
-    /// - Returns: whether it came to that.
+    /// - Returns: whether the condition holds.
     @discardableResult
     func wait(milliseconds: UInt64, until condition: () -> Bool) -> Bool {
         let end = now.adding(milliseconds: milliseconds)

@@ -2,29 +2,29 @@ import DurableLog
 import PosixIO
 import SystemPackage
 
-/// Something that is wrong with one disk of a history.
+/// One piece of damage to one disk of a history.
 struct MatrixDamage: CustomStringConvertible {
     enum Kind {
         /// Bits of one byte are flipped.
         case flip(offset: UInt64, mask: UInt8)
-        /// Other bytes stand there.
+        /// The bytes are replaced.
         case overwrite(offset: UInt64, bytes: [UInt8])
-        /// The disk does not give these bytes.
+        /// Reading these bytes fails with an I/O error.
         case unreadable(Range<UInt64>)
-        /// The file is not there.
+        /// The file is deleted.
         case missing
-        /// The file has no bytes.
+        /// The file is truncated to zero bytes.
         case emptied
     }
 
-    /// The replica, from 0.
+    /// The zero-based index of the replica.
     var place: Int
     var path: FilePath
     var kind: Kind
-    /// What was aimed at.
+    /// A description of the damaged structure, for reports.
     var target: String
 
-    /// The bytes of the file that are not what they were.
+    /// The affected byte range of the file.
     var touched: Range<UInt64> {
         switch kind {
         case .flip(let offset, _): offset..<(offset + 1)
@@ -46,7 +46,7 @@ struct MatrixDamage: CustomStringConvertible {
         return "replica \(place + 1), \(target), \(path): \(what)"
     }
 
-    /// Damages the disk of a replica whose process is dead.
+    /// Damages the disk of a replica that is not running.
     static func apply(_ damages: [MatrixDamage], to replica: MatrixReplica) {
         var image = replica.disk.image
         var faults: [FaultInjection] = []
@@ -67,7 +67,7 @@ struct MatrixDamage: CustomStringConvertible {
     }
 }
 
-/// Something that is wrong with whole files of a replica, or with what makes them its files.
+/// A fault that affects entire files of a replica, or the headers and files that identify them.
 enum MatrixFileFault: String, CaseIterable {
     case nothing
     case firstSegmentMissing
@@ -83,10 +83,10 @@ enum MatrixFileFault: String, CaseIterable {
     case identityDamaged
     case lifeDamaged
 
-    /// As many as there are ways for three replicas to have one each.
+    /// The number of ways to give each of three replicas one fault.
     static let combinationCount = allCases.count * allCases.count * allCases.count
 
-    /// What that means for a disk.
+    /// The damage that this fault does to a disk.
     func damages(of disk: MatrixHistory.Disk, at place: Int) -> [MatrixDamage] {
         let segments = disk.image.paths.filter { $0.string.hasPrefix("/data/log/log-") }
         let first = disk.groups[0].path

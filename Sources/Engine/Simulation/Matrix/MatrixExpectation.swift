@@ -3,22 +3,21 @@ import DurableLog
 import PosixIO
 import SystemPackage
 
-/// What a cluster can make of damaged disks, and must; from what is known of the damage, and not of the engine.
+/// The required behavior of a cluster with damaged disks. It is derived only from the damage, not from the engine.
 enum MatrixExpectation: String, CaseIterable {
-    /// Every acknowledged slot has a copy at a replica that can take part, and fewer than a quorum seem never to have had
-    /// it: all must come back.
+    /// Every acknowledged slot has a copy at a usable replica, and fewer than a quorum appear never to have accepted
+    /// it. The cluster must recover everything.
     case recoverable
-    /// Some acknowledged slot has no copy: nothing may be served as if it had never been.
+    /// Some acknowledged slot has no copy. The cluster must not serve as if the slot had never been written.
     case noCopy
-    /// Fewer than a quorum can say what they promised and accepted: nothing may be decided.
+    /// Fewer than a quorum still know their promises and accepted values. The cluster must not choose anything.
     case noQuorum
-    /// Some acknowledged slot seems never to have been accepted by a quorum: its copies there, if there were any, are
-    /// behind the last whole header of the log, as if they had been torn when they were written. Nobody can tell this
-    /// from a write that was never acknowledged.
+    /// A quorum appears never to have accepted some acknowledged slot. Any copies at those replicas come after the last
+    /// intact header of the log, so they look like torn writes. This is indistinguishable from an unacknowledged write.
     case undecidable
 }
 
-/// What is known of the three disks of a case.
+/// Computes the expectation for a case from the damage to its three disks.
 struct MatrixOracle {
     private static let quorum = MatrixCluster.replicaCount / 2 + 1
 
@@ -44,7 +43,7 @@ struct MatrixOracle {
         return isCopied ? .recoverable : .noCopy
     }
 
-    /// What each replica has, for whoever reads a single case.
+    /// One line per replica that describes its slots, for the explanation of a single case.
     var lines: [String] {
         knowledge.enumerated().map { place, disk in
             let slots = (1...history.lastSlot.rawValue).map { Slot(rawValue: $0) }
@@ -56,13 +55,13 @@ struct MatrixOracle {
     }
 }
 
-/// What one damaged disk still says.
+/// The information that remains on one damaged disk.
 private struct DiskKnowledge {
-    /// Whether the replica knows what it promised: its files are there, and whatever cannot be read lies before
-    /// something that can.
+    /// Whether the replica still knows its promises: its files exist, and every unreadable block precedes a readable
+    /// group.
     private(set) var isUsable: Bool
     private var copies: Set<Slot> = []
-    /// Named by a header that is whole, or lost before one.
+    /// Slots in groups up to the last intact header, whether or not their records are intact.
     private var known: Set<Slot> = []
     private let checkpointSlot: Slot
 
@@ -94,9 +93,9 @@ extension [MatrixDamage] {
         contains { $0.path == group.path && $0.touched.overlaps(range) }
     }
 
-    /// Whether the files are there, each with one whole copy of its header.
+    /// Whether the files exist, each with at least one intact copy of its header.
     fileprivate func leaveFilesUsable(_ disk: MatrixHistory.Disk) -> Bool {
-        // Without a snapshot or the number of its lives a replica still knows what it promised.
+        // A replica still knows its promises without its snapshots or its `life` file.
         for path in disk.image.paths where path.string.hasPrefix("/data/log/log-") || path == "/data/identity" {
             let own = filter { $0.path == path }
             if own.isEmpty { continue }

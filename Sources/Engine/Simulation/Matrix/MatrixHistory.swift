@@ -5,16 +5,16 @@ import ReplicaEngine
 import SystemPackage
 import ZnodeTree
 
-/// What a cluster wrote before its processes died: three disks, and what was acknowledged.
+/// The state that a cluster left when its processes died: three disks and the acknowledged writes.
 ///
-/// It is made once and damaged thousands of times: disks are values.
+/// A history is generated once and damaged thousands of times, which is safe because disk images are values.
 struct MatrixHistory {
     struct Disk {
         var image: DiskImage
         var base: ModelZnodeBase
         /// The groups of the log.
         var groups: [LogMap.Group]
-        /// What the store's checkpoint holds.
+        /// The slot of the store's checkpoint.
         var checkpointSlot: Slot
     }
 
@@ -27,14 +27,14 @@ struct MatrixHistory {
 
     private(set) var disks: [Disk] = []
     private(set) var entries: [Entry] = []
-    /// What every slot holds.
+    /// The value of each slot.
     private(set) var proposals: [Slot: [UInt8]] = [:]
     let endTick: Tick
 
     /// The last slot that was acknowledged.
     var lastSlot: Slot { entries.last?.slot ?? .none }
 
-    /// Lets a cluster live.
+    /// Runs a cluster according to the plan and captures its disks.
     init(_ plan: MatrixHistoryPlan) {
         let cluster = MatrixCluster(plan)
         let applied = AppliedProposals()
@@ -62,7 +62,7 @@ struct MatrixHistory {
         cluster.wait(milliseconds: 60_000) { cluster.leader != nil }
         guard let leader = cluster.leader, cluster.write(path, data, at: leader, milliseconds: 60_000),
             let slot = leader.engine?.appliedSlot
-        else { invariantBroken("a healthy cluster does not write", #fileID, #line) }
+        else { invariantBroken("a write to a healthy cluster failed", #fileID, #line) }
         return Entry(path: path, data: data, slot: slot)
     }
 
@@ -80,20 +80,20 @@ struct MatrixHistory {
     }
 }
 
-/// What the replicas of a cluster apply.
+/// Collects the proposals that the replicas apply.
 private final class AppliedProposals {
     var bySlot: [Slot: [UInt8]] = [:]
 }
 
-/// What a cluster does before its disks are damaged.
+/// The workload that a cluster runs before its disks are damaged.
 struct MatrixHistoryPlan: Hashable {
-    /// Acknowledged writes, each in a group of its own.
+    /// The number of acknowledged writes. Each is in its own group.
     var entryCount = 4
-    /// Whether there was a moment of idleness behind the last write, so that every log has a mark at its end.
+    /// Whether the cluster was idle after the last write, so that every log ends with a mark.
     var isMarked = true
-    /// A replica that hears nothing of the last writes.
+    /// The index of a replica that misses the last writes.
     var laggingPlace: Int?
-    /// How many of them.
+    /// The number of writes that the lagging replica misses.
     var missedCount = 0
     /// Whether checkpoints and snapshots are taken often, and the log before them is recycled at once.
     var recyclesLog = false

@@ -7,7 +7,7 @@ import SystemPackage
 import ZnodeTree
 import ZooKeeperWire
 
-/// One replica of a `MatrixCluster`: its disk, its engine while the process lives, and one client.
+/// One replica of a `MatrixCluster`: its disk, its engine while the process runs, and one client.
 final class MatrixReplica {
     let identity: ReplicaIdentity
     private let membership: Membership
@@ -17,13 +17,13 @@ final class MatrixReplica {
     var base = ModelZnodeBase()
     /// Nil while the process is dead.
     private(set) var engine: ReplicaEngine?
-    /// Why it did not start.
+    /// The error with which the replica refused to start.
     private(set) var refusal: String?
-    /// Why it stopped for good.
+    /// The reason why the engine stopped permanently.
     private(set) var stopReason: String?
     /// Messages that wait to be delivered, in order.
     var outbox: [(receiver: ReplicaID, body: [UInt8])] = []
-    /// Is told of everything that is applied.
+    /// Called for each applied slot.
     var onApply: (Slot, [UInt8]) -> Void = { _, _ in }
     /// See `MatrixHistoryPlan.recyclesLog`.
     var recyclesLog = false
@@ -61,7 +61,7 @@ final class MatrixReplica {
         options.log.segmentByteCount = 65_536
         options.log.syncMode = .direct
         options.log.runsOwnThreads = false
-        // No two lives may have segments of one generation.
+        // No two process runs may create segments of the same generation.
         options.log.randomSeed = face.tick.rawValue << 8 | UInt64(id.rawValue)
         options.runsMaintenanceThreads = false
         options.clock = { face.tick }
@@ -82,7 +82,7 @@ final class MatrixReplica {
         return options
     }
 
-    /// The process dies; its disk stays, as far as it is synced.
+    /// Kills the process. The disk remains.
     func stop() {
         engine?.abandon()
         engine = nil
@@ -98,7 +98,7 @@ final class MatrixReplica {
         engine?.tick(now: now)
     }
 
-    /// Makes durable what waits, applies what is chosen, sends what follows.
+    /// Syncs pending writes, applies chosen slots and sends the resulting messages.
     func work() {
         guard let engine else { return }
         engine.endOfInput()
@@ -117,7 +117,7 @@ final class MatrixReplica {
     var isLeading: Bool { engine?.mode == .leader }
     /// Whether the client has a session.
     var hasSession: Bool { client.session != .none }
-    /// How many of its writes were done.
+    /// The number of the client's writes that succeeded.
     var answeredCount: Int { client.answeredCount }
 
     func openSession() {
@@ -137,7 +137,7 @@ final class MatrixReplica {
         if result == .accepted { client.sequence += 1 }
     }
 
-    /// The data of a znode; nil if it is not there.
+    /// The data of a znode; nil if it does not exist.
     func data(of path: String) -> [UInt8]? {
         let bytes = Array(path.utf8)
         return engine?.read { tree in (unsafe try? tree.node(bytes.span.bytes, identities: RawSpan()))?.data }
@@ -172,7 +172,7 @@ extension MatrixReplica: ClientGateway {
     func engineStopped(_ reason: String) { stopReason = reason }
 }
 
-/// What the client of a replica knows.
+/// The state of a replica's client.
 private struct MatrixClient {
     var session = SessionID.none
     var attachment = AttachmentID.none

@@ -1,4 +1,4 @@
-/// A row of the matrix: a kind of damage, and what the paper's systems made of it.
+/// A row of the matrix: one kind of damage, with the paper's results for it.
 ///
 /// Source: Alagappan et al., *Protocol-Aware Recovery for Consensus-Based Storage* (FAST 2018), §5.
 package enum MatrixRow: String, CaseIterable, Sendable {
@@ -11,7 +11,7 @@ package enum MatrixRow: String, CaseIterable, Sendable {
     case snapshots
     case files
 
-    /// How many cases there are, or are drawn.
+    /// The number of enumerated or randomly drawn cases.
     package var caseCount: Int {
         switch self {
         case .payload, .header, .unmarked: 4_096
@@ -24,17 +24,17 @@ package enum MatrixRow: String, CaseIterable, Sendable {
     package var title: String {
         switch self {
         case .payload: "records of 4 entries on 3 replicas, every combination"
-        case .header: "headers of their groups, every combination"
-        case .unmarked: "the same, no mark behind the last one"
-        case .corruption: "blocks of the logs, at random"
-        case .errors: "blocks that cannot be read, at random"
-        case .lagging: "blocks at random, one replica behind, one late"
-        case .snapshots: "snapshots, and one replica so far behind that it needs one"
-        case .files: "whole files and their headers, every combination"
+        case .header: "group headers of those entries, every combination"
+        case .unmarked: "group headers, no mark after the last group, every combination"
+        case .corruption: "random corrupt log blocks"
+        case .errors: "random unreadable log blocks"
+        case .lagging: "random corrupt log blocks, one replica lagging, one starting late"
+        case .snapshots: "corrupt snapshots, with one replica lagging so far that it needs one"
+        case .files: "entire files and their headers, every combination"
         }
     }
 
-    /// What the paper says of ZooKeeper and of its own CTRL.
+    /// The paper's results for ZooKeeper and for its own protocol, CTRL.
     package var paper: String {
         switch self {
         case .payload, .header, .unmarked:

@@ -4,24 +4,24 @@ import PosixIO
 import ReplicaEngine
 import SystemPackage
 
-/// Damages the disks of a history, starts a cluster on them, and judges it.
+/// Damages the disks of a history, starts a cluster on them, and determines the outcome.
 struct MatrixTrial {
     let history: MatrixHistory
     let matrixCase: MatrixCase
     let expectation: MatrixExpectation
-    /// Takes what happens, step by step.
+    /// Receives a description of each step.
     var say: ((String) -> Void)?
 
-    /// How long a cluster may take that has everything it needs.
+    /// The time limit for a recoverable cluster to serve.
     private static let recoverableMilliseconds: UInt64 = 30_000
-    /// How long one is watched that has not.
+    /// How long any other cluster is observed.
     private static let watchedMilliseconds: UInt64 = 3_000
-    /// When a late replica starts.
+    /// The delay before a late replica starts.
     private static let lateMilliseconds: UInt64 = 1_500
 
     func run() -> MatrixOutcome {
         let cluster = MatrixCluster(history)
-        // Engines and replicas know each other.
+        // Breaks the reference cycles between engines and replicas.
         defer { for replica in cluster.replicas { replica.stop() } }
         let watch = ReplacementWatch(history)
         for (place, replica) in cluster.replicas.enumerated() {
@@ -43,17 +43,17 @@ struct MatrixTrial {
     private func start(_ replica: MatrixReplica) {
         if say != nil { sayLog(of: replica) }
         replica.start()
-        if let refusal = replica.refusal { say?("\(replica.name) does not start: \(refusal)") }
+        if let refusal = replica.refusal { say?("\(replica.name) refuses to start: \(refusal)") }
         guard let engine = replica.engine else { return }
         let log = engine.status.log
         say?(
             "\(replica.name) starts: applied \(engine.appliedSlot.rawValue), chosen \(log.chosenThrough.rawValue), promised "
                 + "round \(log.promised.round), \(log.segmentCount) segments")
         for damage in engine.replay.log.damages { say?("\(replica.name) finds: \(damage)") }
-        if let cut = engine.replay.log.cut { say?("\(replica.name) cuts its log before group \(cut.group)") }
+        if let cut = engine.replay.log.cut { say?("\(replica.name) truncates its log before group \(cut.group)") }
     }
 
-    /// Says what recovery will make of a log.
+    /// Describes the records that recovery will find in the replica's log.
     private func sayLog(of replica: MatrixReplica) {
         let found: RecoveredLog
         do throws(LogError) {
@@ -65,10 +65,10 @@ struct MatrixTrial {
         let slots = found.accepted.map {
             "\($0.slot.rawValue) \($0.state) \($0.ballot.round).\($0.ballot.replica.rawValue)"
         }
-        say?("\(replica.name) has in its log: \(slots.joined(separator: ", "))")
+        say?("\(replica.name) log: \(slots.joined(separator: ", "))")
     }
 
-    /// Whether the cluster takes a new write, and all that run come to have it.
+    /// Whether the cluster accepts a new write and all running replicas apply it.
     private func comeUp(_ cluster: MatrixCluster) -> Bool {
         let milliseconds =
             expectation == .recoverable ? Self.recoverableMilliseconds : Self.watchedMilliseconds
@@ -82,11 +82,11 @@ struct MatrixTrial {
             guard cluster.wait(milliseconds: end.rawValue - cluster.now.rawValue, until: { cluster.leader != nil }),
                 let leader = cluster.leader
             else { return false }
-            say?("\(leader.name) leads")
+            say?("\(leader.name) is the leader")
             isWritten = cluster.write("/after", Array("new".utf8), at: leader, milliseconds: 2_000)
         }
         guard isWritten else { return false }
-        say?("a new write is answered")
+        say?("a new write is acknowledged")
         return cluster.wait(milliseconds: Self.recoverableMilliseconds) { haveConverged(cluster) }
     }
 
@@ -96,12 +96,15 @@ struct MatrixTrial {
         return running.allSatisfy { $0.isServing && $0.engine?.appliedSlot == slot }
     }
 
-    /// An acknowledged write that a replica should have, and has not.
+    /// Describes an acknowledged write that the replica should have but lacks; nil if there is none.
     private func loss(at replica: MatrixReplica) -> String? {
         guard let engine = replica.engine, replica.stopReason == nil else { return nil }
         for entry in history.entries where entry.slot <= engine.appliedSlot {
             if replica.data(of: entry.path) != entry.data {
-                return "\(replica.name) has applied slot \(entry.slot.rawValue) and has not what \(entry.path) held"
+                return """
+                    \(replica.name) applied slot \(entry.slot.rawValue) but lacks the acknowledged data of \
+                    \(entry.path)
+                    """
             }
         }
         return nil
@@ -110,14 +113,14 @@ struct MatrixTrial {
     private func situation(of cluster: MatrixCluster) -> String {
         cluster.replicas.map { replica in
             if let reason = replica.stopReason { return "\(replica.name) stopped: \(reason)" }
-            if let refusal = replica.refusal { return "\(replica.name) refused: \(refusal)" }
-            guard let engine = replica.engine else { return "\(replica.name) is dead" }
+            if let refusal = replica.refusal { return "\(replica.name) refused to start: \(refusal)" }
+            guard let engine = replica.engine else { return "\(replica.name) is down" }
             return "\(replica.name) is \(engine.mode.rawValue), applied \(engine.appliedSlot.rawValue)"
         }.joined(separator: "; ")
     }
 }
 
-/// Sees when a slot that was acknowledged gets another value.
+/// Detects when an acknowledged slot gets a different value.
 private final class ReplacementWatch {
     private let history: MatrixHistory
     private(set) var replacement: String?
@@ -128,6 +131,9 @@ private final class ReplacementWatch {
         guard replacement == nil, slot <= history.lastSlot, proposal != history.proposals[slot] else { return }
         let (found, expected) = (proposal.count, history.proposals[slot]?.count ?? 0)
         replacement =
-            "\(replica.name) applies \(found) bytes in slot \(slot.rawValue), where \(expected) other ones were"
+            """
+            \(replica.name) applies a different value in slot \(slot.rawValue): \(found) bytes instead of the \
+            acknowledged \(expected)
+            """
     }
 }

@@ -1,4 +1,4 @@
-/// What is to happen, by time; what is due at the same time comes out in the order in which it was put in.
+/// A queue of future events, ordered by time. Events with equal times come out in insertion order.
 ///
 /// A binary heap. Complexity: O(log n) for `push` and `pop`.
 package struct EventQueue<Event> {
@@ -12,7 +12,7 @@ package struct EventQueue<Event> {
         }
     }
 
-    /// Invariant: no element precedes the one above it, at half its index.
+    /// Invariant: no element precedes its parent, which is at half its index.
     private var heap: [Element] = []
     private var pushCount: UInt64 = 0
 
@@ -33,7 +33,7 @@ package struct EventQueue<Event> {
         }
     }
 
-    /// Takes out the first event if it is due by a time.
+    /// Removes and returns the first event if it is due at or before `time`.
     package mutating func pop(through time: SimulatedTime) -> (time: SimulatedTime, event: Event)? {
         guard let first = heap.first, first.time <= time else { return nil }
         let last = heap.removeLast()

@@ -1,30 +1,30 @@
 package import CoreTypes
 
-/// The clocks of one replica: a monotonic one that may run fast or slow, and a wall clock that may also be wrong and
-/// jump. Both are functions of the simulated time and of what was done to them.
+/// The two clocks of one replica. The monotonic clock may run fast or slow. The wall clock may also be wrong and jump.
+/// Both depend only on the simulated time and the injected faults.
 package struct SimulatedClock: Hashable, Sendable {
-    /// The drift that is allowed, either way: beyond this no clock of a computer is.
+    /// The largest drift in either direction. No real computer clock drifts more.
     package static let driftPartsPerMillionMax: Int64 = 100_000
 
-    /// The rate holds since then; the monotonic clock stood at `anchorMicroseconds`.
+    /// The time of the last drift change. The monotonic clock showed `anchorMicroseconds` then.
     private var anchor = SimulatedTime.zero
     private var anchorMicroseconds: UInt64
     private var driftPartsPerMillion: Int64 = 0
-    /// What the wall clock is ahead of the monotonic one.
+    /// The wall clock minus the monotonic clock.
     private var wallOffsetMicroseconds: Int64
 
     /// - Parameters:
-    ///   - startMicroseconds: where the monotonic clock stands at the beginning.
-    ///   - wallMicroseconds: microseconds since 1970 that the wall clock shows then.
+    ///   - startMicroseconds: the initial reading of the monotonic clock.
+    ///   - wallMicroseconds: the initial reading of the wall clock, in microseconds since 1970.
     package init(startMicroseconds: UInt64 = 0, wallMicroseconds: Int64, driftPartsPerMillion: Int64 = 0) {
         anchorMicroseconds = startMicroseconds
         wallOffsetMicroseconds = wallMicroseconds - Int64(startMicroseconds)
         setDrift(partsPerMillion: driftPartsPerMillion, at: .zero)
     }
 
-    /// Microseconds that the monotonic clock shows. Never goes back for a time that does not.
+    /// The monotonic clock in microseconds. It never decreases as `time` increases.
     package func monotonicMicroseconds(at time: SimulatedTime) -> UInt64 {
-        invariant(time >= anchor, "the clock was set at \(anchor.rawValue) and is asked for \(time.rawValue)")
+        invariant(time >= anchor, "the clock was set at \(anchor.rawValue) but is read at \(time.rawValue)")
         let passed = time.rawValue - anchor.rawValue
         return anchorMicroseconds + passed / 1_000_000 * rate + passed % 1_000_000 * rate / 1_000_000
     }
@@ -37,7 +37,7 @@ package struct SimulatedClock: Hashable, Sendable {
         WallClockTime(rawValue: (Int64(monotonicMicroseconds(at: time)) + wallOffsetMicroseconds) / 1_000)
     }
 
-    /// The clocks run faster, or slower, from now on; neither jumps.
+    /// Changes the rate of both clocks from `time` on. Neither clock jumps.
     package mutating func setDrift(partsPerMillion: Int64, at time: SimulatedTime) {
         invariant(abs(partsPerMillion) <= SimulatedClock.driftPartsPerMillionMax, "a drift of \(partsPerMillion)")
         anchorMicroseconds = monotonicMicroseconds(at: time)
@@ -45,10 +45,10 @@ package struct SimulatedClock: Hashable, Sendable {
         driftPartsPerMillion = partsPerMillion
     }
 
-    /// The wall clock is set forward, or back.
+    /// Moves the wall clock forward or back.
     package mutating func jump(microseconds: Int64) { wallOffsetMicroseconds += microseconds }
 
-    /// Microseconds that the clock gains in a second.
+    /// Clock microseconds per simulated second.
     private var rate: UInt64 { UInt64(1_000_000 + driftPartsPerMillion) }
 }
 

@@ -1,25 +1,25 @@
 package import CoreTypes
 
-/// Carries opaque frames between replicas, late, twice, out of order or never, as a seed wills.
+/// Carries opaque frames between replicas. The seed determines which are delayed, duplicated, reordered or lost.
 ///
-/// A link leads from one replica to another; both links of a pair share a connection. On a connection frames keep their
-/// order unless reordering is drawn; what is under way when it ends is lost. All replicas are connected at first. A
-/// partition stops frames, when they are sent and when they would arrive, and ends no connection: whoever drives the
-/// network decides about that. One thread owns it.
+/// A link is one direction between two replicas, and both links of a pair share a connection. Frames on a connection
+/// keep their order unless reordering is drawn. Frames in flight are lost when the connection ends. Initially all
+/// replicas are connected. A partition drops frames both on sending and on arrival, but ends no connection; the caller
+/// decides that. One thread owns the network.
 package struct SimulatedNetwork: Sendable {
     private struct Link: Sendable {
         var isBlocked = false
         var isClogged = false
-        /// Rises with each clog, so that the end of an earlier one does not end a later one.
+        /// Incremented for each clog, so that the end of an earlier clog does not end a later one.
         var clogNumber: UInt64 = 0
-        /// Bytes in a millisecond; a frame waits for those before it.
+        /// Bytes per millisecond. A frame waits for the frames before it.
         var speed = UInt64.max
-        /// The last frame will have left then.
+        /// The time at which the last frame will have been sent completely.
         var lastDeparture = SimulatedTime.zero
-        /// The last frame that keeps its place arrives then.
+        /// The arrival time of the last frame that is not reordered.
         var lastArrival = SimulatedTime.zero
         var frameCount = 0
-        /// Arrived while it was clogged.
+        /// Frames that arrived while the link was clogged.
         var held: [Flight] = []
     }
 
@@ -42,15 +42,15 @@ package struct SimulatedNetwork: Sendable {
     private var options: NetworkOptions
     private var generator: SplitMix64
     private var queue = EventQueue<Pending>()
-    /// By sender, then by receiver.
+    /// Indexed by sender, then by receiver.
     private var links: [Link]
-    /// By link, the same for both directions: the number of the connection; 0 if there is none.
+    /// Each link's connection number, which is the same in both directions; 0 if disconnected.
     private var connections: [UInt64]
     private var connectionCount: UInt64 = 1
-    /// Frames are lost, doubled and reordered as the options say.
+    /// Whether frames are lost, duplicated and reordered according to the options.
     private var isFaulty = true
     package private(set) var counters = NetworkCounters()
-    /// Of every event that was delivered.
+    /// The hash of all delivered events.
     package private(set) var trace = TraceHash()
 
     /// A network of replicas 1 to `replicaCount`.
@@ -65,11 +65,11 @@ package struct SimulatedNetwork: Sendable {
 
     // MARK: Frames
 
-    /// Sends a frame; what becomes of it is drawn now.
+    /// Sends a frame. Its delay and faults are drawn now.
     ///
     /// - Parameters:
-    ///   - isUrgent: on a slow link it passes those that wait.
-    ///   - isReliable: it arrives once unless the connection ends; a partition only delays it.
+    ///   - isUrgent: on a slow link, the frame overtakes the waiting frames.
+    ///   - isReliable: the frame arrives exactly once unless the connection ends; a partition only delays it.
     package mutating func send(
         _ frame: [UInt8], from sender: ReplicaID, to receiver: ReplicaID, isUrgent: Bool = false,
         isReliable: Bool = false, at now: SimulatedTime
@@ -119,7 +119,7 @@ package struct SimulatedNetwork: Sendable {
         queue.push(.flight(flight), at: links[link].lastArrival)
     }
 
-    /// When the last byte of a frame has left.
+    /// The time at which the frame's last byte is sent.
     private mutating func departure(of frame: [UInt8], _ link: Int, at now: SimulatedTime) -> SimulatedTime {
         guard isFaulty, links[link].speed < .max else { return now }
         let duration = UInt64(frame.count) * 1_000 / links[link].speed
@@ -127,7 +127,7 @@ package struct SimulatedNetwork: Sendable {
         return links[link].lastDeparture
     }
 
-    /// Whether frames are still leaving over a link that is slow.
+    /// Whether a slow link is still sending frames.
     package func isSending(from sender: ReplicaID, to receiver: ReplicaID, at now: SimulatedTime) -> Bool {
         let link = link(sender, receiver)
         return connections[link] != 0 && !links[link].isBlocked && isSending(link, at: now)
@@ -137,10 +137,10 @@ package struct SimulatedNetwork: Sendable {
 
     // MARK: Events
 
-    /// When something happens next; nil if nothing will.
+    /// The time of the next pending event; nil if there is none.
     package var nextTime: SimulatedTime? { queue.firstTime }
 
-    /// The next event that is due by a time, in the order of time; nil if there is none.
+    /// Returns the next event that is due at or before `time`; nil if there is none.
     package mutating func next(through time: SimulatedTime) -> (time: SimulatedTime, event: NetworkEvent)? {
         while let (due, pending) = queue.pop(through: time) {
             switch pending {
@@ -201,7 +201,7 @@ package struct SimulatedNetwork: Sendable {
 
     package func isConnected(_ replica: ReplicaID, _ peer: ReplicaID) -> Bool { connections[link(replica, peer)] != 0 }
 
-    /// Ends the connection of a pair; both hear of it now.
+    /// Ends the connection between two replicas and notifies both immediately.
     package mutating func disconnect(_ replica: ReplicaID, _ peer: ReplicaID, at now: SimulatedTime) {
         guard isConnected(replica, peer) else { return }
         counters.disconnects += 1
@@ -210,7 +210,7 @@ package struct SimulatedNetwork: Sendable {
         queue.push(.told(.disconnected(replica: peer, peer: replica)), at: now)
     }
 
-    /// Connects a pair; both hear of it now.
+    /// Connects two replicas and notifies both immediately.
     package mutating func connect(_ replica: ReplicaID, _ peer: ReplicaID, at now: SimulatedTime) {
         guard !isConnected(replica, peer), replica != peer else { return }
         connectionCount += 1
@@ -229,7 +229,7 @@ package struct SimulatedNetwork: Sendable {
 
     // MARK: Faults
 
-    /// Splits the replicas in two, which do not hear each other, until `heal` or the next partition.
+    /// Blocks all traffic between `side` and the other replicas, until `heal` or the next partition.
     package mutating func partition(_ side: [ReplicaID]) {
         counters.partitions += 1
         for link in links.indices {
@@ -238,18 +238,18 @@ package struct SimulatedNetwork: Sendable {
         }
     }
 
-    /// Everybody hears everybody again; what was lost stays lost.
+    /// Unblocks all links. Dropped frames stay lost.
     package mutating func endPartitions() {
         for link in links.indices { links[link].isBlocked = false }
     }
 
-    /// Stops, or lets through again, what one replica sends to another; the other direction stays as it is.
+    /// Blocks or unblocks one direction between two replicas.
     package mutating func setBlocked(_ isBlocked: Bool, from sender: ReplicaID, to receiver: ReplicaID) {
         if isBlocked { counters.partitions += 1 }
         links[link(sender, receiver)].isBlocked = isBlocked
     }
 
-    /// Nothing arrives on a link for some time; what would have arrives then, in its order.
+    /// Holds back a link's frames for some time, then delivers them in order.
     package mutating func clog(
         from sender: ReplicaID, to receiver: ReplicaID, microseconds: UInt64, at now: SimulatedTime
     ) {
@@ -261,14 +261,14 @@ package struct SimulatedNetwork: Sendable {
         queue.push(.clogEnd(link: link, number: links[link].clogNumber), at: end)
     }
 
-    /// From now on a replica sends and gets so many bytes in a millisecond, over each of its links.
+    /// Limits the bandwidth of each link to and from the replica.
     package mutating func setSpeed(_ bytesPerMillisecond: UInt64, of replica: ReplicaID) {
         for link in links.indices where [link / replicaCount, link % replicaCount].contains(Int(replica.rawValue) - 1) {
             links[link].speed = bytesPerMillisecond
         }
     }
 
-    /// Ends all that is wrong: from now on all are connected, and every frame arrives once and in order.
+    /// Ends all faults. From now on all replicas are connected, and every frame arrives exactly once and in order.
     package mutating func heal(at now: SimulatedTime) {
         isFaulty = false
         hurrySlowLinks(at: now)
@@ -290,7 +290,7 @@ package struct SimulatedNetwork: Sendable {
         for link in links.indices { (links[link].lastDeparture, links[link].lastArrival) = (now, now) }
     }
 
-    /// Frames meet again what the options say.
+    /// Resumes the loss, duplication and reordering that the options specify.
     package mutating func resumeFaults() { isFaulty = true }
 
     private mutating func release(_ link: Int, at now: SimulatedTime) {
@@ -300,10 +300,10 @@ package struct SimulatedNetwork: Sendable {
         links[link].held.removeAll()
     }
 
-    // MARK: Inside
+    // MARK: Helpers
 
     private mutating func isDrawn(_ chance: UInt64) -> Bool {
-        // A number is drawn in any case, so that one fault more or less leaves the others where they are.
+        // Always draw a number, so that enabling or disabling one fault does not shift the others.
         let isHit = generator.next() % 1_000_000 < chance
         return isHit && isFaulty
     }
@@ -317,23 +317,23 @@ package struct SimulatedNetwork: Sendable {
     private func replica(_ index: Int) -> ReplicaID { ReplicaID(rawValue: UInt8(index + 1)) }
 }
 
-/// How bad a simulated network is. Chances are in parts of a million, for each frame.
+/// The fault rates of a simulated network. Chances are per frame, in parts per million.
 package struct NetworkOptions: Hashable, Sendable {
-    /// Microseconds that every frame takes at least.
+    /// The minimum delay of a frame.
     package var delayMicrosecondsMin: UInt64 = 50
-    /// What may come on top, drawn evenly.
+    /// The maximum additional delay, drawn uniformly.
     package var delayMicrosecondsSpread: UInt64 = 200
     package var lossChance: UInt64 = 0
     package var duplicationChance: UInt64 = 0
-    /// The frame takes a time of its own, up to ten times as long, and does not keep its place.
+    /// A reordered frame gets an independent delay, up to ten times as long, and may pass or be passed by other frames.
     package var reorderingChance: UInt64 = 0
-    /// Frames that a link may have under way. A further one is lost.
+    /// The most frames in flight on one link. Further frames are dropped.
     package var linkFrameCountMax = Limits.simulatedLinkFrameCountMax
 
-    /// A good network.
+    /// A network without faults.
     package init() {}
 
-    /// A network drawn from a seed, on which each kind of fault may be missing altogether.
+    /// Draws random options. Each kind of fault may be absent entirely.
     package init(using generator: inout SplitMix64) {
         delayMicrosecondsMin = 10 + generator.next() % 500
         delayMicrosecondsSpread = generator.next() % 5_000
@@ -348,32 +348,32 @@ package struct NetworkOptions: Hashable, Sendable {
     }
 }
 
-/// What a replica gets from a simulated network.
+/// An event that the simulated network delivers to a replica.
 package enum NetworkEvent: Hashable, Sendable {
     case frame([UInt8], from: ReplicaID, to: ReplicaID)
-    /// `replica` is connected with `peer` from now on.
+    /// `replica` is now connected to `peer`.
     case connected(replica: ReplicaID, peer: ReplicaID)
-    /// The connection is gone, and with it what was under way.
+    /// The connection ended, and its frames in flight are lost.
     case disconnected(replica: ReplicaID, peer: ReplicaID)
 }
 
-/// What a simulated network did to frames and links.
+/// Counts of the frames and link faults of a simulated network.
 package struct NetworkCounters: Hashable, Sendable {
     package var sent = 0
     package var delivered = 0
-    /// Drawn.
+    /// Frames dropped at random.
     package var lost = 0
     package var duplicated = 0
     package var reordered = 0
-    /// Sent, or about to arrive, where a partition is.
+    /// Frames dropped by a partition, on sending or on arrival.
     package var blocked = 0
-    /// Sent where there is no connection.
+    /// Frames sent without a connection.
     package var unconnected = 0
-    /// Under way when their connection ended.
+    /// Frames in flight when their connection ended.
     package var cutOff = 0
-    /// Sent on a link that had too many under way.
+    /// Frames dropped because the link had too many in flight.
     package var overflowed = 0
-    /// Held up on a clogged link.
+    /// Frames delayed by a clogged link.
     package var held = 0
     package var clogs = 0
     package var partitions = 0
@@ -390,7 +390,7 @@ package struct NetworkCounters: Hashable, Sendable {
         ]
     }
 
-    /// Sums of several networks.
+    /// Adds the counters of another network.
     package mutating func add(_ other: NetworkCounters) {
         for (path, _) in Self.rows { self[keyPath: path] += other[keyPath: path] }
     }

@@ -1,11 +1,11 @@
 import CoreTypes
 
-/// Everything that took a zxid and that a history knows of, in the order of zxids.
+/// All commands in a history that have a zxid, in zxid order.
 struct ExecutedWrites: Sendable {
     enum Command: Sendable {
-        /// Its place in `History.operations`.
+        /// The index in `History.operations`.
         case operation(Int)
-        /// Its place in `History.ends`.
+        /// The index in `History.ends`.
         case end(Int)
     }
 
@@ -14,9 +14,9 @@ struct ExecutedWrites: Sendable {
         var command: Command
     }
 
-    /// By rising zxid.
+    /// Sorted by zxid.
     private(set) var elements: [Element] = []
-    /// By operation: `zero` for reads and for what was not executed.
+    /// The zxid of each operation; `zero` for reads and for writes that were not executed.
     private(set) var zxids: [Zxid]
 
     /// - Throws: `zxidOnce`, `executedOnce`.
@@ -50,13 +50,13 @@ struct ExecutedWrites: Sendable {
             if history.operations[execution.operation].outcome == .refused {
                 throw Violation(
                     .executedOnce,
-                    "replica \(execution.replica.rawValue) executed, as zxid \(execution.zxid.rawValue), what was "
-                        + "refused: \(history.describe(execution.operation))")
+                    "replica \(execution.replica.rawValue) executed a refused operation as zxid "
+                        + "\(execution.zxid.rawValue): \(history.describe(execution.operation))")
             }
             if known != .zero && known != execution.zxid {
                 throw Violation(
                     .executedOnce,
-                    "zxid \(known.rawValue), and at replica \(execution.replica.rawValue) zxid "
+                    "executed as zxid \(known.rawValue), but at replica \(execution.replica.rawValue) as zxid "
                         + "\(execution.zxid.rawValue): \(history.describe(execution.operation))")
             }
             zxids[execution.operation] = execution.zxid

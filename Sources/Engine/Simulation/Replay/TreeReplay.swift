@@ -1,21 +1,21 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// ZooKeeper's tree as a sequential model: executes operations one after the other and says what they must answer.
+/// A sequential model of ZooKeeper's tree. It executes operations one at a time and returns their expected results.
 ///
-/// Without access lists, containers and TTLs. Written from ZooKeeper's source (`PrepRequestProcessor`, `DataTree`), not
+/// It has no ACLs, containers or TTLs. It was written from ZooKeeper's source (`PrepRequestProcessor`, `DataTree`), not
 /// from the code under test.
 struct TreeReplay: Sendable {
     private(set) var paths: PathTable
-    /// By path; paths that were never created are not there.
+    /// Indexed by path. The znode of a path that was never created is marked absent.
     private var znodes: [ReplayedZnode] = []
     private var creationCount: UInt64 = 0
-    /// What changed, in the order of events, so far.
+    /// All changes so far, in the order of their watch events.
     private(set) var changes: [TreeChange] = []
-    /// Former values of the multi under way.
+    /// The previous values, for rolling back the current multi.
     private var undo: [(path: PathID, znode: ReplayedZnode)] = []
 
-    /// A fresh tree, with what ZooKeeper puts there.
+    /// Creates a tree with only ZooKeeper's system znodes.
     init(_ paths: PathTable) {
         self.paths = paths
         znodes = Array(repeating: ReplayedZnode(), count: paths.count)
@@ -30,14 +30,14 @@ struct TreeReplay: Sendable {
         }
     }
 
-    /// The path's znode. Later changes do not reach what was returned.
+    /// A copy of the znode at the path.
     func znode(at path: PathID) -> ReplayedZnode {
         path.index < znodes.count ? znodes[path.index] : ReplayedZnode()
     }
 
     // MARK: Executing
 
-    /// Executes the actions of one operation, all or none, and answers the result of each.
+    /// Executes the actions of one operation atomically and returns the result of each.
     mutating func execute(
         _ actions: ArraySlice<Action>, session: SessionID, zxid: Zxid
     ) -> [ActionResult] {
@@ -57,7 +57,7 @@ struct TreeReplay: Sendable {
         return results
     }
 
-    /// Ends a session: its ephemerals go in the order of their creation.
+    /// Ends a session and deletes its ephemerals in creation order.
     mutating func end(_ session: SessionID, zxid: Zxid) {
         undo.removeAll(keepingCapacity: true)
         var owned: [(number: UInt64, path: PathID)] = []
@@ -67,7 +67,7 @@ struct TreeReplay: Sendable {
         for (_, path) in owned.sorted(by: { $0.number < $1.number }) { remove(path, zxid: zxid) }
     }
 
-    /// Executes one action; after an error nothing is changed.
+    /// Executes one action. A failed action changes nothing.
     private mutating func execute(_ action: Action, session: SessionID, zxid: Zxid) -> ActionResult {
         switch action.kind {
         case .create: return create(action, session: session, zxid: zxid)
@@ -90,7 +90,7 @@ struct TreeReplay: Sendable {
         }
     }
 
-    /// Why an action on a znode that must be there is not executed.
+    /// The error for an action that requires an existing znode and a matching version; nil if both hold.
     private func refusal(of action: Action) -> ErrorCode? {
         let znode = znodes[action.path.index]
         if !znode.isThere { return .noNode }
@@ -170,14 +170,14 @@ struct ReplayedZnode: Hashable, Sendable {
     var czxid: Zxid = .zero
     var mzxid: Zxid = .zero
     var owner: SessionID = .none
-    /// How many children were ever created: the next suffix.
+    /// The number of children ever created, which is the next sequence suffix.
     var createCount: Int32 = 0
     var childCount: Int32 = 0
     var childrenDigest: UInt64 = 0
-    /// How many znodes of the tree were created before it.
+    /// The znode's position in the tree's creation order.
     var creationNumber: UInt64 = 0
 
-    /// What a read of this znode answers.
+    /// The result of reading this znode.
     var shown: ActionResult {
         guard isThere else { return ActionResult(.noNode) }
         var result = ActionResult()
@@ -192,11 +192,11 @@ struct ReplayedZnode: Hashable, Sendable {
         return result
     }
 
-    /// Java's counter of versions leaves out -1, which means "any".
+    /// The next version. ZooKeeper's version counter skips -1, which means "any".
     static func following(_ version: Int32) -> Int32 { version &+ 1 == -1 ? 0 : version &+ 1 }
 }
 
-/// Something that a watch may wait for.
+/// A change that can trigger a watch.
 struct TreeChange: Hashable, Sendable {
     var path: PathID
     var type: WatchEventType

@@ -5,8 +5,8 @@ import ZooKeeperWire
 
 /// A client that uses ACLs, a quota and TTLs below `/t`, which the history's model leaves out.
 ///
-/// It submits to any replica and does not wait for replies. Each result is checked against `TenantModel` when its slot is first
-/// applied, and the digests hold the other replicas to the same state.
+/// It submits to any replica and does not wait for replies. Each result is checked against `TenantModel` when its slot
+/// is first applied. The digests verify that the other replicas reach the same state.
 final class Tenant {
     private struct Connection {
         unowned let replica: SimulatedReplica
@@ -65,7 +65,7 @@ final class Tenant {
         world.dueTurnEnd(replica)
     }
 
-    /// The replica closes its client connections.
+    /// Drops the tenant's connection if it is to this replica.
     func lose(_ replica: SimulatedReplica) {
         guard let connection, connection.replica === replica else { return }
         replica.detaching.append(connection.attachment)

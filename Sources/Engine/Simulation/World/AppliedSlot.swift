@@ -1,7 +1,7 @@
 import CoreTypes
 import ZnodeTree
 
-/// What the checkers need to know of a slot that a replica has applied.
+/// The information that the checkers need about an applied slot.
 struct AppliedSlot {
     var slot: Slot
     var checksum: UInt64

@@ -1,14 +1,14 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// What a simulated client says to the replica that it is connected with, in order and without loss, until the
-/// connection breaks.
+/// A message from a simulated client to its replica. Messages arrive in order and without loss until the connection
+/// breaks.
 enum ClientMessage {
-    /// The first one. `session` is `none` for a new session.
+    /// The first message of a connection. `session` is `none` for a new session.
     case connect(session: SessionID, password: SessionPassword, timeoutMilliseconds: UInt32)
-    /// An operation of the history, by its place.
+    /// An operation, identified by its index in the history.
     case operation(Int)
-    /// Watches that it had on another connection.
+    /// The watches that the client had on its previous connection.
     case watches([KeptWatch], relativeTo: Zxid)
     case ping
     case close
@@ -16,26 +16,26 @@ enum ClientMessage {
     case end
 }
 
-/// What a replica says to its client.
+/// A message from a replica to a simulated client.
 enum ReplicaMessage {
     case connected(SessionID)
-    /// The session is over.
+    /// The session has ended, so the connection is refused.
     case refused
     case answer(Int, Zxid, [ActionResult])
-    /// It was not executed, and will not be.
+    /// The operation was not executed and never will be.
     case refusal(Int)
     case event(PathID, WatchEventType, Zxid)
-    /// The session is closed, as was asked.
+    /// The session was closed at the client's request.
     case closed
     /// The connection breaks.
     case end
 }
 
-/// A watch as its client knows it.
+/// The client's record of a watch.
 struct KeptWatch: Equatable {
     enum Kind: Equatable {
         case data
-        /// The znode was not there.
+        /// A watch on a znode that did not exist.
         case exist
         case child
     }
@@ -43,7 +43,7 @@ struct KeptWatch: Equatable {
     var path: PathID
     var kind: Kind
 
-    /// Whether an event of this type uses it up.
+    /// Whether an event of this type triggers and consumes the watch.
     func isFired(by type: WatchEventType) -> Bool {
         switch type {
         case .nodeCreated, .nodeDataChanged: kind != .child

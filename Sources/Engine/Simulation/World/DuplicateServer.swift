@@ -46,7 +46,10 @@ final class DuplicateServer {
     func noteConnection(of process: SimulatedReplica, at peer: SimulatedReplica) {
         guard process.isSpare else { return }
         wasAccepted = true
-        if !wasOriginalAway { world.fail(.safety, "\(peer) drops the healthy \(original) for a process with its ID") }
+        if !wasOriginalAway {
+            world.fail(
+                .safety, "\(peer) drops its connection to the healthy \(original) for a duplicate with the same ID")
+        }
     }
 
     /// In the middle of a change as few as two servers may vote. The operator then waits before destroying a vote.

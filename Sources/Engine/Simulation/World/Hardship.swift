@@ -1,53 +1,54 @@
 import CoreTypes
 
-/// What is bad for a whole run, rather than for moments.
+/// Adverse conditions that last for a whole run, unlike the momentary faults of `Nemesis`.
 ///
-/// It is drawn from a generator of its own, so that a world without hardship is what it was. Mutants live without: they are
-/// found by what happens often.
+/// They are drawn from a separate generator, so that they do not change runs without hardship. Runs with a mutant have
+/// no hardship, because common faults are enough to expose mutants.
 package struct Hardship: Sendable {
-    /// How one replica is bad.
+    /// The permanent problem of the one faulty replica.
     enum Ailment: String, CaseIterable, Sendable {
-        /// It is merely the only one that is ever struck.
+        /// The replica has no permanent problem, but all faults target it.
         case unlucky
-        /// Each write of its log takes long.
+        /// Every log write is slow.
         case slowDisk
-        /// There is hardly any room on its disk.
+        /// The disk has almost no free space.
         case fullDisk
-        /// All that it sends and gets takes long.
+        /// All links to and from the replica are slow.
         case slowLink
     }
 
-    /// What takes long at all replicas, although nothing is ever wrong: then nobody else may come to lead.
+    /// Slowness that affects all replicas in a run without faults. It must not cause a leader change.
     enum Strain: String, CaseIterable, Sendable {
-        /// A large value takes a link longer than an election time-out.
+        /// Sending a large value takes longer than an election timeout.
         case slowNetwork
-        /// Some slots take all replicas as long to apply, as the end of a session with a million ephemerals does.
+        /// Some slots take that long to apply on all replicas, like the end of a session with a million ephemerals.
         case longWork
     }
 
-    /// The place of the only replica where anything goes wrong. Nobody else's clients may wait for long then.
+    /// The index of the only replica that suffers faults. Clients of the other replicas must not wait long.
     var ailing: Int?
     var ailment = Ailment.unlucky
     var strain: Strain?
-    /// Clients write as much as the others can take: far more than a slow disk or link can, or than one who was away keeps.
+    /// Clients write as fast as the healthy replicas allow. That is far more than a slow disk or link can handle, and
+    /// more log than the peers retain for a replica that was down.
     var isFlooded = false
-    /// Directories that were lost come back after their successors.
+    /// Lost directories return after their replacements have joined.
     var returnsDirectories = false
-    /// What checkpoints, snapshots and their verification take at most.
+    /// The maximum duration of a checkpoint, a snapshot or a verification.
     var workMicrosecondsMax: UInt64 = 1
 
-    /// Nobody who is connected with another replica waits longer for an answer.
+    /// The longest that clients of the healthy replicas may wait for a reply.
     static let waitMicrosecondsMax: UInt64 = 3_000_000
-    /// A strained cluster has elected its first leader by then.
+    /// The time by which a cluster under strain has elected its first leader.
     static let electionMicrosecondsMax: UInt64 = 3_000_000
-    /// What a slow slot takes.
+    /// The time needed to apply a slow slot.
     static let longStepMilliseconds = 800
     static let slotsPerLongStep: UInt64 = 32
-    /// How much of a slow disk's log may wait for it.
+    /// The most log bytes that may wait for a slow disk.
     static let undurableByteCountMax = 65_536
 
     private var generator: SplitMix64
-    /// For each replica.
+    /// Clients per replica.
     private let clientCount: Int
 
     init(_ options: WorldOptions) {
@@ -66,25 +67,25 @@ package struct Hardship: Sendable {
         }
     }
 
-    /// The least that a write to a slow disk takes.
+    /// The minimum duration of a write to a slow disk.
     var slowWriteMicroseconds: UInt64 { isFlooded ? 100_000 : 50_000 }
-    /// What a slow disk writes, and what a slow link carries. Little, but enough for all clients to get their sessions: a
-    /// leader behind a link that cannot carry those serves nobody, however well it does.
+    /// The throughput of a slow disk or link. It is low, but enough for all clients to open their sessions. With less,
+    /// even a correct leader on that link could serve no client.
     var bytesPerMillisecond: UInt64 {
         if strain != nil { return 50 }
         return isFlooded ? 5 * UInt64(max(clientCount, 2)) : 200
     }
 
-    /// Makes of what was drawn for a world what this hardship needs to show.
+    /// Adjusts the drawn plan so that this hardship has an observable effect.
     func adjust(_ plan: inout WorldPlan) {
-        // The others' links are those of one room: each message that they lost would cost half a second.
+        // The healthy replicas have a loss-free local network, because each lost message would cost half a second.
         if ailing != nil || strain != nil { plan.network.lossChance = 0 }
         if isFlooded {
             plan.clientMicroseconds = 10_000
             plan.outstandingCountMax = 6
             plan.paddingByteCountMax = ailment == .slowDisk ? 2_000 : 200
             if ailment == .unlucky {
-                // Whoever was away needs a snapshot, and has time to be asked to lead meanwhile.
+                // A replica that was down needs a snapshot, and may be offered leadership while it catches up.
                 (plan.logByteCountPerSnapshot, plan.logTailByteCount) = (1, 0)
                 plan.nemeses = [.crash, .handOver, .clientDisconnect]
                 plan.nemesisMicroseconds = 1_000_000
@@ -99,19 +100,19 @@ package struct Hardship: Sendable {
         plan.segmentByteCount = 1_048_576
     }
 
-    /// It must last until somebody is far behind.
+    /// Lengthens the safety phase so that a replica can fall far behind.
     var stepCountFactor: Int { isFlooded || ailment == .slowDisk ? 3 : 1 }
 
-    /// How long the next piece of such work takes.
+    /// Draws the duration of the next checkpoint, snapshot or verification.
     mutating func drawWorkMicroseconds() -> UInt64 { generator.next() % workMicrosecondsMax }
 }
 
 extension Hardship: CustomStringConvertible {
     package var description: String {
-        let work = "checkpoints and the like take up to \(workMicrosecondsMax / 1_000) ms"
-        if let strain { return work + "; nothing is ever wrong (\(strain.rawValue))" }
+        let work = "maintenance tasks take up to \(workMicrosecondsMax / 1_000) ms"
+        if let strain { return work + "; no faults (\(strain.rawValue))" }
         guard let ailing else { return work }
-        let flood = isFlooded ? ", and there is much to write" : ""
-        return work + "; only replica \(ailing + 1) is ever struck (\(ailment.rawValue))" + flood
+        let flood = isFlooded ? ", under heavy write load" : ""
+        return work + "; all faults target replica \(ailing + 1) (\(ailment.rawValue))" + flood
     }
 }

@@ -3,7 +3,7 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// Reads what a replica holds, as its server would.
+/// Executes a read on a replica's local state, as the server would.
 enum LocalRead {
     /// Nil if the store could not be read.
     static func result(of action: Action, in engine: ReplicaEngine, paths: inout PathTable) -> ActionResult? {

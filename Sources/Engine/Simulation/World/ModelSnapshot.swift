@@ -6,13 +6,13 @@ import SystemPackage
 import ZnodeTree
 import ZooKeeperWire
 
-/// Snapshots of the model of a store, as files of the real format.
+/// Writes and reads snapshots of the model store in the real file format.
 enum ModelSnapshot {
     private static let nodes = SnapshotSection(rawValue: 1)
     private static let chunks = SnapshotSection(rawValue: 2)
     private static let system = SnapshotSection(rawValue: 3)
 
-    /// Writes a snapshot; whole and durable on return.
+    /// Writes a snapshot, which is complete and durable on return.
     static func write(
         _ base: ModelZnodeBase, to path: FilePath?, in snapshots: SnapshotDirectory, identity: DirectoryIdentity,
         time: WallClockTime, fileSystem: any FileSystem
@@ -37,7 +37,7 @@ enum ModelSnapshot {
             milliseconds: 0)
     }
 
-    /// Reads a snapshot whole.
+    /// Reads an entire snapshot.
     static func read(_ reader: SnapshotReader) throws -> ModelZnodeBase {
         var rows: [ModelZnodeBase.Row] = []
         var systemRows: [ModelZnodeBase.Row] = []

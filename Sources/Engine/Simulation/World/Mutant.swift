@@ -1,5 +1,5 @@
-/// A bug that is built in at a seam which the world owns: disk, store, link or gateway. Each must be found by the
-/// checkers within `seedCountMax` seeds; one that is not says that the simulation does not look there.
+/// A bug that the simulator injects at an interface that it controls: disk, store, link or gateway. The checkers must
+/// detect each mutant within `seedCountMax` seeds. An undetected mutant reveals a gap in the simulator's coverage.
 package enum Mutant: String, CaseIterable, Sendable {
     // MARK: Disk and store
 
@@ -7,60 +7,60 @@ package enum Mutant: String, CaseIterable, Sendable {
     case unsyncedLog
     /// A replica that lost its disk comes back empty, under its old identity, and votes.
     case forgottenLog
-    /// A disk comes back as it was at an earlier start.
+    /// A disk reverts to its state at an earlier start.
     case staleDisk
-    /// The last groups of a log, which were acknowledged, are gone after a crash.
+    /// A crash loses the last groups of a log, although they were acknowledged.
     case tailForgotten
     /// The store has a checkpoint of slots that the log does not have.
     case checkpointAhead
-    /// A snapshot is taken in that is not the one which was sent.
+    /// An installed snapshot differs from the one that was sent.
     case snapshotUnverified
-    /// A checkpoint leaves out a row.
+    /// A checkpoint omits a row.
     case tornCheckpoint
-    /// Every replica takes itself for the whole cluster.
+    /// Every replica considers itself the only voter.
     case splitBrain
 
     // MARK: Lost directories
 
-    /// A replica that lost its directory goes on under its old incarnation.
+    /// A replica that lost its directory keeps its old incarnation.
     case wipedKeepsName
-    /// It has a new incarnation, and votes under the old one until it is readmitted.
+    /// A wiped replica has a new incarnation, but votes as the old one until it is readmitted.
     case votesBeforeReadmission
 
     // MARK: Changing members
 
-    /// What a replica without a vote accepts is counted for those who have one.
+    /// A non-voter's acceptances are counted as those of voters.
     case learnerVotes
-    /// A leader gives a lease, and does not wait for its holder.
+    /// A leader grants a lease but does not wait for its holder.
     case leaseUnnoted
 
     // MARK: Link
 
-    /// An acceptor says that it accepted before that is durable.
+    /// An acceptor reports an acceptance before it is durable.
     case acceptedEarly
-    /// A promise does not tell what was accepted.
+    /// A promise omits the accepted values.
     case promiseWithoutEntries
-    /// A leader takes for chosen what it has only proposed.
+    /// A leader treats a value as chosen as soon as it proposes it.
     case chosenEarly
-    /// A leader answers a question for the read index with the first slot.
+    /// A leader always returns slot 1 as the read index.
     case readIndexStale
-    /// Two commands of one session change places on their way to the leader.
+    /// Two commands of one session are swapped on their way to the leader.
     case forwardSwapped
-    /// A command is lost on its way to the leader, and the ones behind it move up.
+    /// A command is lost on its way to the leader, and the next one takes its sequence number.
     case forwardShifted
     /// A leader sends two different values for one slot.
     case valueChanged
-    /// An answer to a fetch has the value of another slot, as after a misdirected write that nobody noticed.
+    /// A fetch response has the value of another slot, as after an undetected misdirected write.
     case learnShifted
-    /// An answer to a fetch has damaged bytes, as if no checksum had been looked at.
+    /// A fetch response has corrupt bytes, as if no checksum had been verified.
     case servedUnchecked
-    /// An answer to a fetch says that nothing is in the slot: a hole.
+    /// A fetch response reports a no-op for a slot that has a value.
     case holeAsNoOp
-    /// A promise says "nothing" of slots whose records are damaged.
+    /// A promise reports slots with corrupt records as empty.
     case faultyAsNone
-    /// A replica does not keep in mind what it promised.
+    /// A replica accepts a ballot lower than the one it promised.
     case promiseForgotten
-    /// A leader answers a question for the read index with its answer to an earlier one.
+    /// A leader answers a read index request with the result of an earlier one.
     case readIndexReused
 
     // MARK: Gateway
@@ -69,17 +69,17 @@ package enum Mutant: String, CaseIterable, Sendable {
     case staleSync
     /// A local read does not wait for the writes before it.
     case readBeforeWrites
-    /// Events come late.
+    /// Some watch events arrive late.
     case eventLate
-    /// Some events do not come.
+    /// Some watch events are lost.
     case eventLost
-    /// Events come twice.
+    /// Some watch events arrive twice.
     case eventTwice
     /// Some watches are not registered.
     case watchLost
     /// Watches are not set again on another replica.
     case watchesForgotten
-    /// A session is served before its attachment was applied here.
+    /// A replica serves a session before it has applied the session's attachment.
     case attachUnseen
     /// A write is submitted twice.
     case submitTwice
@@ -87,13 +87,13 @@ package enum Mutant: String, CaseIterable, Sendable {
     case versionIgnored
     /// An ephemeral znode is created as a persistent one.
     case ephemeralPersistent
-    /// The answer of a write is given to the one behind it, too.
+    /// The reply to a write is also used for the next write.
     case answerTwice
 
-    /// It shows only where the members change.
+    /// Whether the bug is visible only in runs with membership changes.
     var needsChanges: Bool { self == .learnerVotes || self == .leaseUnnoted }
 
-    /// It changes disks that lost their power.
+    /// Whether the bug alters a disk after a power failure.
     var forgets: Bool {
         switch self {
         case .forgottenLog, .staleDisk, .tailForgotten, .checkpointAhead: true
@@ -101,7 +101,7 @@ package enum Mutant: String, CaseIterable, Sendable {
         }
     }
 
-    /// What must go wrong for it to show.
+    /// The faults that are needed to expose the bug.
     var needs: [Nemesis] {
         switch self {
         case .wipedKeepsName, .votesBeforeReadmission: [.wipe]
@@ -113,7 +113,7 @@ package enum Mutant: String, CaseIterable, Sendable {
         }
     }
 
-    /// Seeds in a row of which one at least must find it.
+    /// The number of consecutive seeds within which at least one must detect the bug.
     package var seedCountMax: Int {
         switch self {
         case .acceptedEarly, .unsyncedLog, .staleDisk, .forgottenLog, .readIndexStale,

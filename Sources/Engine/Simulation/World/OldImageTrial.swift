@@ -11,10 +11,10 @@ final class OldImageTrial {
     private var refusalCount = 0
 
     private static let microsecondsMax: UInt64 = 3_000_000
-    /// Peers hear of a replica's last few slots only with later writes.
+    /// Peers learn of a replica's last few slots only with later writes.
     private static let lagSlotCountMin: UInt64 = 8
 
-    /// Nil if there is no such image, or no second voter to remember more than it holds.
+    /// Nil if there is no suitable image, or no second voter that could know that the image is outdated.
     init?(_ world: World) {
         guard let newest = world.mostAdvancedEngine, newest.voters.count > 1 else { return nil }
         let replica = world.replicas[Int(newest.voters[world.generator.index(newest.voters.count)].rawValue) - 1]

@@ -5,13 +5,13 @@ import SystemPackage
 import ZnodeTree
 import ZooKeeperWire
 
-/// How a cluster comes into being. It is drawn from a generator of its own.
+/// How a simulated cluster starts. It is drawn from a separate generator.
 struct Origin: Sendable {
     enum Kind: Sendable {
         /// The replicas know their cluster from the start. Mutants need this, and so does a hardship: bootstrap waits for every
         /// voter, however bad its disk is.
         case given
-        /// The replicas agree on a cluster while the faults are already under way.
+        /// The replicas bootstrap a cluster while faults are already being injected.
         case bootstrap
         /// The first replica serves standalone. If there are others, it is later restarted with a configuration that names them.
         case standalone

@@ -39,7 +39,8 @@ final class ProcessStart {
     private func join() throws {
         let state = try directoryState()
         replica.identity = state.identity
-        // In a partition, an empty directory that is configured as the only voter starts a second tree, as the manual says.
+        // In a partition, an empty directory that is configured as the only voter would start a second tree, as the
+        // manual warns.
         if case .unfounded = state, let listed = world.knownServers, listed.voters != [replica.id] {
             replica.configuredServers = listed
         }
@@ -190,7 +191,7 @@ final class ProcessStart {
     }
 
     private func failed(_ error: any Error) {
-        world.tellStory("\(replica) does not start: \(error is PowerFailure ? "power failure" : "\(error)")")
+        world.tellStory("\(replica) fails to start: \(error is PowerFailure ? "power failure" : "\(error)")")
         world.endProcess(of: replica)
         if let failure = error as? PowerFailure {
             world.counters.crashesInStart += 1
@@ -204,14 +205,15 @@ final class ProcessStart {
             world.counters.startsWithoutRoom += 1
         } else if world.knownServers == nil || !"\(error)".contains("the configuration names the voters") {
             // Otherwise the list changed while an empty directory was joining, and its next start gets the new one.
-            return world.fail(.safety, "\(replica) does not start: \(error)")
+            return world.fail(.safety, "\(replica) fails to start: \(error)")
         }
         replica.replaceDisk(replica.disk.image)
         world.schedule(.restart(replica.place), after: 100_000)
     }
 }
 
-/// Holds back what an engine replays until its start has succeeded: a crash in the start can still lose those slots.
+/// Buffers the slots that an engine replays until its start has succeeded, because a crash during the start can still
+/// lose them.
 private final class ReplayedSlots: ApplyObserver {
     private var slots: [AppliedSlot] = []
 

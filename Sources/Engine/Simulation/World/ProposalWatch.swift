@@ -1,7 +1,7 @@
 import Consensus
 import CoreTypes
 
-/// Sees what leaders propose, to know when one goes on with what a former one had proposed.
+/// Observes proposals, to detect when a leader re-proposes a value from an earlier leader.
 struct ProposalWatch {
     private struct Proposal {
         var ballot = Ballot.none
@@ -9,15 +9,15 @@ struct ProposalWatch {
     }
 
     private let base: Slot
-    /// By slot, from `base`.
+    /// Indexed by slot, starting at `base`.
     private var proposals: [Proposal] = []
     private var lastInherited = Ballot.none
 
     init(after base: Slot) { self.base = base }
 
-    /// A leader proposes a value.
+    /// Records a leader's proposal.
     ///
-    /// - Returns: true for the first value of another ballot that its ballot proposes again.
+    /// - Returns: true the first time that this ballot re-proposes a value from an earlier ballot.
     mutating func proposed(_ accept: Accept) -> Bool {
         guard accept.slot > base else { return false }
         let index = Int(accept.slot.rawValue - base.rawValue)

@@ -2,7 +2,7 @@ import Consensus
 import CoreTypes
 import ReplicaEngine
 
-/// Requires of one process that it stops sending new slots to a server that it knows to be removed.
+/// Checks that one process stops sending new slots to a server that it knows to be removed.
 struct RemovalWatch {
     private struct Removal {
         var identity: ReplicaIdentity

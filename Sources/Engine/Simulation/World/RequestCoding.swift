@@ -1,11 +1,11 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// Operations of a history as requests on the wire, and replies as results.
+/// Encodes the history's operations as wire requests, and decodes replies as results.
 enum RequestCoding {
     /// Appends the body of a request.
     ///
-    /// - Parameter paddingByteCount: of data, behind the number that it spells.
+    /// - Parameter paddingByteCount: the number of padding bytes after the number encoded in the data.
     static func append(
         _ actions: ArraySlice<Action>, isMulti: Bool, paths: PathTable, paddingByteCount: Int, mutant: Mutant?,
         to body: ByteBuilder
@@ -60,14 +60,14 @@ enum RequestCoding {
             + [UInt8](repeating: 0xA5, count: paddingByteCount)
     }
 
-    /// The number that data spells.
+    /// The number encoded in the data.
     static func content(of data: [UInt8]?) -> UInt64 {
         (data ?? []).prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
 
     // MARK: Results
 
-    /// The results of a write; nil if the body is not that of its reply.
+    /// Decodes the results of a write; nil if the body is not a valid reply to it.
     static func results(
         of actions: ArraySlice<Action>, isMulti: Bool, error: ErrorCode, body: RawSpan, paths: inout PathTable
     ) -> [ActionResult]? {
@@ -108,7 +108,7 @@ enum RequestCoding {
 }
 
 extension ActionResult {
-    /// What a stat shows.
+    /// Takes the result fields from a stat.
     init(_ stat: Stat) {
         self.init()
         version = stat.version

@@ -1,13 +1,13 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// A client of a simulation: it has a session, one connection at a time, and keeps what ZooKeeper's client keeps.
+/// A simulated client. It has a session and one connection at a time, and keeps the same state as ZooKeeper's client.
 struct SimulatedClient {
     enum Phase {
         case away
         case connecting
         case served
-        /// It asked for the end of its session.
+        /// The client has asked to close its session.
         case closing
     }
 
@@ -15,30 +15,30 @@ struct SimulatedClient {
     var phase = Phase.away
     var session = SessionID.none
     var password = SessionPassword.zero
-    /// Its number.
+    /// The index in `World.connections`.
     var connection: Int?
-    /// Operations under way, oldest first, and when they were sent.
+    /// Operations in flight, oldest first, with their send times.
     var outstanding: [(operation: Int, sentAt: SimulatedTime)] = []
-    /// Of the headers of answers, the highest.
+    /// The highest zxid seen in a reply header.
     var lastZxid = Zxid.zero
     var watches: [KeptWatch] = []
     var connectedAt = SimulatedTime.zero
     var lastSentAt = SimulatedTime.zero
-    /// It does not come back before.
+    /// The client does not reconnect before this time.
     var awayUntil = SimulatedTime.zero
-    /// Znodes whose names it learned, youngest last.
+    /// The sequential znodes that the client created recently, newest last.
     var made: [PathID] = []
-    /// What is left to do in the liveness phase: a write that is answered.
+    /// Whether the client still needs an acknowledged write in the liveness phase.
     var owesWrite = false
-    /// What it reads at the end, each with a sync before it.
+    /// The paths that the client still has to read in the final phase, each after a sync.
     var finalReads: [PathID] = []
 
     init(index: Int) { self.index = index }
 }
 
-/// What is known of a session from its client's side.
+/// The state of a session as seen from its client.
 struct KnownSession {
-    /// The last step at which its client was told something: it lived then.
+    /// The last step at which the client received a reply. The session was alive then.
     var lastAnswer: Step
     var closeAsked: Step?
     var hasEnded = false

@@ -1,10 +1,10 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// One connection of a simulated client, as its replica sees it: the server's own rules of order, without its bytes. The
-/// world moves the messages. A request's xid is the place of its operation in the history.
+/// The replica's side of a simulated client connection. It uses the server's ordering rules, but no wire encoding.
+/// `World` delivers the messages. A request's xid is its operation's index in the history.
 final class SimulatedConnection {
-    /// The xids of requests that are no operation of the history.
+    /// The xids of requests that are not in the history.
     enum OtherRequest {
         static let close: Int32 = -1
         /// The second copy of a command that a mutant submits twice.
@@ -13,15 +13,15 @@ final class SimulatedConnection {
 
     let number: Int
     let client: Int
-    /// The place of its replica.
+    /// The index of the replica.
     let replica: Int
     var machine = ConnectionStateMachine()
-    /// It has had its session since then.
+    /// The time at which the session was established on this connection.
     var servedAt = SimulatedTime.zero
     var attachment = AttachmentID.none
     /// The engine's batch that took this connection's last command or barrier.
     var lastBatchNumber: UInt64 = 0
-    /// The last message each way arrives then.
+    /// The arrival times of the last message to the replica and of the last message to the client.
     var lastArrivalThere = SimulatedTime.zero
     var lastArrivalBack = SimulatedTime.zero
 

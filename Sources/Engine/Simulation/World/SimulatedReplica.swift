@@ -6,46 +6,46 @@ import SystemPackage
 import ZnodeTree
 import ZooKeeperWire
 
-/// One replica of a world: its disk, clocks and connections, and the engine while its process lives.
+/// One simulated replica: its disk, clocks and connections, and its engine while the process runs.
 ///
 /// It is the engine's gateway and observer.
 final class SimulatedReplica {
     let place: Int
-    /// As of its present directory.
+    /// The identity of the current directory.
     var identity: ReplicaIdentity
-    /// As of its first one.
+    /// The identity of the first directory.
     let founder: ReplicaIdentity
-    /// Its directory was lost, and it does not vote again yet.
+    /// The replica lost its directory and does not vote again yet.
     var isWiped = false
-    /// Who it was when it voted last before that.
+    /// The identity with which the replica last voted before it was wiped.
     var former: ReplicaIdentity?
-    /// A directory that was given up and may come back; or the present one, while that is so.
+    /// A lost directory that may return. While it is back, this holds the current directory instead.
     var shelf: World.Directory?
-    /// It runs on a directory that was given up.
+    /// The replica is running on a lost directory that returned.
     var isOutdated = false
-    /// A change of the servers has left it the only voter, at some time.
-    var hasVotedAlone = false
+    /// A reconfiguration has made this replica the sole voter at some point.
+    var wasSoleVoter = false
     var id: ReplicaID { identity.replica }
-    /// Its address in the network. It equals the server ID, except for the spare machine.
+    /// The network address. It equals the server ID, except for the spare machine.
     var node: ReplicaID { ReplicaID(rawValue: UInt8(place + 1)) }
-    /// The machine on which `DuplicateServer` runs its process.
+    /// Whether this is the machine on which `DuplicateServer` runs its process.
     var isSpare: Bool { place == world.replicas.count }
-    /// Its configuration names no other servers.
+    /// The replica's configuration lists no other servers.
     var isStandalone = false
-    /// The cluster's list when it was given an empty directory; nil for the initial configuration.
+    /// The cluster's server list when the replica got an empty directory; nil for the initial configuration.
     var configuredServers: ServerList?
-    /// The highest command version that its binary supports.
+    /// The highest command version that the replica's binary supports.
     var commandVersionMax = ReplicaEngine.commandVersionMax
-    /// It has opened an engine at least once.
+    /// The replica has opened an engine at least once.
     var hasOpened = false
     unowned let world: World
-    /// Kept from process to process, but for what is to happen to the next calls.
+    /// The contents survive restarts, but injected faults for upcoming calls do not.
     private(set) var disk = MemoryFileSystem()
-    /// What its log cannot tell any more, as far as the world knows.
+    /// The slots that the simulator knows this log has lost.
     var losses: [Loss] = []
     /// Some of the losses may be corruption, and not torn writes.
     var hasCorruptLog = false
-    /// The applied slot when its store failed or vanished; nil once it has a new one.
+    /// The applied slot when the store failed or vanished; nil once the replica has a new store.
     var lostStoreSlot: Slot?
     var isStoreMissing = false
     var hasCorruptSnapshot = false
@@ -59,46 +59,47 @@ final class SimulatedReplica {
     var transport: SimulatedTransport?
     var isRunning: Bool { engine != nil || transport != nil }
     var removals = RemovalWatch()
-    /// Counts the starts; events of an earlier life mean nothing.
+    /// The number of starts. Events that were scheduled for an earlier run are ignored.
     var life = 0
     var isPaused = false
     /// Counts the pauses.
     var pause = 0
-    /// What would have happened while it was paused, in order.
+    /// The events that came due while the replica was paused, in order.
     var held: [WorldEvent] = []
     var heldFrames: [NetworkEvent] = []
     var isTurnEndDue = false
     var isWriteDue = false
     var isCompletionDue = false
-    /// The checkpoint, snapshot or verification under way takes until then.
+    /// The time at which the current checkpoint, snapshot or verification ends.
     var workEnd = SimulatedTime.zero
-    /// Its engine had its last tick then.
+    /// The time of the engine's last tick.
     var tickedAt = SimulatedTime.zero
-    /// Of its last checkpoint, as the world last looked; and how long it has run while another one was due.
+    /// The checkpoint slot at the last check, the time of that check, and the running time for which a checkpoint has
+    /// been due.
     var checkpointSlot = Slot.none
     var checkpointLookedAt = SimulatedTime.zero
     var checkpointMicrosecondsDue: UInt64 = 0
-    /// The longest write of its log meanwhile: a checkpoint waits until the log has what it holds.
+    /// The longest log write while a checkpoint was due. A checkpoint waits until its slots are durable in the log.
     var writeMicrosecondsDue: UInt64 = 0
-    /// The last durable write ended then.
+    /// The time at which the last log write completed.
     var lastWriteAt = SimulatedTime.zero
     var isDiskSlow = false
-    /// There is hardly any room.
+    /// The disk has almost no free space.
     var isDiskFull = false
     var hasUnreadableBlocks = false
-    /// Writes of the log fail, or will soon, as long as this process lives.
+    /// Log writes fail, or soon will, until this process ends.
     var isDiskFailing = false
-    /// It loses its power in its next durable write.
+    /// The replica loses power during its next log write.
     var isDoomed = false
-    /// Those that are not closed.
+    /// The open client connections.
     var connections: [SimulatedConnection] = []
-    /// Attachments of connections that are gone, until the turn ends.
+    /// Attachments of closed connections, to be detached at the end of the event-loop iteration.
     var detaching: [AttachmentID] = []
-    /// What it was when the world last looked.
+    /// The role at the last check.
     var knownRole = ""
-    /// Its first answer to a question for the read index, for a bug that gives no other.
+    /// The first read index that this replica returned, which the `readIndexReused` mutant repeats.
     var readIndex: Slot?
-    /// Its disk at an earlier start.
+    /// An image of the disk at an earlier start.
     var oldImage: World.Directory?
 
     init(place: Int, identity: ReplicaIdentity, clock: SimulatedClock, world: World) {
@@ -110,7 +111,7 @@ final class SimulatedReplica {
         try? disk.createDirectory("/data")
     }
 
-    /// The disk as the next process finds it.
+    /// Sets the disk that the next process will find.
     func replaceDisk(_ image: DiskImage) {
         disk = MemoryFileSystem(image: image)
         isDiskFailing = false
@@ -125,12 +126,12 @@ final class SimulatedReplica {
         base = ModelZnodeBase()
     }
 
-    /// Its line in a list of servers.
+    /// The replica's entry in a server list.
     func entry(isObserver: Bool) -> ServerEntry {
         ServerEntry(ConfiguredServer(replica: id, host: "h", peerPort: Int(id.rawValue), isObserver: isObserver))
     }
 
-    /// Lets hardly anything more be written.
+    /// Limits the disk so that only 8 KiB remain free.
     func limitDisk() {
         let free = (try? disk.freeByteCount("/data")) ?? .max
         let limit: UInt64 = .max
@@ -200,7 +201,7 @@ extension SimulatedReplica: ClientGateway {
     }
 }
 
-/// What a replica's clocks show now, for code that asks a clock instead of being told.
+/// The current readings of a replica's clocks, for code that reads the time through a closure.
 // The world sets it before it calls the engine, and the engine asks within that call, all on one thread.
 final class ClockFace: @unchecked Sendable {
     var tick = Tick(rawValue: 0)

@@ -5,7 +5,7 @@ package import SnapshotFile
 package import SystemPackage
 package import ZnodeTree
 
-/// The contract of the store in LMDB, without a disk: a checkpoint is there wholly or not at all.
+/// An in-memory model of the LMDB store's contract: a checkpoint is atomic.
 package final class SimulatedStore: EngineStore {
     package let conversionNotice: String? = nil
     private let base: ModelZnodeBase
@@ -15,8 +15,8 @@ package final class SimulatedStore: EngineStore {
     private let prepared = ModelZnodeBase()
 
     /// - Parameters:
-    ///   - base: what is on the disk; outlives the process.
-    ///   - fileSystem: where snapshots are.
+    ///   - base: the durable state, which outlives the process.
+    ///   - fileSystem: the file system that holds the snapshots.
     package init(_ base: ModelZnodeBase, _ fileSystem: any FileSystem, mutant: Mutant? = nil) {
         self.base = base
         self.fileSystem = fileSystem

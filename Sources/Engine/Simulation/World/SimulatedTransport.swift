@@ -4,12 +4,12 @@ import CoreTypes
 import PeerWire
 import ReplicaEngine
 
-/// The peer transport of one process. It keeps one connection for each server ID, and hands what arrives to the real
-/// `ClusterMember`.
+/// The peer transport of one process. It keeps one connection for each server ID, and passes incoming messages to the
+/// real `ClusterMember`.
 final class SimulatedTransport: PeerNetwork {
     struct Link {
         unowned let process: SimulatedReplica
-        /// As of the handshake.
+        /// The peer's identity at the time of the handshake.
         let identity: ReplicaIdentity
     }
 

@@ -1,11 +1,11 @@
 import CoreTypes
 
-/// Draws what clients do: few znodes, so that they meet, and every kind of operation.
+/// Draws the clients' operations. It uses every kind of operation, on few znodes so that clients conflict.
 struct Workload {
     private var generator: SplitMix64
     private let plan: WorldPlan
     private let hasTenant: Bool
-    /// Every number is written once.
+    /// The last content number. Each number is written only once.
     private var contentCount: UInt64 = 0
 
     private static let tops = ["/a", "/b", "/q"]
@@ -16,13 +16,13 @@ struct Workload {
         self.plan = plan
     }
 
-    /// What a client does next.
+    /// A client's next action.
     enum Choice {
         case write(isMulti: Bool)
         case read(isSynced: Bool)
         case close
         case move
-        /// It stays away until its session is over.
+        /// The client stays disconnected until its session expires.
         case vanish
         case nothing
     }
@@ -49,7 +49,7 @@ struct Workload {
     mutating func password() -> SessionPasswordBits { (generator.next(), generator.next()) }
     typealias SessionPasswordBits = (high: UInt64, low: UInt64)
 
-    /// A znode that somebody else may be at, too.
+    /// Draws a path that other clients may also be using.
     private mutating func path(_ paths: inout PathTable, _ made: [PathID]) -> PathID {
         if let last = made.last, generator.oneIn(6) { return last }
         let top = Self.tops[generator.index(Self.tops.count)]
@@ -67,9 +67,9 @@ struct Workload {
         return contentCount
     }
 
-    /// A write.
+    /// Draws a write.
     ///
-    /// - Parameter made: znodes whose names the client learned.
+    /// - Parameter made: the sequential znodes that the client created recently.
     mutating func write(isMulti: Bool, _ paths: inout PathTable, _ made: [PathID]) -> [Action] {
         if hasTenant, !isMulti, generator.oneIn(12) {
             return [Action(.create, paths.number(of: Tenant.root), content: content())]
@@ -92,7 +92,7 @@ struct Workload {
         }
     }
 
-    /// A read; one that is synced sets no watch.
+    /// Draws a read. A synced read sets no watch.
     mutating func read(isSynced: Bool, _ paths: inout PathTable, _ made: [PathID]) -> Action {
         let path = path(&paths, made)
         let setsWatch = !isSynced && generator.oneIn(3)

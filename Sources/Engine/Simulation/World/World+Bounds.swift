@@ -3,15 +3,15 @@ import DurableLog
 import ReplicaEngine
 import ZnodeTree
 
-/// What must not grow without end, however long a disk or a link is bad.
+/// Checks that staleness, clock error, memory and log size stay bounded, however long a disk or link is faulty.
 extension World {
-    /// What a client was told to be done, the newest last.
+    /// A write that was acknowledged to a client.
     struct Acknowledgement {
         var time: SimulatedTime
         var zxid: Zxid
     }
 
-    // MARK: Old reads
+    // MARK: Stale reads
 
     func noteAcknowledged(_ zxid: Zxid) {
         if acknowledgements.last.map({ $0.zxid < zxid }) ?? true {
@@ -19,9 +19,9 @@ extension World {
         }
     }
 
-    /// What a replica reads for a client is no older than a third of its session's time-out, as far as the replica's clock
-    /// tells, which may be a tenth slow. A process that stood still looks at its clock first, and the age is looked at with
-    /// each tick.
+    /// Checks that a read is no staler than a third of its session's timeout. The bound allows for the replica's clock
+    /// running 10% slow. A replica checks its staleness on each tick, so the check is skipped for a paused process that
+    /// has not ticked yet.
     func expectFreshReads(at replica: SimulatedReplica, _ engine: ReplicaEngine, for connection: SimulatedConnection) {
         let age = UInt64(connection.timeoutMilliseconds) * 400 + Self.tickMicrosecondsMax
         guard now <= replica.tickedAt.adding(microseconds: Self.tickMicrosecondsMax), now.rawValue > age,
@@ -31,33 +31,33 @@ extension World {
         guard let newest, newest.zxid > engine.appliedZxid else { return }
         fail(
             .safety,
-            "replica \(replica.id.rawValue) reads as of zxid \(engine.appliedZxid.rawValue) for client "
+            "stale read: replica \(replica.id.rawValue) reads at zxid \(engine.appliedZxid.rawValue) for client "
                 + "\(connection.client); zxid \(newest.zxid.rawValue) was acknowledged at \(newest.time)")
     }
 
     // MARK: Time
 
-    /// Where a single clock is wrong, replicated time is what the others show.
+    /// Checks that replicated time follows the other clocks when only one clock is wrong.
     func expectTime(of proposal: RawSpan, _ slot: Slot) {
         guard let ailing = hardship.ailing, let header = try? ProposalHeader(proposal) else { return }
-        // Who votes alone waits for no other clock, and stamps never go back.
-        if replicas[ailing].hasVotedAlone || options.isGrowing && ailing == 0 { return }
-        // Who runs fast gains a tenth.
+        // A sole voter waits for no other clock, and timestamps never decrease.
+        if replicas[ailing].wasSoleVoter || options.isGrowing && ailing == 0 { return }
+        // A fast clock gains up to 10%.
         let time = Self.firstWallMicroseconds / 1_000 + Int64(now.rawValue / 1_000 * 11 / 10)
         guard header.time.rawValue > time + Self.clockMillisecondsMax else { return }
         fail(
             .safety,
-            "slot \(slot.rawValue) is stamped \((header.time.rawValue - time) / 1_000) s ahead of all clocks but one: "
-                + "\(hardship)")
+            "the timestamp of slot \(slot.rawValue) is \((header.time.rawValue - time) / 1_000) s ahead of "
+                + "all clocks but one: \(hardship)")
     }
 
-    /// Clocks that differ by less count as right, and each had a second at the start.
+    /// Clocks within this difference count as correct. It includes up to one second of initial offset.
     private static let clockMillisecondsMax: Int64 = 11_000
 
     // MARK: Memory and restarts
 
-    /// Where there is room for one, a checkpoint that is due is made, so that memory, the log and the next start are
-    /// bounded. Only time counts in which the process runs.
+    /// Checks that a replica with free space writes a checkpoint when one is due, which bounds its memory, log size and
+    /// restart time. Only time during which the process runs is counted.
     func expectCheckpoints(of replica: SimulatedReplica, _ engine: ReplicaEngine) {
         let status = engine.status
         let passed = min(now.rawValue - replica.checkpointLookedAt.rawValue, Self.maintenanceMicrosecondsMax)
@@ -76,15 +76,16 @@ extension World {
         if hardship.isFlooded, hardship.ailment == .slowDisk,
             status.log.pendingByteCount > 2 * Hardship.undurableByteCountMax
         {
-            fail(.liveness, "\(status.log.pendingByteCount) bytes wait for a slow disk: \(hardship)")
+            fail(.liveness, "\(status.log.pendingByteCount) bytes are queued for a slow disk: \(hardship)")
         }
-        // What was begun before it may take as long as this one, and a failed one is tried again after two seconds. Whoever has
-        // caught up has much to write first, behind a write that is under way.
+        // Earlier maintenance tasks may take as long as this checkpoint, and a failed checkpoint is retried after two
+        // seconds. A replica that has just caught up must first write a large backlog, after the write already in
+        // flight.
         let most = 4_000_000 + 3 * hardship.workMicrosecondsMax + 2 * replica.writeMicrosecondsDue
         guard replica.checkpointMicrosecondsDue > most else { return }
         fail(
             .liveness,
-            "replica \(replica.id.rawValue) has applied \(slotCount) slots since its last checkpoint, and made none for "
-                + "\(most) us: \(hardship)")
+            "replica \(replica.id.rawValue) has applied \(slotCount) slots since its last checkpoint, "
+                + "and has written none for \(most) us: \(hardship)")
     }
 }

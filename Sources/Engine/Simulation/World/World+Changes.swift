@@ -3,17 +3,18 @@ internal import CoreTypes
 internal import PeerWire
 internal import ReplicaEngine
 
-/// Somebody changes the list of servers, at any replica, whether the last change is complete or not.
+/// Reconfigures the server list through a random replica, whether or not the previous change is complete.
 ///
-/// All replicas run and have clients all the time, members or not: whoever answers must answer rightly. In every second world any
-/// number may vote, and no disk is damaged or lost; in the others at least three are to vote, and one copy of anything may be.
+/// All replicas, members or not, keep running and have clients, and every reply must be correct. In half of the runs
+/// any number of servers may vote, and no log is corrupted or lost. In the others each list has at least three voters,
+/// and one copy of any data may be damaged.
 extension World {
     func changeServers() {
         guard phase == .safety else { return }
         schedule(.change, after: generator.around([50_000, 500_000, 2_000_000][generator.index(3)]))
         let asked = replicas[generator.index(replicas.count)]
         guard let engine = asked.engine, !asked.isPaused, let plan = try? engine.plan(drawChange()) else { return }
-        tellStory("replica \(asked.id.rawValue) is asked for \(plan.next.lines)")
+        tellStory("replica \(asked.id.rawValue) is asked to reconfigure to \(plan.next.lines)")
         counters.changesAsked += 1
         asked.setClocks(now)
         engine.submit(plan)
@@ -37,7 +38,7 @@ extension World {
         return change
     }
 
-    /// Whether a replica that has applied all that anybody has says that the last change is complete.
+    /// Whether a fully caught-up replica reports that the last change is complete.
     var isChangeComplete: Bool {
         replicas.contains { $0.engine?.appliedSlot == agreement.highestSlot && $0.engine?.changeUnderWay == nil }
     }
@@ -47,19 +48,19 @@ extension World {
         engine.listedServers.map { $0[replica.id] == nil } ?? false
     }
 
-    /// Counts what was changed, when its slot is applied for the first time.
+    /// Counts a change of voters. Called when a slot is applied for the first time.
     func noteVoters(of engine: ReplicaEngine) {
         knownServers = engine.listedServers
         guard engine.voters != knownVoters else { return }
         if !knownVoters.isEmpty { counters.votersChanged += 1 }
         knownVoters = engine.voters
-        for replica in replicas where knownVoters == [replica.id] { replica.hasVotedAlone = true }
-        tellStory("the voters are to be \(knownVoters.listed)")
+        for replica in replicas where knownVoters == [replica.id] { replica.wasSoleVoter = true }
+        tellStory("the voters change to \(knownVoters.listed)")
     }
 
-    // MARK: Bugs
+    // MARK: Mutants
 
-    /// - Returns: whether the message is to go its way, too.
+    /// - Returns: whether the original message should also be sent.
     func tamperWithChanges(_ body: [UInt8], from replica: SimulatedReplica, to receiver: ReplicaID) -> Bool {
         guard let mutant = options.mutant, let engine = replica.engine,
             case .consensus(let message)? = decode(body)?.message

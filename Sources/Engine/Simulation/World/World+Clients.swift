@@ -1,9 +1,9 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// What clients do and are told.
+/// The behavior of simulated clients.
 extension World {
-    /// How long a client waits for its session before it looks for another replica.
+    /// How long a client waits for its session before it tries another replica.
     private static let connectMicroseconds: UInt64 = 2_000_000
 
     func clientActs(_ index: Int) {
@@ -26,7 +26,7 @@ extension World {
 
     private func act(_ index: Int) {
         let client = clients[index]
-        // In the end, no client may hide a stuck request by moving to another replica.
+        // In the final phase, a client must not hide a stuck request by moving to another replica.
         let patience = phase == .final ? Hardship.waitMicrosecondsMax : timeoutMicroseconds * 2 / 3
         if let first = client.outstanding.first, now > first.sentAt.adding(microseconds: patience) {
             if phase == .final { fail(.liveness, "a request is never answered: \(situation)") }
@@ -36,7 +36,7 @@ extension World {
         guard client.outstanding.count < plan.outstandingCountMax else { return }
         switch phase {
         case .safety:
-            // Several at a time make batches of several commands.
+            // Sending several requests at once produces batches with several commands.
             for _ in 0...workload.place(among: 3) where clients[index].phase == .served { choose(index) }
         case .liveness: if client.owesWrite, client.outstanding.isEmpty { write(index, isMulti: false) }
         case .final:
@@ -87,7 +87,7 @@ extension World {
 
     // MARK: Connections
 
-    /// What a client says to its replica: in order, after a while.
+    /// Sends a message from a client to its replica. Messages arrive in order, after a random delay.
     private func say(_ message: ClientMessage, _ index: Int) {
         guard let number = clients[index].connection else { return }
         clients[index].lastSentAt = now
@@ -119,7 +119,7 @@ extension World {
             .connect(session: session, password: password, timeoutMilliseconds: plan.sessionTimeoutMilliseconds), index)
     }
 
-    /// A client breaks its connection: what was not answered never will be.
+    /// Disconnects a client. Its outstanding requests are never answered.
     func leave(_ index: Int) {
         say(.end, index)
         lose(index)
@@ -169,7 +169,8 @@ extension World {
         }
     }
 
-    /// Nobody can tell a client that comes back whether what was not there came and went.
+    /// Drops the watches on missing znodes. After a reconnection, no replica can tell whether such a znode was created
+    /// and deleted in the meantime.
     private func giveUpWatches(_ index: Int) {
         for watch in clients[index].watches where watch.kind == .exist {
             history.note(
@@ -224,7 +225,8 @@ extension World {
     }
 
     private func told(_ index: Int, _ path: PathID, _ type: WatchEventType, _ zxid: Zxid) {
-        // A deletion that was missed is told for each kind of watch; the first event uses up both, as in ZooKeeper.
+        // A missed deletion is reported once for each kind of watch. The first event consumes both watches, as in
+        // ZooKeeper.
         let isFired = clients[index].watches.contains { $0.path == path && $0.isFired(by: type) }
         if zxid == .zero && !isFired { return }
         counters.events += 1

@@ -4,15 +4,15 @@ import DurableLog
 import PosixIO
 import SystemPackage
 
-/// Bytes on disks that are not what was written there.
+/// Corruption of data on disk.
 extension World {
     private static let logPath = FilePath("/data/log")
     private static let snapshotPrefix = "/data/snapshots/"
     private static let blockByteCount = UInt64(AlignedBuffer.alignment)
 
-    /// Damages some bytes of a replica's log, if that leaves whole copies of all that they held.
+    /// Corrupts part of a replica's log, if enough intact copies of the affected slots remain.
     ///
-    /// Often the replica starts again soon, and finds out.
+    /// Half of the time the replica then restarts, so that recovery finds the damage.
     func damageLog(of replica: SimulatedReplica, by nemesis: Nemesis) {
         guard !replica.isWiped, replica.lostStoreSlot == nil, let map = map(of: replica.disk.image) else { return }
         if nemesis == .rot, generator.oneIn(8) {
@@ -39,7 +39,7 @@ extension World {
         try? LogMap(fileSystem: MemoryFileSystem(image: image), directory: Self.logPath)
     }
 
-    /// The number of the last group that no crash takes away. One whose sync failed can be read, and is not on the disk.
+    /// The ordinal of the last group that survives any crash. A group whose sync failed is readable but not durable.
     private func lastDurableGroup(of image: DiskImage, _ readable: LogMap) -> UInt64 {
         let durable = image.unsyncedChanges.isEmpty ? readable : map(of: image.crashed { _ in .lost })
         return durable?.groups.last?.ordinal ?? 0
@@ -53,7 +53,7 @@ extension World {
         }
     }
 
-    /// Some bits of a snapshot flip. Another one can be taken, so that all may be damaged.
+    /// Flips bits in a snapshot. All snapshots may be corrupted, because a replica can write a new one.
     func damageSnapshot(of replica: SimulatedReplica) {
         let image = replica.disk.image
         let paths = snapshotPaths(of: replica)
@@ -72,9 +72,9 @@ extension World {
         replica.disk.image.paths.filter { $0.string.hasPrefix(Self.snapshotPrefix) }
     }
 
-    // MARK: What is hit
+    // MARK: Choosing the damage
 
-    /// One of the two copies, if both are whole: nothing else says whose segment it is.
+    /// Corrupts one of the two header copies, and only if both are intact, because nothing else identifies the segment.
     private func damageSegmentHeader(_ map: LogMap, at replica: SimulatedReplica) {
         let whole = map.segments.filter(\.isHeaderWhole)
         guard !whole.isEmpty else { return }
@@ -86,7 +86,7 @@ extension World {
         counters.segmentHeadersDamaged += 1
     }
 
-    /// A place in a group, mostly in one of the last.
+    /// Draws a byte range in a group, with a bias towards the last groups.
     private func drawSite(_ map: LogMap, _ nemesis: Nemesis, lastDurable: UInt64) -> LogDamageSite? {
         let count = map.groups.count
         let window = generator.oneIn(2) ? min(count, 12) : count
@@ -97,7 +97,7 @@ extension World {
             let start = bytes.lowerBound / Self.blockByteCount * Self.blockByteCount
             bytes = start..<(start + Self.blockByteCount)
         }
-        // Nobody could tell the last group from one that was never finished.
+        // Such damage to the last durable group would be indistinguishable from an incomplete write.
         if bytes.overlaps(group.header) || nemesis == .unreadable, group.ordinal >= lastDurable { return nil }
         return LogDamageSite(group.path, bytes, in: map)
     }
@@ -132,7 +132,7 @@ extension World {
         }
     }
 
-    /// Bits to flip in one to four of these bytes.
+    /// Draws bit flips in one to four bytes of the range.
     private func drawFlips(_ bytes: Range<UInt64>) -> [(offset: UInt64, mask: UInt8)] {
         (0...generator.index(4)).map { _ in
             let offset = bytes.lowerBound + generator.next() % UInt64(bytes.count)
@@ -140,9 +140,9 @@ extension World {
         }
     }
 
-    // MARK: What may be hit
+    // MARK: Limiting the damage
 
-    /// Asks the atlas for all that the bytes held, and for what the log will not be sure of without them.
+    /// Asks the atlas to permit losing the slots in these bytes, and any others that recovery would then be unsure of.
     private func grant(
         _ site: LogDamageSite, _ change: (inout DiskImage) -> Void, to replica: SimulatedReplica
     ) -> Bool {
@@ -166,7 +166,7 @@ extension World {
             firstSlotNeeded: Slot(rawValue: 1))
     }
 
-    /// Asks the atlas, and again when it knows what was repaired meanwhile.
+    /// Asks the atlas to permit the losses. If it denies them, updates it with recent repairs and asks again.
     private func grant(_ losses: [Loss], to replica: SimulatedReplica) -> Bool {
         if !grantAtOnce(losses, to: replica) {
             reviewLosses()
@@ -181,7 +181,7 @@ extension World {
         for loss in losses where !replica.losses.contains(loss) { replica.losses.append(loss) }
     }
 
-    /// All or nothing.
+    /// Grants either all of the losses or none.
     private func grantAtOnce(_ losses: [Loss], to replica: SimulatedReplica) -> Bool {
         var trial = atlas
         for loss in losses {
@@ -192,9 +192,10 @@ extension World {
         return true
     }
 
-    // MARK: What is whole again
+    // MARK: Repairs
 
-    /// Looks at all disks for what is whole again: what was accepted or learned once more, and what went with its file.
+    /// Inspects all disks and forgets losses whose slots were accepted or learned again, or whose segments were
+    /// deleted.
     func reviewLosses() {
         for replica in replicas where !replica.losses.isEmpty { reviewLosses(of: replica) }
     }
@@ -215,7 +216,7 @@ extension World {
         }
     }
 
-    /// A bug: the last groups of a log are gone, or all of its last segment.
+    /// For mutants: destroys the last `count` groups of a log, within its last segment.
     func forgetGroups(of replica: SimulatedReplica, count: Int) {
         guard let map = map(of: replica.disk.image), let last = map.groups.last else { return }
         let groups = map.groups.filter { $0.path == last.path && !$0.isFirst }.suffix(count)
@@ -252,7 +253,7 @@ extension World {
 }
 
 extension RecoveredLog {
-    /// Whether the log has what was lost once more: accepted as late, or known to be chosen.
+    /// Whether the log has the lost slot again: intact, and either known to be chosen or with at least the lost ballot.
     fileprivate func hasMadeGood(_ loss: Loss) -> Bool {
         accepted.first { $0.slot == loss.slot }.map {
             $0.state == .whole && ($0.isChosen || $0.ballot >= loss.ballot)

@@ -5,11 +5,11 @@ import ReplicaEngine
 import SystemPackage
 import ZnodeTree
 
-/// Disks that are full or fail, and processes that end because of it.
+/// Full and failing disks, and the process exits that they cause.
 extension World {
     // MARK: Full
 
-    /// There is hardly any room left on a disk, for a while.
+    /// Leaves a disk almost no free space for a while.
     func fillDisk(_ replica: SimulatedReplica) {
         guard !replica.isDiskFull else { return }
         counters.fullDisks += 1
@@ -25,8 +25,10 @@ extension World {
 
     // MARK: Unreadable
 
-    /// A log refuses to start where the block in which its next group might stand cannot be read, as in a segment that was
-    /// recycled with a bad block in it. Somebody copies the disk to a good one.
+    /// Copies the disk to a healthy one, as an operator would, and restarts the replica.
+    ///
+    /// A log refuses to open if the block where its next group could be is unreadable, for example in a recycled
+    /// segment with a bad block.
     func copyDisk(of replica: SimulatedReplica) {
         counters.refusedStarts += 1
         replica.hasUnreadableBlocks = false
@@ -38,7 +40,7 @@ extension World {
 
     // MARK: Failing
 
-    /// One of the next writes or syncs of a log fails, and all after it: for the life of the process the disk is lost.
+    /// Makes one of the next log writes or syncs fail, and all later ones until the process ends.
     func failDisk(_ replica: SimulatedReplica) {
         guard replica.engine != nil, !replica.isDiskFailing else { return }
         counters.diskFailures += 1
@@ -50,10 +52,11 @@ extension World {
                 pathPart: "/log/log-", shortByteCount: generator.index(3) * 4_096))
     }
 
-    /// An engine takes part no more. It may where its disk failed, or does not give what was written.
+    /// Handles an engine that has stopped. That is a failure unless an injected fault explains it, such as a failing
+    /// disk or unreadable data.
     func stopped(_ replica: SimulatedReplica, _ reason: String) {
         let mayStop =
-            replica.isDiskFailing && reason.contains("the log failed")
+            replica.isDiskFailing && reason.contains("log failed")
             || !replica.losses.isEmpty && reason.contains("cannot be read")
             || replica.base.isCorrupt && replica.engine?.voters == [replica.id]
             || oldImageTrial?.expects(reason, at: replica) == true
@@ -65,7 +68,8 @@ extension World {
         schedule(.exit(replica.place, life: replica.life), after: 1 + generator.next() % 500_000)
     }
 
-    /// The process of an engine that stopped ends, with its machine or alone: then the system still has what it wrote.
+    /// Ends the process of a stopped engine. Either the machine crashes, or only the process exits and its unsynced
+    /// writes remain in the page cache.
     func exit(_ replica: SimulatedReplica) {
         guard replica.engine != nil else { return }
         if generator.oneIn(2) { return crashAndRestart(replica) }

@@ -4,7 +4,7 @@ import CoreTypes
 import PeerWire
 import ReplicaEngine
 
-/// What happens to processes: frames, ticks, turns and writes.
+/// Event handling for processes: frames, ticks, event-loop iterations and log writes.
 extension World {
     func perform(_ event: WorldEvent) {
         if let place = event.replica {
@@ -98,11 +98,11 @@ extension World {
         do {
             try unsafe member.peerReceived(body.span.bytes, from: identity)
         } catch {
-            fail(.safety, "replica \(sender.id.rawValue) sent what cannot be read: \(error)")
+            fail(.safety, "replica \(sender.id.rawValue) sent a malformed message: \(error)")
         }
     }
 
-    /// What an engine sends.
+    /// Sends a message from an engine, after applying checks, faults and mutants.
     func send(_ body: [UInt8], from replica: SimulatedReplica, to receiver: ReplicaID) {
         switch decode(body)?.message {
         case .consensus(.accept(let accept))?:
@@ -134,7 +134,7 @@ extension World {
             "\(sender) sends slot \(slot.rawValue) to replica \(receiver.rawValue), which it knows to be removed")
     }
 
-    /// A piece of a snapshot may change on its way.
+    /// May corrupt a snapshot piece in transit.
     private func damaged(_ body: [UInt8]) -> [UInt8] {
         guard now < tamperingEnd, phase == .safety, let (message, offset) = decode(body),
             case .snapshotPiece = message, offset < body.count, generator.oneIn(4)
@@ -145,9 +145,9 @@ extension World {
         return body
     }
 
-    // MARK: Turns
+    // MARK: Event-loop iterations
 
-    /// The inputs of a turn end soon.
+    /// Schedules the end of the current event-loop iteration, unless it is already scheduled.
     func dueTurnEnd(_ replica: SimulatedReplica) {
         guard !replica.isTurnEndDue else { return }
         replica.isTurnEndDue = true
@@ -181,17 +181,17 @@ extension World {
         schedule(.tick(replica.place, life: replica.life), after: 5_000 + generator.next() % 20_000)
     }
 
-    /// From one tick to the next it takes no longer, unless the process stands still.
+    /// The longest interval between two ticks, unless the process is paused.
     static let tickMicrosecondsMax: UInt64 = 25_000
 
     // MARK: The log
 
-    /// The disk begins with what the log has for it, if it is not at it.
+    /// Schedules the next log write, unless one is already in flight.
     func dueWrite(_ replica: SimulatedReplica) {
         guard !replica.isWriteDue else { return }
         replica.isWriteDue = true
         var delay = plan.diskMicrosecondsMin + generator.next() % (plan.diskMicrosecondsSpread + 1)
-        // On a fast disk the bug hides: what is not durable yet will be in a moment.
+        // A fast disk would hide the `acceptedEarly` mutant, because the data would be durable a moment later.
         if replica.isDiskSlow || options.mutant == .acceptedEarly { delay *= 50 }
         schedule(.logWrite(replica.place, life: replica.life), after: max(delay, slowWriteMicroseconds(replica)))
     }
@@ -242,11 +242,11 @@ extension World {
         schedule(.maintenance(replica.place, life: replica.life), after: 10_000 + generator.next() % 60_000)
     }
 
-    /// From one look at maintenance to the next.
+    /// The longest interval between two maintenance events.
     static let maintenanceMicrosecondsMax: UInt64 = 70_000
 }
 
 extension Promise {
-    /// It tells of slots of which the bytes are lost.
+    /// Whether the promise reports slots whose records are corrupt or lost.
     fileprivate var isFaulty: Bool { !unknown.isEmpty || entries.contains { !$0.isWhole } }
 }

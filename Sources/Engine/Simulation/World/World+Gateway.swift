@@ -3,11 +3,12 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// What stands between clients and engines: what a server does, with the server's own `ConnectionStateMachine`.
+/// The layer between clients and engines. It does the server's job, using the server's own `ConnectionStateMachine`.
 extension World {
     // MARK: Messages
 
-    /// What a replica says to a client: in order, after a while.
+    /// Sends a message from a replica to a client. Messages arrive in order after a random delay, unless `delay` is
+    /// set.
     func tell(_ message: ReplicaMessage, on connection: SimulatedConnection, after delay: UInt64 = 0) {
         let arrival = now.adding(microseconds: 20 + generator.next() % 400)
         connection.lastArrivalBack = max(connection.lastArrivalBack, arrival)
@@ -37,21 +38,22 @@ extension World {
         dueTurnEnd(replica)
     }
 
-    /// The connection is gone, for its replica; its client hears of it behind what was told before.
+    /// Closes the replica's side of the connection. The client notices after it has received all earlier messages.
     func close(_ connection: SimulatedConnection) {
         guard connection.phase != .closed else { return }
         connection.machine.closed()
         let replica = replicas[connection.replica]
         replica.connections.removeAll { $0 === connection }
         if connection.attachment != .none {
-            // Not from inside a call of the engine.
+            // Detach later, because this may be running inside an engine callback.
             replica.detaching.append(connection.attachment)
             if replica.engine != nil { dueTurnEnd(replica) }
         }
         tell(.end, on: connection)
     }
 
-    /// Sessions are not served for longer than others wait before they end them (article *Design*, Reads are local).
+    /// Closes connections when the replica has had no quorum contact for a third of their session timeout, before the
+    /// other replicas can expire the sessions (article *Design*, Reads are local).
     func cutOffUnconfirmed(_ replica: SimulatedReplica, _ engine: ReplicaEngine) {
         let unconfirmed = engine.unconfirmedMilliseconds ?? 0
         for connection in replica.connections
@@ -70,7 +72,7 @@ extension World {
         connection.attachment = engine.makeAttachment(for: replica)
         let (attachment, hash) = (connection.attachment, mixedBits(connection.attachment.rawValue))
         if submitted.value(hash: hash, matches: { $0 == attachment }) != nil {
-            return fail(.safety, "attachment \(attachment.rawValue) is given out twice")
+            return fail(.safety, "attachment \(attachment.rawValue) was assigned twice")
         }
         submitted.insert(hash: hash, key: attachment, value: [])
         replica.connections.append(connection)
@@ -88,7 +90,7 @@ extension World {
                 attachment, session: session, password: password, timeoutMilliseconds: timeout)
             if options.mutant == .attachUnseen { serve(connection, session, timeout) }
         case .refuse, .hold, .closeBehind:
-            return fail(.safety, "a first frame that no client sends")
+            return fail(.safety, "the connection state machine rejected a valid connect request")
         }
         if result != .accepted { close(connection) }
     }
@@ -111,7 +113,7 @@ extension World {
             let lives = replicas[connection.replica].engine?.read { $0.session(session) } != nil
             if lives {
                 fail(
-                    .safety, "session \(session.rawValue) lives, and client \(connection.client) hears that it is over")
+                    .safety, "client \(connection.client) was refused its live session \(session.rawValue)")
             }
             _ = connection.machine.refused()
             tell(.refused, on: connection)
@@ -142,7 +144,7 @@ extension World {
                 take(SimulatedConnection.OtherRequest.copy, .multi, of: operation, on: connection, engine)
             }
         } else {
-            // Half of the connections ask for a linearizable read, the others for a sync before it.
+            // Half of the connections request a linearizable read. The others send a sync before the read.
             let isSynced = request.isSynced && mutant != .staleSync
             let isLeased = isSynced && connection.number % 2 == 0 && engine.isFreshByLease()
             if isLeased { counters.leasedReads += 1 }
@@ -152,7 +154,7 @@ extension World {
         }
     }
 
-    /// As a server's connection takes a request.
+    /// Processes a request in the same way as a real server connection.
     private func take(
         _ xid: Int32, _ code: OpCode, of operation: Int? = nil, on connection: SimulatedConnection,
         _ engine: ReplicaEngine
@@ -193,7 +195,7 @@ extension World {
         }
     }
 
-    /// Remembers what the next sequence of a connection's attachment is.
+    /// Records the operation under the next sequence number of the connection's attachment.
     private func noteSubmitted(_ operation: Int, on connection: SimulatedConnection) {
         let attachment = connection.attachment
         submitted.update(hash: mixedBits(attachment.rawValue), matches: { $0 == attachment }) {
@@ -207,7 +209,7 @@ extension World {
         guard connection.phase != .closed else { return }
         guard let request = connection.machine.applied(sequence: result.sequence) else {
             return fail(
-                .safety, "command \(result.sequence) of client \(connection.client) is answered out of its turn")
+                .safety, "command \(result.sequence) of client \(connection.client) is answered out of order")
         }
         if request.operation == .closeSession {
             tell(.closed, on: connection)
@@ -231,7 +233,7 @@ extension World {
         let results = RequestCoding.results(
             of: actions, isMulti: request.isMulti, error: result.error, body: body, paths: &history.paths)
         guard let results else {
-            return fail(.safety, "an answer that cannot be read: \(history.describe(operation))")
+            return fail(.safety, "malformed reply: \(history.describe(operation))")
         }
         tell(.answer(operation, result.zxid, results), on: connection)
     }
@@ -239,13 +241,13 @@ extension World {
     func barrierReached(_ token: UInt64, on connection: SimulatedConnection) {
         guard connection.phase != .closed else { return }
         guard let request = connection.machine.reached(token: token) else {
-            return fail(.safety, "sync \(token) of client \(connection.client) is answered out of its turn")
+            return fail(.safety, "sync \(token) of client \(connection.client) is answered out of order")
         }
         execute(Int(request.xid), on: connection)
         proceed(connection)
     }
 
-    /// Answers what had only to wait for its turn.
+    /// Answers the requests that were only waiting for earlier requests.
     func proceed(_ connection: SimulatedConnection) {
         while let request = connection.machine.nextReady() {
             if case .turnToFail = request.awaits {
@@ -256,7 +258,7 @@ extension World {
         }
     }
 
-    /// Reads what this replica holds.
+    /// Executes a read on the replica's local state.
     private func execute(_ operation: Int, on connection: SimulatedConnection) {
         guard let engine = replicas[connection.replica].engine else { return }
         expectFreshReads(at: replicas[connection.replica], engine, for: connection)
@@ -264,7 +266,7 @@ extension World {
         for place in history.operations[operation].actions {
             let action = history.actions[place]
             guard let result = LocalRead.result(of: action, in: engine, paths: &history.paths) else {
-                return fail(.safety, "a read fails: \(history.describe(operation))")
+                return fail(.safety, "a read failed: \(history.describe(operation))")
             }
             results.append(result)
             let isSet = result.error == .ok || (action.kind == .exists && result.error == .noNode)
@@ -298,7 +300,8 @@ extension World {
         }
     }
 
-    /// What a client that was away waits for: told at once if it has happened, watched for again if not.
+    /// Restores the watches of a reconnecting client. A watch fires at once if its change has happened, and is
+    /// otherwise registered again.
     private func set(
         _ watches: [KeptWatch], relativeTo zxid: Zxid, on connection: SimulatedConnection, _ engine: ReplicaEngine
     ) {

@@ -5,7 +5,7 @@ import PosixIO
 import ReplicaEngine
 import ZnodeTree
 
-/// What stays bad until the end of the safety phase, and what others may notice of it.
+/// Applies the `Hardship` until the end of the safety phase, and checks its effect on the healthy replicas.
 extension World {
     func beginHardship() {
         if hardship.strain == .slowNetwork {
@@ -22,14 +22,14 @@ extension World {
         }
     }
 
-    /// What a write to a slow disk takes at least; more the more there is to write.
+    /// The minimum duration of a write to a slow disk. It grows with the number of pending bytes.
     func slowWriteMicroseconds(_ replica: SimulatedReplica) -> UInt64 {
         guard phase == .safety, hardship.ailing == replica.place, hardship.ailment == .slowDisk else { return 0 }
         let byteCount = UInt64(replica.engine?.status.log.pendingByteCount ?? 0)
         return max(hardship.slowWriteMicroseconds, byteCount * 1_000 / hardship.bytesPerMillisecond)
     }
 
-    /// What takes long on a slow link comes and goes in parts, of which an engine is told.
+    /// Reports the progress of long transfers on slow links to the engine, as the real transport does.
     func noteTransfers(_ replica: SimulatedReplica, _ engine: ReplicaEngine) {
         guard phase == .safety, hardship.ailment == .slowLink || hardship.strain == .slowNetwork else { return }
         for other in replicas where other !== replica {
@@ -42,34 +42,34 @@ extension World {
         }
     }
 
-    /// Who is struck next.
+    /// Draws the target of the next fault.
     func drawVictim() -> SimulatedReplica {
         let drawn = generator.index(replicas.count)
         return replicas[hardship.ailing ?? drawn]
     }
 
-    /// A client of this replica was told the outcome of a write.
+    /// Records that a client of the replica at `place` received the reply to a write.
     func noteWriteAnswered(at place: Int?) {
         if place != nil, place != hardship.ailing { lastHealthyWrite = now }
     }
 
-    /// Where a single replica is bad, the clients of all others can write, whatever it is that it does or leaves.
+    /// Checks that clients of the healthy replicas can write, whatever the one faulty replica does.
     func expectHealthyWrites() {
         guard phase == .safety, let ailing = hardship.ailing else { return }
-        // Nobody can do without the one that votes alone, until the others have from it what it knows.
+        // A sole voter is indispensable until the other replicas have caught up with it.
         if options.isGrowing && ailing == 0 || options.isChanging { return }
         let isAnyoneThere = clients.contains { client in
             client.awayUntil <= now && client.connection.map { connections[$0].replica } != ailing
         }
         if !isAnyoneThere { lastHealthyWrite = now }
         guard now > lastHealthyWrite.adding(microseconds: Hardship.waitMicrosecondsMax) else { return }
-        fail(.liveness, "nobody could write for \(Hardship.waitMicrosecondsMax) us: \(hardship); \(situation)")
+        fail(.liveness, "no write succeeded for \(Hardship.waitMicrosecondsMax) us: \(hardship); \(situation)")
     }
 
     // MARK: Strain
 
-    /// A slot that takes long is applied. Meanwhile the replica hears nothing, and says only what an engine says in the midst
-    /// of such work.
+    /// Simulates a slot that takes long to apply. Meanwhile the replica receives nothing, and sends only the messages
+    /// that an engine sends during long work.
     func applyLong(_ slot: Slot, _ output: ApplyOutput, at replica: SimulatedReplica) {
         guard phase == .safety, hardship.strain == .longWork, !replica.isPaused,
             slot.rawValue % Hardship.slotsPerLongStep == 0
@@ -85,11 +85,11 @@ extension World {
         schedule(.resume(replica.place, pause: replica.pause), after: UInt64(Hardship.longStepMilliseconds) * 1_000)
     }
 
-    /// Where nothing is wrong, nobody takes the lead from the first leader.
+    /// Checks that the first leader keeps its leadership in a run without faults.
     func expectLasting(_ leader: SimulatedReplica) {
         guard phase == .safety, hardship.strain != nil, !options.isChanging,
             now.rawValue > Hardship.electionMicrosecondsMax
         else { return }
-        fail(.liveness, "replica \(leader.id.rawValue) comes to lead: \(hardship); \(situation)")
+        fail(.liveness, "unexpected leader change to replica \(leader.id.rawValue): \(hardship); \(situation)")
     }
 }

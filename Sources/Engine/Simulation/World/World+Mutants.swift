@@ -5,9 +5,9 @@ import PeerWire
 import ReplicaEngine
 import ZooKeeperWire
 
-/// Bugs at the link: messages that a wrong engine would have sent.
+/// Link mutants, which produce the messages that a buggy engine would send.
 extension World {
-    /// The value that a message asks to accept.
+    /// Decodes an accept message; nil for any other message.
     func accept(in body: [UInt8]) -> Accept? {
         guard case .consensus(.accept(let accept))? = decode(body)?.message else { return nil }
         return accept
@@ -23,7 +23,7 @@ extension World {
         return [UInt8](copying: builder.bytes)
     }
 
-    /// What is sent instead of a message.
+    /// Returns the messages that the active mutant sends in place of `body`.
     func tampered(_ body: [UInt8], from replica: SimulatedReplica) -> [[UInt8]] {
         guard let mutant = options.mutant, let (message, offset) = decode(body) else { return [body] }
         let payload = Array(body[offset...])
@@ -67,14 +67,14 @@ extension World {
         }
     }
 
-    /// The acceptance goes out before anything was done about it.
+    /// Sends the acceptance before the replica has processed the accept message.
     func acceptEarly(_ body: [UInt8], at replica: SimulatedReplica, from sender: SimulatedReplica) {
         guard let accept = accept(in: body) else { return }
         let reply = Message.accepted(ballot: accept.ballot, first: accept.slot, last: accept.slot)
         transmit(encode(.consensus(reply), payload: []), from: replica, to: sender.id)
     }
 
-    /// The same proposal with another stamp, and a checksum that agrees with it.
+    /// Encodes the same proposal with a different timestamp and a matching checksum.
     private func changed(_ accept: Accept, _ payload: [UInt8]) -> [UInt8] {
         var payload = payload
         payload[8] ^= 1
@@ -83,7 +83,7 @@ extension World {
         return encode(.consensus(.accept(accept)), payload: payload)
     }
 
-    /// A chosen value with another stamp, and a checksum that agrees with it.
+    /// Encodes the chosen value with a different timestamp and a matching checksum.
     private func changed(_ learn: ChosenValue, _ payload: [UInt8]) -> [UInt8] {
         var payload = payload
         payload[8] ^= 1
@@ -92,7 +92,7 @@ extension World {
         return encode(.consensus(.learn(learn)), payload: payload)
     }
 
-    /// It accepts under a ballot below the one that it promised.
+    /// Sends an acceptance for a ballot lower than the one that the replica promised.
     func acceptForgetful(_ body: [UInt8], at replica: SimulatedReplica, from sender: SimulatedReplica) {
         guard let accept = accept(in: body), let engine = replica.engine,
             accept.ballot < engine.status.log.promised
@@ -103,7 +103,7 @@ extension World {
 
     // MARK: Commands
 
-    /// Where the commands of a batch stand.
+    /// The byte ranges of the commands in a batch.
     private func commands(_ payload: [UInt8]) -> [Range<Int>] {
         var ranges: [Range<Int>] = []
         var offset = 0
@@ -116,7 +116,7 @@ extension World {
         return ranges
     }
 
-    /// Bytes of a command's header that name its attachment, and its place in it.
+    /// The offsets of the attachment ID and the sequence number in a command header.
     private static let attachmentOffsets = 16..<24
     private static let sequenceOffsets = 24..<32
 
@@ -124,7 +124,7 @@ extension World {
         first[Self.attachmentOffsets].elementsEqual(second[Self.attachmentOffsets])
     }
 
-    /// The first two commands of one attachment that follow each other change places, but not sequences.
+    /// Swaps the first two adjacent commands of one attachment, and leaves the sequence numbers in order.
     private func swapped(_ payload: [UInt8]) -> [UInt8] {
         var pieces = commands(payload).map { Array(payload[$0]) }
         for index in pieces.indices.dropFirst() where areOfOneAttachment(pieces[index - 1], pieces[index]) {
@@ -137,7 +137,7 @@ extension World {
         return pieces.flatMap { $0 }
     }
 
-    /// A command goes, and the next one of its attachment takes its sequence.
+    /// Drops a command, and gives its sequence number to the next command of the same attachment.
     private func shifted(_ payload: [UInt8]) -> [UInt8] {
         var pieces = commands(payload).map { Array(payload[$0]) }
         for index in pieces.indices.dropFirst() where areOfOneAttachment(pieces[index - 1], pieces[index]) {

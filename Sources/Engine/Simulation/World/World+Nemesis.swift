@@ -2,9 +2,9 @@ import CoreTypes
 import PosixIO
 import ReplicaEngine
 
-/// What goes wrong.
+/// Fault injection.
 extension World {
-    /// The time for one more thing to go wrong.
+    /// Injects one random fault and schedules the next.
     func strike() {
         guard phase == .safety else { return }
         schedule(.nemesis, after: generator.around(plan.nemesisMicroseconds))
@@ -12,7 +12,7 @@ extension World {
         let nemesis = plan.nemeses[generator.index(plan.nemeses.count)]
         let replica = drawVictim()
         trace.add(UInt64(replica.place) << 8)
-        tellStory("\(nemesis) strikes, replica \(replica.id.rawValue) if any one")
+        tellStory("fault \(nemesis), target replica \(replica.id.rawValue) if applicable")
         switch nemesis {
         case .partition: partition()
         case .oneWay: blockOneWay(replica)
@@ -39,12 +39,12 @@ extension World {
 
     private var leader: SimulatedReplica? { replicas.first { $0.engine?.mode == .leader } }
 
-    /// Some other replica.
+    /// Draws a different replica.
     private func other(than replica: SimulatedReplica) -> SimulatedReplica {
         replicas[(replica.place + 1 + generator.index(replicas.count - 1)) % replicas.count]
     }
 
-    /// Short more often than long: up to three seconds.
+    /// Draws a duration of up to three seconds, with a bias towards short ones.
     private func drawDuration() -> UInt64 {
         let most: UInt64 = [50_000, 500_000, 3_000_000][generator.index(3)]
         return 1_000 + generator.next() % most
@@ -120,7 +120,7 @@ extension World {
         else { return }
         counters.handOvers += 1
         if hardship.ailing != nil, let leader, leader !== replica, !leader.isPaused {
-            // Who asks for the lead unbidden, as below, gets it however far behind it is.
+            // A replica that campaigns by itself, as below, would become the leader however far behind it is.
             leader.setClocks(now)
             leader.engine?.transferLeadership(to: replica.id)
             return dueTurnEnd(leader)
@@ -157,7 +157,7 @@ extension World {
         leave(index)
     }
 
-    // MARK: The end of all that
+    // MARK: Healing
 
     func healAll() {
         for replica in replicas {
@@ -169,7 +169,7 @@ extension World {
             replica.clock.setDrift(partsPerMillion: 0, at: now)
             resume(replica)
             if !replica.isRunning { start(replica) }
-            // A write that is under way on a slow disk ends at the normal speed.
+            // A write in flight on a slow disk completes at normal speed.
             replica.isWriteDue = false
             dueWrite(replica)
         }
@@ -177,47 +177,47 @@ extension World {
     }
 }
 
-/// A way in which the world goes wrong now and then. A seed leaves some of them out altogether.
+/// A kind of fault that the simulator injects at random times. Each seed omits some kinds entirely.
 package enum Nemesis: String, CaseIterable, Sendable {
-    /// The replicas fall into two halves that do not hear each other, or the leader is alone.
+    /// The network splits into two sides, or the leader is isolated.
     case partition
-    /// What one replica sends does not reach another; the other direction is whole.
+    /// Messages from one replica to another are dropped. The other direction still works.
     case oneWay
-    /// What one replica sends to another arrives later, all at once.
+    /// Messages from one replica to another are held back, and then arrive all at once.
     case clog
-    /// A connection breaks, and stands again after a while.
+    /// A connection breaks and is re-established after a while.
     case disconnect
-    /// A replica stands still: its process gets no processor.
+    /// A replica's process gets no CPU time for a while.
     case pause
-    /// A replica loses its power, and with it what was not synced, or some of it, or some sectors of it.
+    /// A replica loses power. Its unsynced writes may be lost entirely, in part, or sector by sector.
     case crash
-    /// All replicas lose their power at once.
+    /// All replicas lose power at once.
     case blackout
     /// A clock runs fast or slow from now on.
     case drift
-    /// A wall clock is set, by hours.
+    /// A wall clock jumps by up to a few hours.
     case jump
     /// A disk becomes slow.
     case slowDisk
-    /// The leader hands over, or another replica asks for the lead.
+    /// The leader transfers leadership, or another replica campaigns.
     case handOver
     /// A client's connection breaks.
     case clientDisconnect
-    /// A replica loses its directory, and with it its promises.
+    /// A replica loses its directory, including its promises.
     case wipe
     /// A store fails its checkpoints, or vanishes in a crash.
     case storeLoss
     /// A second process runs with a voter's ID.
     case duplicateID
-    /// Some bits of a log on a disk flip.
+    /// Bits flip in a log on disk.
     case rot
-    /// A block of a log has the bytes of another one.
+    /// A misdirected write gives a log block the contents of another block.
     case misdirect
-    /// A disk does not give a block of a log any more, until it is written again.
+    /// A log block is unreadable until it is written again.
     case unreadable
-    /// Some bits of a snapshot on a disk flip.
+    /// Bits flip in a snapshot on disk.
     case snapshotRot
-    /// Pieces of snapshots change on their way.
+    /// Snapshot pieces are corrupted in transit.
     case tamper
     /// A disk is full for a while.
     case diskFull

@@ -2,7 +2,7 @@ import CoreTypes
 import ReplicaEngine
 import ZnodeTree
 
-/// What replicas apply, as it happens.
+/// Observes and checks the slots that replicas apply.
 extension World {
     func observe(
         _ slot: Slot, proposal: RawSpan, lastZxid: Zxid, output: ApplyOutput, at replica: SimulatedReplica
@@ -54,7 +54,7 @@ extension World {
             Execution(operation: operation, zxid: result.zxid, replica: replica.id))
     }
 
-    /// The operation that is a command; nil for a command that is none.
+    /// The index of a command's operation in the history; nil if the command is not in the history.
     private func operation(of attachment: AttachmentID, _ sequence: UInt64) -> Int? {
         let list = submitted.value(hash: mixedBits(attachment.rawValue), matches: { $0 == attachment })
         guard let list, sequence > 0, sequence <= UInt64(list.count) else { return nil }
@@ -62,7 +62,7 @@ extension World {
         return operation < 0 ? nil : operation
     }
 
-    /// A session ended; every replica says so, and one is enough.
+    /// Records the end of a session. Every replica reports it, and only the first report counts.
     private func noteEnd(_ event: SessionEvent) {
         let hash = mixedBits(event.session.rawValue)
         var end: SessionEnd?

@@ -6,7 +6,7 @@ import ReplicaEngine
 import SystemPackage
 import ZnodeTree
 
-/// Starts and ends of processes.
+/// Starting and ending processes.
 extension World {
     /// Starts a replica on its disk.
     func start(_ replica: SimulatedReplica) {
@@ -23,8 +23,8 @@ extension World {
         ProcessStart(replica).run()
     }
 
-    /// In every second world, a replica's first restart upgrades it to a binary with a made-up next command version. Servers
-    /// that join later must have that binary already, so worlds with such servers are not upgraded.
+    /// With an even seed, a replica's first restart upgrades it to a binary with a fictitious next command version.
+    /// Servers that join later would need that binary from the start, so runs with such servers are not upgraded.
     func commandVersionMax(ofLife life: Int) -> UInt16 {
         let hasNewcomers = options.isChanging || origin.kind == .standalone && replicas.count > 1
         return ReplicaEngine.commandVersionMax + (options.seed % 2 == 0 && !hasNewcomers && life > 1 ? 1 : 0)
@@ -42,7 +42,7 @@ extension World {
 
     // MARK: Connections of replicas
 
-    /// A connection that does not stand is made again after a while.
+    /// Schedules a reconnection between two processes.
     func dueReconnect(_ place: Int, _ other: Int) {
         // A hardship is the only fault of its run, so no server may be missing when a sole voter picks the next voters.
         let isInitial = origin.kind == .given && now == .zero
@@ -66,20 +66,20 @@ extension World {
 
     // MARK: Ends
 
-    /// The run is over.
+    /// Discards the replica's engine and transport without a clean shutdown.
     func abandon(_ replica: SimulatedReplica) {
         replica.engine?.abandon()
         (replica.engine, replica.transport) = (nil, nil)
     }
 
-    /// The power goes, while nothing is being written.
+    /// Simulates a power failure between log writes.
     func crash(_ replica: SimulatedReplica) {
         guard replica.isRunning else { return }
         if replica.isCompletionDue { counters.crashesBehindWrite += 1 }
         crash(replica, leaving: replica.disk.image)
     }
 
-    /// The power goes in the middle of the write that the log has under way, or behind it.
+    /// Simulates a power failure during or just after the pending log write.
     ///
     /// - Returns: false if there was nothing to write.
     func crashInWrite(_ replica: SimulatedReplica) -> Bool {
@@ -104,7 +104,7 @@ extension World {
         replica.isDoomed = false
     }
 
-    /// The process is gone, and the machine is not.
+    /// Ends the process while the machine keeps running.
     func leave(_ replica: SimulatedReplica) {
         endProcess(of: replica)
         let image = replica.disk.image
@@ -113,7 +113,7 @@ extension World {
         replica.isDoomed = false
     }
 
-    /// The process is gone, and everybody who was connected with it notices.
+    /// Ends the process and breaks all its connections.
     func endProcess(of replica: SimulatedReplica) {
         takeCounters(of: replica)
         if replica.engine?.isInstalling == true { counters.installationsCut += 1 }
@@ -124,7 +124,7 @@ extension World {
         closeConnections(of: replica)
     }
 
-    /// A replica goes on from a snapshot of another one, or from where it was.
+    /// Records that a replica resumes serving, either from a peer's snapshot or from its previous state.
     func installed(_ replica: SimulatedReplica) {
         guard let engine = replica.engine else { return }
         replica.removals = RemovalWatch()
@@ -132,7 +132,7 @@ extension World {
         noteDigest(of: engine, at: replica)
     }
 
-    /// What a bug does to a disk that comes back.
+    /// Applies a disk mutant after a crash.
     private func forget(_ replica: SimulatedReplica) {
         guard let mutant = options.mutant, mutant.forgets, generator.oneIn(2) else { return }
         switch mutant {
@@ -149,7 +149,7 @@ extension World {
         }
     }
 
-    /// What is left of a disk: every change that was not synced is kept, lost or torn, in one of four ways.
+    /// The disk image after a crash. One of four strategies decides whether each unsynced change is kept, lost or torn.
     func crashed(_ image: DiskImage, at replica: SimulatedReplica) -> DiskImage {
         for way in [generator.next() % 4, 0] {
             let left = crashed(image, way: way)
@@ -177,7 +177,7 @@ extension World {
         }
     }
 
-    /// Adds what an engine counted in the life that ends.
+    /// Adds the engine's counters to the totals when its process ends.
     func takeCounters(of replica: SimulatedReplica) {
         guard let status = replica.engine?.status else { return }
         counters.leaderChanges += Int(status.counters.leaderChanges)
@@ -193,7 +193,7 @@ extension World {
         counters.segmentsRecycled += Int(status.log.recycledSegmentCount)
     }
 
-    /// The trace knows who led when.
+    /// Adds role changes to the trace.
     func noteRole(of replica: SimulatedReplica) {
         guard let engine = replica.engine else { return }
         let role = engine.mode.rawValue
@@ -206,13 +206,13 @@ extension World {
     }
 }
 
-/// Keeps the disk of one moment: in the middle of a change to it.
+/// Captures the disk image at one moment during a change to the disk.
 // The file system calls it within a call of the world, on the world's thread.
 final class Moment: @unchecked Sendable {
     private var left: Int
     private(set) var image: DiskImage?
 
-    /// - Parameter left: changes to let pass before.
+    /// - Parameter left: the number of changes to skip before the capture.
     init(skipping left: Int) { self.left = left }
 
     func note(_ image: DiskImage) {

@@ -3,25 +3,25 @@ import CoreTypes
 import PosixIO
 import ZnodeTree
 
-/// A directory that was given up comes back: somebody switches the old machine on again, after a new one was readmitted in
-/// its place, and later off. Meanwhile the new one is not reached.
+/// The return of a lost directory. An operator switches the old machine on after its replacement was readmitted, and
+/// later switches it off again. Meanwhile the replacement is unreachable.
 extension World {
-    /// A disk, and whose it is.
+    /// A copy of a data directory, with its identity.
     struct Directory {
         var image: DiskImage
         var base: ModelZnodeBase
         var identity: ReplicaIdentity
     }
 
-    /// Keeps the directory that a replica is about to lose, where such things happen.
+    /// Saves the directory that a replica is about to lose, in runs where directories return.
     func keepDirectory(of replica: SimulatedReplica) {
         guard hardship.returnsDirectories, !replica.isWiped, replica.lostStoreSlot == nil else { return }
         replica.shelf = Directory(image: replica.disk.image, base: replica.base.copy(), identity: replica.identity)
         schedule(.directoryReturns(replica.place), after: generator.next() % 1_000_000)
     }
 
-    /// The old directory takes the place of the present one, once that was readmitted. As after a loss, nobody else may
-    /// lose anything until the present one is back and votes: the others may have readmitted the old one instead.
+    /// Swaps in the old directory once the current one has been readmitted. As after a wipe, no other replica may lose
+    /// data until the current directory is back and votes, because the peers may have readmitted the old one instead.
     func returnDirectory(of replica: SimulatedReplica) {
         guard phase == .safety, replica.shelf != nil, !replica.isOutdated else { return }
         guard reserveLoss(of: replica) else { return schedule(.directoryReturns(replica.place), after: 100_000) }
@@ -33,7 +33,7 @@ extension World {
         schedule(.directoryLeaves(replica.place), after: 100_000 + generator.next() % 3_000_000)
     }
 
-    /// The present directory is back.
+    /// Restarts the replica on its current directory.
     func removeReturned(from replica: SimulatedReplica) {
         guard replica.isOutdated else { return }
         crash(replica)

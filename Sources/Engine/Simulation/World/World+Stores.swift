@@ -21,7 +21,7 @@ extension World {
         }
     }
 
-    /// The atlas has no place for this, so it applies only to worlds that lose no directory and damage no log.
+    /// The atlas does not track this case, so it applies only to runs that lose no directory and corrupt no log.
     private func canRebuildAlone(_ replica: SimulatedReplica, _ engine: ReplicaEngine) -> Bool {
         guard options.mayVoteAlone || options.voterCount == 1, !replica.hasCorruptSnapshot else { return false }
         // A restored directory depends on its store until it has written a snapshot.

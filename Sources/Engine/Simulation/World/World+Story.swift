@@ -2,11 +2,11 @@ import Consensus
 import CoreTypes
 import PeerWire
 
-/// What happens, in words, for whoever reads a failing seed.
+/// The human-readable trace, for debugging a failed seed.
 extension World {
     private var isListening: Bool { listener != nil && stepCount >= firstListenedStep }
 
-    /// Tells one thing, if anybody listens.
+    /// Sends one trace line to the listener, if there is one.
     func tellStory(_ text: @autoclosure () -> String) {
         guard isListening, let listener else { return }
         listener("\(now.rawValue) us  \(text())")
@@ -18,7 +18,7 @@ extension World {
         tellStory("\(direction()): \(Self.plain("\(message)"))\(payload)")
     }
 
-    /// A client says something.
+    /// Traces a message that a client sends.
     func tellStory(_ message: ClientMessage, on connection: SimulatedConnection) {
         guard isListening else { return }
         let text =
@@ -30,7 +30,7 @@ extension World {
         tellStory("client \(connection.client) to \(connection.replica + 1): \(text)")
     }
 
-    /// A client hears something.
+    /// Traces a message that a client receives.
     func tellStory(_ message: ReplicaMessage, on connection: SimulatedConnection) {
         guard isListening else { return }
         let text =
@@ -40,7 +40,7 @@ extension World {
         tellStory("client \(connection.client) from \(connection.replica + 1): \(text)")
     }
 
-    /// Without the names of types that hold a number and nothing else, and without those of modules.
+    /// Shortens a description by removing module names and the names of types that only wrap a number.
     private static func plain(_ text: String) -> String {
         text.replacing(/[A-Za-z0-9]+\.(?=[A-Z])/, with: "")
             .replacing(/[A-Za-z]+\(rawValue: ([0-9]+)\)/) { "\($0.output.1)" }

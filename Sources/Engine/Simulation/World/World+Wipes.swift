@@ -7,13 +7,13 @@ import SystemPackage
 import ZnodeTree
 import ZooKeeperWire
 
-/// Replicas whose directory is lost, and who they are on the wire.
+/// Lost directories, and the sender identity in frames.
 extension World {
-    /// The replica loses its disk for good, and starts again with an empty one under a new incarnation, if that leaves
-    /// whole copies of everything.
+    /// Destroys the replica's disk, if enough intact copies of all data remain. The replica restarts with an empty
+    /// directory as a new incarnation.
     func wipe(_ replica: SimulatedReplica) {
         guard replica.engine != nil, !replica.isOutdated, isBootstrapped, generator.oneIn(3) else { return }
-        // On the way from one list to the next as few as two may vote.
+        // In the middle of a change as few as two servers may vote.
         if options.isChanging, !isChangeComplete { return }
         reviewLosses()
         do throws(Atlas.Denial) {
@@ -52,7 +52,7 @@ extension World {
         schedule(.restart(replica.place), after: 1_000 + generator.next() % 1_000_000)
     }
 
-    /// A wiped replica that votes again has caught up, and another one may be wiped.
+    /// Clears the wiped state once the replica votes again. It has then caught up, so another replica may be wiped.
     func noteReadmission(of replica: SimulatedReplica) {
         guard replica.isWiped, !replica.isOutdated, duplicate?.original !== replica, let engine = replica.engine else {
             return
@@ -72,13 +72,13 @@ extension World {
         return replicas.allSatisfy { !$0.isWiped || wasRemoved($0, by: newest) }
     }
 
-    // MARK: Who sends
+    // MARK: Sender identity
 
     private static let stampByteCount = 16
 
-    /// Sends a frame over the connection that stands, with what the sender has proven of itself.
+    /// Sends a frame over the current connection, prefixed with the sender's incarnation.
     ///
-    /// - Parameter identity: another one than the sender's, for a bug.
+    /// - Parameter identity: overrides the sender's identity, for mutants.
     func transmit(
         _ body: [UInt8], from sender: SimulatedReplica, as identity: ReplicaIdentity? = nil, to receiver: ReplicaID,
         isReliable: Bool = false
@@ -94,7 +94,7 @@ extension World {
             isUrgent: unsafe PeerWire.isUrgent(body.span.bytes), isReliable: isReliable, at: now)
     }
 
-    /// Who sent a frame, and what.
+    /// Splits a frame into the sender's identity and the message body.
     func received(_ frame: [UInt8], from sender: ReplicaID) -> (identity: ReplicaIdentity, body: [UInt8]) {
         var reader = unsafe ByteReader(frame.span.bytes)
         let high = (try? reader.integer(UInt64.self)) ?? 0
@@ -104,9 +104,9 @@ extension World {
         return (identity, Array(frame.dropFirst(Self.stampByteCount)))
     }
 
-    // MARK: A bug
+    // MARK: Mutants
 
-    /// A replica that is not readmitted yet votes as the one that it was.
+    /// Makes a wiped replica vote with its former identity before it is readmitted.
     func voteEarly(_ body: [UInt8], at replica: SimulatedReplica, from sender: SimulatedReplica) {
         guard replica.isWiped, let former = replica.former,
             case .consensus(let message)? = decode(body)?.message

@@ -3,17 +3,17 @@ import CoreTypes
 import PosixIO
 import ReplicaEngine
 
-/// A whole cluster with its clients, in one thread: the real engines over simulated network, clocks and disks, and
-/// everything that goes wrong, decided by one seed.
+/// A whole cluster with its clients, on one thread. The real engines run over a simulated network, clocks and disks,
+/// and one seed determines all faults. A run has five phases:
 ///
-/// 1. *Safety*: everything may fail. What is applied and answered is compared as it happens.
+/// 1. *Safety*: any fault may occur. Applied slots and replies are checked as they happen.
 /// 2. *Quorum*: a bare majority is healed and must serve; see `QuorumTrial`.
-/// 3. *Liveness*: all is healed, all replicas run. Every client must get another write answered, all that is
-///    outstanding must be answered, and the replicas must come to the same slot, within a simulated time.
-/// 4. *The end*: every client reads everything; the history goes to the checkers.
+/// 3. *Liveness*: all faults end and all replicas run. Within a simulated time limit, every client must get another
+///    write acknowledged, all outstanding requests must be answered, and the replicas must reach the same slot.
+/// 4. *Final*: every client reads the znodes, and the checkers verify the history.
 /// 5. One voter is started from an old disk image; see `OldImageTrial`.
 ///
-/// Invariant: equal options give equal traces, whatever the machine.
+/// Invariant: the same options give the same trace on every machine.
 package final class World {
     enum Phase {
         case safety
@@ -27,17 +27,17 @@ package final class World {
     package let plan: WorldPlan
     var hardship: Hardship
     let origin: Origin
-    /// For everything that has no generator of its own.
+    /// The generator for everything that has no generator of its own.
     var generator: SplitMix64
-    /// For what clients do, so that a fault more or less leaves them what they are.
+    /// Draws the clients' actions from a separate generator, so that adding or removing a fault does not change them.
     var workload: Workload
     private(set) var now = SimulatedTime.zero
     private(set) var stepCount: UInt64 = 0
     var phase = Phase.safety
     private(set) var trial: QuorumTrial?
-    /// When the phase must be over.
+    /// The time by which the current phase must end.
     private(set) var deadline = SimulatedTime.zero
-    /// When the final phase may end: events are still under way before.
+    /// The earliest time at which the final phase may end. Until then, watch events may still be in flight.
     private var settledAt: SimulatedTime?
     private(set) var events = EventQueue<WorldEvent>()
     var network: SimulatedNetwork
@@ -53,33 +53,34 @@ package final class World {
     var history = History()
     private var historyStep: UInt64 = 0
     var agreement: SlotAgreement
-    /// What may be lost.
+    /// Limits the damage to a level that the cluster can repair.
     var atlas: Atlas
     var sessions = HashTable<SessionID, KnownSession>()
-    /// Operations by attachment, in the order of their sequences; -1 for what is in no history.
+    /// For each attachment, the indices of its operations in sequence order; -1 for a command that is not in the
+    /// history.
     var submitted = HashTable<AttachmentID, [Int]>()
     var counters = WorldCounters()
-    /// Of the newest membership that anybody has applied.
+    /// The voters of the newest membership that any replica has applied.
     var knownVoters: [ReplicaID] = []
     var knownServers: ServerList?
     var trace = TraceHash()
     var proposals: ProposalWatch
-    /// Until then pieces of snapshots change on their way.
+    /// Snapshot pieces are corrupted in transit until this time.
     var tamperingEnd = SimulatedTime.zero
     private(set) var failure: WorldFailure?
-    /// Is told what happens, a line each.
+    /// Receives one line for each traced event.
     package var listener: ((String) -> Void)?
-    /// The listener is told nothing before this step.
+    /// The first step that is reported to the listener.
     package var firstListenedStep: UInt64 = 0
-    /// The last write that was answered by another replica than the ailing one.
+    /// The time of the last write acknowledged by a replica other than the faulty one.
     var lastHealthyWrite = SimulatedTime.zero
-    /// By rising zxid.
+    /// Sorted by zxid.
     var acknowledgements: [Acknowledgement] = []
 
     static let firstWallMicroseconds: Int64 = 1_700_000_000_000_000
     /// How long the liveness phase may take.
     static let livenessMicroseconds: UInt64 = 120_000_000
-    /// How long everything is left alone before the end.
+    /// The idle time before the run ends.
     static let settlingMicroseconds: UInt64 = 3_000_000
 
     package init(_ options: WorldOptions) {
@@ -138,7 +139,7 @@ package final class World {
         for replica in replicas { takeCounters(of: replica) }
         reviewLosses()
         noteEnd()
-        // An engine and its gateway, the replica, hold each other: a run of many seeds would keep them all.
+        // An engine and its replica retain each other. Without this, a run of many seeds would leak them all.
         for process in processes { abandon(process) }
         return WorldReport(
             options: options, plan: plan, failure: failure, traceHash: trace.value, counters: counters,
@@ -155,7 +156,7 @@ package final class World {
                     try origin.restore(replica)
                 }
             } catch {
-                return fail(.safety, "a directory cannot be restored: \(error)")
+                return fail(.safety, "cannot restore a directory: \(error)")
             }
         }
         for replica in replicas { start(replica) }
@@ -167,9 +168,9 @@ package final class World {
         beginHardship()
     }
 
-    /// Lets the next thing happen.
+    /// Performs the next event.
     func step() {
-        guard let own = events.firstTime else { return fail(.liveness, "nothing is left to happen") }
+        guard let own = events.firstTime else { return fail(.liveness, "no events are left") }
         stepCount += 1
         if let there = network.nextTime, there <= own {
             guard let (time, event) = network.next(through: own) else { return }
@@ -188,7 +189,7 @@ package final class World {
 
     func schedule(_ event: WorldEvent, at time: SimulatedTime) { events.push(event, at: time) }
 
-    /// A place in the history for what happens now.
+    /// Returns the next step number for the history.
     func nextHistoryStep() -> Step {
         historyStep += 1
         return Step(rawValue: historyStep)
@@ -207,14 +208,16 @@ package final class World {
         case .quorum: if trial?.advance(self) ?? true { beginLiveness() }
         case .liveness:
             if isQuiet && haveConverged && areAllReadmitted { return beginEnd() }
-            if now > deadline { fail(.liveness, "not within \(Self.livenessMicroseconds) us: \(situation)") }
+            if now > deadline {
+                fail(.liveness, "the cluster did not converge within \(Self.livenessMicroseconds) us: \(situation)")
+            }
         case .final:
             if let settledAt, now >= settledAt {
                 if isQuiet && haveConverged { phase = .over }
             } else if settledAt == nil, isQuiet {
                 settledAt = now.adding(microseconds: Self.settlingMicroseconds)
             }
-            if now > deadline { fail(.liveness, "the last reads are not answered: \(situation)") }
+            if now > deadline { fail(.liveness, "the final reads were not answered: \(situation)") }
         case .over: break
         }
     }
@@ -227,11 +230,11 @@ package final class World {
         for index in clients.indices { clients[index].owesWrite = true }
     }
 
-    /// Everybody reads every znode that was ever named.
+    /// Begins the final phase, in which every client reads the last 60 paths of the path table.
     private func beginEnd() {
         phase = .final
         deadline = now.adding(microseconds: Self.livenessMicroseconds)
-        // Not the root and what ZooKeeper puts there, which nobody creates.
+        // Skip the root, ZooKeeper's system znodes and the tenant's root.
         let paths = (1..<history.paths.count).map { PathID(rawValue: UInt32($0)) }.filter {
             !history.paths.text(of: $0).hasPrefix("/zookeeper") && history.paths.text(of: $0) != Tenant.root
         }.suffix(60)
@@ -266,13 +269,13 @@ package final class World {
         replicas.compactMap(\.engine).max { $0.appliedSlot < $1.appliedSlot }
     }
 
-    /// What everybody is at, for whoever reads that something does not end.
+    /// The state of every replica and waiting client, for reports of liveness failures.
     var situation: String {
         let replicas = replicas.map { replica in
             let name = "replica \(replica.id.rawValue)"
             let losses = replica.losses.isEmpty ? "" : ", lost \(replica.losses.map(\.slot.rawValue).sorted())"
             guard let engine = replica.engine else {
-                return "\(name) \(replica.isRunning ? "waits for its cluster" : "is dead")" + losses
+                return "\(name) \(replica.isRunning ? "waits for its cluster" : "is down")" + losses
             }
             return "\(name) is \(engine.mode.rawValue) \(engine.roleState) at slot \(engine.appliedSlot.rawValue)"
                 + losses
@@ -288,7 +291,7 @@ package final class World {
 
     // MARK: Failing
 
-    /// Ends the run; the first failure counts.
+    /// Ends the run with a failure. Only the first failure is kept.
     func fail(_ kind: WorldFailure.Kind, _ text: String) {
         guard failure == nil else { return }
         var failure = WorldFailure(kind, text)
@@ -297,7 +300,7 @@ package final class World {
         self.failure = failure
     }
 
-    /// Holds something to a promise.
+    /// Runs a check, and reports a violation as a safety failure.
     func expect(_ check: () throws(Violation) -> Void) {
         do throws(Violation) {
             try check()

@@ -1,9 +1,9 @@
-/// What happened in a world, beside what its network counted.
+/// Counts of the events in a run. The network has its own counters.
 package struct WorldCounters: Hashable, Sendable {
     // MARK: Faults
 
     package var crashes = 0
-    /// In the middle of a write of the log, between a write and its being known, and in the middle of a start.
+    /// Crashes during a log write, between a write and its completion notice, and during a start.
     package var crashesInWrite = 0
     package var crashesBehindWrite = 0
     package var crashesInStart = 0
@@ -33,7 +33,7 @@ package struct WorldCounters: Hashable, Sendable {
     package var fullDisks = 0
     package var diskFailures = 0
     package var segmentHeadersDamaged = 0
-    /// Runs in which one replica was bad all the time.
+    /// Runs in which one replica was faulty throughout.
     package var ailingReplicas = 0
     package var longSteps = 0
     package var directoriesReturned = 0
@@ -45,22 +45,22 @@ package struct WorldCounters: Hashable, Sendable {
     package var starts = 0
     package var replayedSlots = 0
     package var torn = 0
-    /// Damaged places of a log that a start found, and slots that could not be read when they were needed.
+    /// Corrupt log regions found at startup, and slots that were unreadable when needed.
     package var damagesFound = 0
     package var damagedReads = 0
-    /// Promises that told of damaged slots, and lost slots of which a log has a whole copy again.
+    /// Promises that reported corrupt slots.
     package var faultyAnswers = 0
-    /// Engines that took part no more because of their disk, and starts that found no room.
+    /// Engines that stopped because of their disk, and starts that failed because the disk was full.
     package var stops = 0
     package var startsWithoutRoom = 0
     package var refusedStarts = 0
-    /// Installations that were begun anew, because of the bytes that came, or of the disk.
+    /// Snapshot installations that were restarted because of corrupt pieces or a disk error.
     package var failedInstallations = 0
     package var slotsRepaired = 0
     package var leaderChanges = 0
-    /// Starts of a directory in which a later version of commands was in force.
+    /// Starts from a directory in which the next command version was active.
     package var startsUpgraded = 0
-    /// New leaders that went on with values which a former one had proposed.
+    /// New leaders that re-proposed values from an earlier leader.
     package var inheritedSuffixes = 0
     package var gapsRefused = 0
     package var repeatsSkipped = 0
@@ -70,7 +70,7 @@ package struct WorldCounters: Hashable, Sendable {
     package var digestsAgreed = 0
     package var snapshots = 0
     package var installations = 0
-    /// Begun and not finished, because the process died or the values came after all.
+    /// Snapshot installations that were interrupted because the process ended.
     package var installationsCut = 0
     package var readmissions = 0
     package var storesRebuilt = 0
@@ -98,7 +98,7 @@ package struct WorldCounters: Hashable, Sendable {
     package var quotaRefusals = 0
     package var ttlZnodes = 0
 
-    // MARK: Where the members change
+    // MARK: Reconfiguration
 
     package var changesAsked = 0
     package var votersChanged = 0
@@ -106,7 +106,7 @@ package struct WorldCounters: Hashable, Sendable {
 
     package init() {}
 
-    /// Sums of several runs.
+    /// Adds the counters of another run.
     package mutating func add(_ other: WorldCounters) {
         for (path, _) in Self.rows { self[keyPath: path] += other[keyPath: path] }
     }
@@ -157,7 +157,7 @@ package struct WorldCounters: Hashable, Sendable {
         ]
     }
 
-    /// The names of what never happened, and could have.
+    /// The names of the counters that are zero although their events were possible.
     package func missing(isChanging: Bool) -> [String] {
         let impossible: [WritableKeyPath<WorldCounters, Int>] =
             isChanging ? [\.directoriesReturned, \.startsUpgraded] : [\.changesAsked, \.votersChanged, \.leasedReads]
@@ -165,6 +165,6 @@ package struct WorldCounters: Hashable, Sendable {
         return Self.rows.filter { self[keyPath: $0.0] == 0 && !optional.contains($0.0) }.map(\.1)
     }
 
-    /// Names and numbers, in an order that reads well.
+    /// The counters with their names, in output order.
     package var named: [(name: String, count: Int)] { Self.rows.map { ($0.1, self[keyPath: $0.0]) } }
 }

@@ -1,20 +1,20 @@
-/// What happens in a world at some time. Replicas are named by their place; a life that has ended gets nothing.
+/// A scheduled event. Replicas are identified by index. An event for an earlier process run is ignored.
 enum WorldEvent {
     case tick(Int, life: Int)
-    /// The inputs of a turn are all in.
+    /// The end of an event-loop iteration.
     case turnEnd(Int, life: Int)
-    /// The disk is done with the group that was to be written.
+    /// The disk completes the pending group.
     case logWrite(Int, life: Int)
-    /// The driver hears of what the log or the maintenance did.
+    /// The driver receives the completions of the log and of maintenance.
     case completions(Int, life: Int)
-    /// What threads of low priority do: segments, marks, checkpoints.
+    /// The work of low-priority threads: preparing segments, writing marks and checkpoints.
     case maintenance(Int, life: Int)
-    /// A client's message arrives at its replica, and the other way round.
+    /// A client's message arrives at its replica. `toClient` is the opposite direction.
     case toReplica(connection: Int, ClientMessage)
     case toClient(connection: Int, ReplicaMessage)
     case clientActs(Int)
     case nemesis
-    /// Somebody wants other servers.
+    /// An operator requests a reconfiguration.
     case change
     /// The standalone server becomes the first member of a cluster.
     case grow
@@ -31,7 +31,7 @@ enum WorldEvent {
     case directoryReturns(Int)
     case directoryLeaves(Int)
 
-    /// Whose process it needs; nil for what happens outside of them.
+    /// The index of the process that handles the event; nil for events outside any process.
     var replica: Int? {
         switch self {
         case .tick(let place, _), .turnEnd(let place, _), .logWrite(let place, _), .completions(let place, _),

@@ -1,14 +1,14 @@
 import CoreTypes
 import DurableLog
 
-/// What a seed draws once, before anything runs: how good network, disks and clients are, and what may go wrong.
+/// The parameters that a seed determines before the run: network, disk and client behavior, and the possible faults.
 package struct WorldPlan: Sendable {
     var network: NetworkOptions
-    /// Those that may happen, by their declaration.
+    /// The enabled kinds of fault, in declaration order.
     var nemeses: [Nemesis] = []
-    /// Mean time between two of them.
+    /// The mean time between two faults.
     var nemesisMicroseconds: UInt64
-    /// A durable write takes at least so long, and up to so much more.
+    /// The minimum duration of a synced write. `diskMicrosecondsSpread` is the maximum added to it.
     var diskMicrosecondsMin: UInt64
     var diskMicrosecondsSpread: UInt64
     var segmentByteCount: Int
@@ -18,16 +18,16 @@ package struct WorldPlan: Sendable {
     var sessionTimeoutMilliseconds: UInt32
     /// Mean time between two actions of one client.
     var clientMicroseconds: UInt64
-    /// The longest time that a driver takes inputs in, before it ends the turn.
+    /// The longest time for which a driver collects input before it ends the event-loop iteration.
     var turnMicroseconds: UInt64
     /// Requests that a client may have outstanding.
     var outstandingCountMax: Int
-    /// Bytes that data has beyond the number it spells, at most.
+    /// The most padding bytes after the number encoded in a znode's data.
     var paddingByteCountMax: Int
-    /// What a request in fifty has instead; 0 for none.
+    /// The padding that one request in fifty has instead; 0 disables large requests.
     var largeByteCount = 0
-    /// Bytes of log after which a snapshot is taken, and kept for peers beyond it: whoever needs older values needs a
-    /// snapshot.
+    /// The log bytes between snapshots. `logTailByteCount` more bytes are retained for peers, and a peer that is
+    /// further behind needs a snapshot.
     var logByteCountPerSnapshot: Int
     var logTailByteCount: Int
     var snapshotPieceByteCount: Int
@@ -54,21 +54,21 @@ package struct WorldPlan: Sendable {
 }
 
 extension WorldPlan {
-    /// Lets happen nothing that one replica alone cannot survive.
+    /// Removes the faults that a sole voter cannot survive.
     mutating func spareTheOnlyVoter() {
         nemeses.removeAll { [.wipe, .duplicateID, .rot, .misdirect, .unreadable].contains($0) }
     }
 
-    /// For a single replica.
+    /// Removes the network faults, for a run with a single replica.
     mutating func removePeerFaults() {
         nemeses.removeAll { [.partition, .oneWay, .clog, .disconnect, .tamper].contains($0) }
     }
 
-    /// Lets happen what a bug needs to show.
+    /// Enables the faults that are needed to expose the mutant.
     mutating func serve(_ mutant: Mutant?) {
         guard let mutant else { return }
         nemeses.removeAll { $0 == .storeLoss || $0 == .duplicateID }
-        // Where something is damaged, the atlas lets hardly a directory be lost.
+        // While a log is corrupt, the atlas rarely permits a wipe.
         if mutant.needs.contains(.wipe) { nemeses.removeAll { [.rot, .misdirect, .unreadable].contains($0) } }
         for nemesis in mutant.needs where !nemeses.contains(nemesis) { nemeses.append(nemesis) }
         guard mutant == .snapshotUnverified else { return }
@@ -81,11 +81,11 @@ extension WorldPlan: CustomStringConvertible {
     package var description: String {
         """
         network: delay \(network.delayMicrosecondsMin)+\(network.delayMicrosecondsSpread) us, loss \
-        \(network.lossChance), doubling \(network.duplicationChance), reordering \(network.reorderingChance) ppm
+        \(network.lossChance), duplication \(network.duplicationChance), reordering \(network.reorderingChance) ppm
         disk: \(diskMicrosecondsMin)+\(diskMicrosecondsSpread) us, \(syncMode.rawValue), segments of \
         \(segmentByteCount) bytes; a checkpoint after \(commandsPerCheckpoint) commands; digests every \
         \(digestPeriodSlotCount) slots
-        turns of up to \(turnMicroseconds) us; clients: an action every \(clientMicroseconds) us, \(outstandingCountMax) outstanding, sessions of \
+        iterations of up to \(turnMicroseconds) us; clients: an action every \(clientMicroseconds) us, \(outstandingCountMax) outstanding, sessions of \
         \(sessionTimeoutMilliseconds) ms, padding up to \(paddingByteCountMax) bytes
         a snapshot every \(logByteCountPerSnapshot) bytes of log, \(logTailByteCount) bytes kept for peers, pieces of \
         \(snapshotPieceByteCount) bytes
@@ -95,30 +95,30 @@ extension WorldPlan: CustomStringConvertible {
 }
 
 extension SplitMix64 {
-    /// A place in a list of so many.
+    /// A random index below `count`.
     mutating func index(_ count: Int) -> Int { Int(next() % UInt64(count)) }
 
-    /// True once in so many times.
+    /// True with a probability of 1 in `count`.
     mutating func oneIn(_ count: UInt64) -> Bool { next() % count == 0 }
 
-    /// A time between nothing and twice the mean.
+    /// A uniformly random duration between zero and twice the mean.
     mutating func around(_ mean: UInt64) -> UInt64 { next() % (2 * mean + 1) }
 }
 
-/// What a simulation is asked for. Everything else is drawn from the seed.
+/// The settings of a simulation. Everything else is drawn from the seed.
 package struct WorldOptions: Hashable, Sendable {
     package var seed: UInt64
     package var voterCount = 3
     package var observerCount = 0
-    /// The first replica is standalone or the sole voter at the beginning, and gives the others their votes.
+    /// The first replica starts standalone or as the sole voter, and the others become voters later.
     package var isGrowing = false
-    /// The list of servers is changed again and again. Two more replicas run, which are no members at first.
+    /// The server list changes repeatedly. Two more replicas run, which are initially not members.
     package var isChanging = false
-    /// For each replica.
+    /// Clients per replica.
     package var clientCount = 2
-    /// Events of the safety phase.
+    /// The number of events in the safety phase.
     package var stepCount = 20_000
-    /// The bug that is built in.
+    /// The bug to inject.
     package var mutant: Mutant? {
         didSet { if mutant?.needsChanges == true { isChanging = true } }
     }
@@ -127,7 +127,7 @@ package struct WorldOptions: Hashable, Sendable {
 
     package var replicaCount: Int { voterCount + observerCount + (isChanging ? 2 : 0) }
 
-    /// Whether fewer than three may vote, of whom none can be done without.
+    /// Whether there may be fewer than three voters, in which case every voter is indispensable.
     var mayVoteAlone: Bool { isGrowing || isChanging && (voterCount < 3 || seed % 4 < 2) }
 }
 

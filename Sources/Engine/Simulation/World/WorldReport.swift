@@ -1,10 +1,10 @@
-/// What became of a simulation.
+/// The result of a simulation.
 package struct WorldReport: Sendable {
     package var options: WorldOptions
     package var plan: WorldPlan
-    /// Nil if all is well.
+    /// Nil if the run passed.
     package var failure: WorldFailure?
-    /// Of everything that happened: equal for equal options.
+    /// The hash of all events. The same options give the same hash.
     package var traceHash: UInt64
     package var counters: WorldCounters
     package var network: NetworkCounters
@@ -31,18 +31,18 @@ extension WorldReport: CustomStringConvertible {
     }
 }
 
-/// Why a simulation is red: what it must never see.
+/// The reason why a simulation failed.
 package struct WorldFailure: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Kind: String, Sendable {
-        /// A promise was broken.
+        /// A guarantee was violated.
         case safety
-        /// All is whole again, and something does not come to its end.
+        /// The cluster did not make the required progress in time.
         case liveness
     }
 
     package var kind: Kind
     package var text: String
-    /// Events until then.
+    /// The number of events before the failure.
     package var step: UInt64 = 0
     package var time = SimulatedTime.zero
 

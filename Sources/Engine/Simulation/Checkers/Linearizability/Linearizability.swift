@@ -1,35 +1,36 @@
 import CoreTypes
 
-/// Looks for an order of writes and synced reads that explains all their results and agrees with real time, trusting no
-/// zxid.
+/// Searches for an order of writes and synced reads that explains all their results and agrees with real time. It does
+/// not trust zxids.
 ///
-/// The model is a znode: there or not, its data, its version and its owner. Each znode is judged alone, those that a
-/// multi joins together; lists of children and local reads are not judged here. Operations of unknown outcome may take
-/// effect at any time after their invocation, or never; a sequential create among them may have made any name.
+/// The model is a znode: its existence, data, version and owner. Each znode is a separate partition, except that znodes
+/// joined by a multi are checked together. Child lists and local reads are not checked here. An operation with an
+/// unknown outcome may take effect at any time after its invocation, or never. If it is a sequential create, it may
+/// have created any name.
 ///
 /// For each partition:
-/// 1. the order that the zxids claim is tried: if it explains everything, it is the proof, wherever it came from;
-/// 2. if it does not, and multis join several znodes, each of them is searched alone, with the multis' actions on it:
-///    where this fails, there is no order for all of them either, and the report is short;
-/// 3. the partition is searched.
+/// 1. Try the order given by the zxids. If it explains all results, it is a proof, regardless of its source.
+/// 2. Otherwise, if multis join several znodes, search each znode separately, with the multis' actions on it. If that
+///    fails, the whole partition has no order either, and the report is short.
+/// 3. Search the whole partition.
 ///
-/// - Complexity: O(n log n) for 1, whatever the length. A search is about linear while few clients overlap on a znode
-///   and most are answered, and exponential at worst in the operations that overlap and in those of unknown outcome:
-///   thousands of operations on a znode are fine, with a few of unknown outcome at any time. Past
-///   `Limits.linearizationPlacementCountMax` placements a partition is given up as undecided.
+/// - Complexity: O(n log n) for step 1. A search is about linear if few clients overlap on a znode and most operations
+///   are answered. At worst it is exponential in the number of overlapping operations and of unknown outcomes.
+///   Thousands of operations per znode are feasible if only a few have an unknown outcome at any time. After
+///   `Limits.linearizationPlacementCountMax` placements, the partition is reported as undecided.
 package enum Linearizability {
     package struct Summary: Equatable, Sendable {
         package var partitionCount = 0
         package var operationCount = 0
         package var placementCount = 0
-        /// Partitions that were given up: neither right nor wrong.
+        /// Partitions whose search reached the placement limit without a verdict.
         package var undecidedCount = 0
     }
 
     /// - Parameters:
-    ///   - placementCountMax: that one search may try; nil for the limit.
-    ///   - usesZxids: false leaves out the order that the zxids claim.
-    /// - Throws: `linearizable`, with the shortest prefix of the first partition that has no order.
+    ///   - placementCountMax: the most placements that one search may try; nil for the default limit.
+    ///   - usesZxids: false skips trying the order given by the zxids.
+    /// - Throws: `linearizable`, with the shortest non-linearizable prefix of the first failing partition.
     @discardableResult
     package static func check(
         _ history: History, placementCountMax: Int? = nil, usesZxids: Bool = true
@@ -52,14 +53,14 @@ package enum Linearizability {
         return summary
     }
 
-    /// The zxid that each operation is said to have.
+    /// The reported zxid of each operation.
     private static func hints(_ history: History) -> [Zxid] {
         var hints = history.operations.map(\.zxid)
         for execution in history.executions { hints[execution.operation] = execution.zxid }
         return hints
     }
 
-    /// False if it took too long.
+    /// Returns false if the search reached the placement limit.
     private static func search(
         _ partition: SearchPartition, _ history: History, _ placementCountMax: Int, _ summary: inout Summary
     ) throws(Violation) -> Bool {
@@ -74,7 +75,7 @@ package enum Linearizability {
         }
     }
 
-    /// Operations of the prefix that a report shows.
+    /// The number of operations from the failing prefix that a report lists.
     private static let shownCount = 12
 
     private static func describe(
@@ -90,10 +91,10 @@ package enum Linearizability {
         ]
         for action in partition.actions[partition.operations[last].actions] {
             let znode = states[action.znode]
-            let text = znode.isThere ? "version \(znode.version) content \(znode.content)" : "not there"
+            let text = znode.isThere ? "version \(znode.version) content \(znode.content)" : "absent"
             lines.append("  \(history.paths.text(of: partition.paths[action.znode])): \(text)")
         }
-        lines.append("The last operations before:")
+        lines.append("The preceding operations:")
         for operation in prefix.suffix(shownCount) {
             lines.append("  " + (operation.index < 0 ? "the end of a session" : history.describe(operation.index)))
         }

@@ -1,45 +1,46 @@
 import CoreTypes
 
-/// Looks for an order of one partition's operations that explains their results and agrees with real time.
+/// Searches for an order of one partition's operations that explains their results and agrees with real time.
 ///
-/// 1. Invocations and responses of answered operations stand in a list, by step. An operation may be placed next if its
-///    invocation stands before the first response that is left (Wing and Gong, *Testing and Verifying Concurrent
+/// 1. The invocations and responses of answered operations form a list, ordered by step. An operation may be placed
+///    next if its invocation precedes the first remaining response (Wing and Gong, *Testing and Verifying Concurrent
 ///    Objects*, 1993).
-/// 2. Placing it takes both out of the list; where nothing can be placed, the last placement is taken back.
-/// 3. What was placed and the state it led to are remembered as one fingerprint: who comes there again by another way
-///    turns back at once (Lowe, *Testing for Linearizability*, 2017).
-/// 4. A placement that changes nothing is never taken back alone: had another order worked, this one works as well.
-/// 5. Operations of unknown outcome are tried only where nothing else can be placed; they may be left over.
+/// 2. Placing an operation removes both its entries from the list. If nothing can be placed, the search backtracks.
+/// 3. The set of placed operations and the resulting state are memoized as one fingerprint. A search path that reaches
+///    a known fingerprint backtracks at once (Lowe, *Testing for Linearizability*, 2017).
+/// 4. The search never backtracks over only a placement that changed nothing: if another order works, so does this one.
+/// 5. Operations with an unknown outcome are tried only when nothing else can be placed, and may remain unplaced.
 struct LinearizationSearch {
     enum Verdict {
         case linearizable
-        /// The answer of this operation, the latest that any order reached, cannot be explained: the history up to it is
-        /// the shortest prefix that is not linearizable.
+        /// No order explains this operation's response, which is the latest one that any order reached. The history up
+        /// to it is the shortest prefix that is not linearizable.
         case broken(operation: Int, states: [SearchZnode])
-        /// It took more placements than allowed.
+        /// The search exceeded the placement limit.
         case undecided
     }
 
     private struct Frame {
         var operation: Int
-        /// How many former values there were before it.
+        /// The length of the undo log before this placement.
         var undoCount: Int
         var state: UInt128
-        /// Of an optional operation: the response at which it was tried, and its place among the optional ones.
+        /// For an optional operation: the response at which it was tried, and its index in `optionals`.
         var response: Int
         var optional: Int
     }
 
     private let partition: SearchPartition
     private var state: SearchState
-    /// Entry 0 heads the list; entry i belongs to `owners[i]`; a response's entry is later than its invocation's.
+    /// A circular linked list with entry 0 as its head. Entry i belongs to operation `owners[i]`. A response has a
+    /// higher entry number than its invocation.
     private var next: [Int]
     private var previous: [Int]
     private var owners: [Int]
     private var isResponse: [Bool]
-    /// By operation: its two entries.
+    /// The two list entries of each operation.
     private var entries: [(invocation: Int, response: Int)]
-    /// Operations of unknown outcome, the likeliest first.
+    /// Operations with an unknown outcome, the most likely first.
     private var optionals: [Int]
     private var isPlaced: [Bool]
     private var placedFingerprint: UInt128 = 0
@@ -105,7 +106,7 @@ struct LinearizationSearch {
         return .linearizable
     }
 
-    /// Remembers how far any order got.
+    /// Records the furthest response that any order has reached.
     private mutating func note(_ response: Int) {
         guard response > furthest else { return }
         furthest = response
@@ -127,7 +128,7 @@ struct LinearizationSearch {
         return false
     }
 
-    /// Places an operation if it explains its results and leads to something new.
+    /// Places an operation if the state explains its results and the search has not been there before.
     private mutating func place(_ operation: Int, response: Int = 0, optional: Int = 0) -> Bool {
         placementCount += 1
         let frame = Frame(
@@ -142,7 +143,7 @@ struct LinearizationSearch {
             state.undo(to: frame.undoCount, fingerprint: frame.state)
             return false
         }
-        // What changes nothing is not worth placing if it need not be.
+        // There is no point in placing an optional operation that changes nothing.
         if wanted.isOptional && !hasChanged { return false }
         placedFingerprint ^= mark
         isPlaced[operation] = true
@@ -155,7 +156,7 @@ struct LinearizationSearch {
         return true
     }
 
-    /// Takes back the last placement that changed something, and all after it; nil if there is none.
+    /// Undoes the last placement that changed the state, and all later ones. Returns nil if there is none.
     private mutating func takeBack() -> Frame? {
         while let frame = frames.popLast() {
             let hasChanged = state.undoCount > frame.undoCount

@@ -1,19 +1,20 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// Splits a history into partitions that can be judged one by one.
+/// Splits a history into partitions that can be checked independently.
 ///
-/// A znode is a partition of its own, and multis join theirs: linearizability is local (Herlihy and Wing, 1990, theorem
-/// 1). What ties a znode to its parent and children is judged only as far as the znode itself tells: a create that
-/// found no parent found no znode either, and a delete that found children found the znode.
+/// Linearizability is local (Herlihy and Wing, 1990, theorem 1), so each znode is its own partition, and a multi merges
+/// the partitions of its znodes. Relations to a parent or children are checked only for their implications on the znode
+/// itself: a create that found no parent implies that the znode was absent, and a delete that found children implies
+/// that it existed.
 struct PartitionBuilder {
     private let history: History
     private let hints: [Zxid]
-    /// By path: another path of the same partition, or itself.
+    /// Union-find parents, by path: another path of the same partition, or the path itself.
     private var roots: [PathID]
-    /// By path: its place in the partition.
+    /// Each path's index within its partition.
     private var places: [Int]
-    /// By path: its partition.
+    /// Each path's partition index.
     private var homes: [Int]
     /// The names that answered sequential creates returned.
     private let returnedNames: Set<PathID>
@@ -34,7 +35,7 @@ struct PartitionBuilder {
         partitions.removeAll { $0.operations.isEmpty }
     }
 
-    /// Writes, and reads that are linearizable; others are a matter of sessions.
+    /// Whether the operation is a write or a synced read. Other reads have only the per-session guarantees.
     private func isJudged(_ operation: Operation) -> Bool {
         switch operation.outcome {
         case .refused: false
@@ -77,7 +78,7 @@ struct PartitionBuilder {
 
     // MARK: Adding
 
-    /// The path that an action is about; nil when it says nothing about any znode that is known.
+    /// The path that an action applies to; nil if the action reveals nothing about a known znode.
     private func target(of place: Int, _ operation: Operation) -> PathID? {
         let (action, result) = (history.actions[place], history.results[place])
         if action.kind == .children { return nil }
@@ -86,7 +87,8 @@ struct PartitionBuilder {
         return result.created
     }
 
-    /// Nobody knows the names it gave: it is taken apart, so that it may have given each name that there is.
+    /// Whether the operation has a sequential create with an unknown outcome. The created name is unknown, so the
+    /// operation is split into one optional create for each possible name.
     private func isSplit(_ operation: Operation) -> Bool {
         operation.outcome == .unknown && operation.actions.contains { history.actions[$0].isSequential }
     }
@@ -103,7 +105,7 @@ struct PartitionBuilder {
         var actions: [(path: PathID, action: SearchAction)] = []
         for place in operation.actions where place <= last {
             guard let path = target(of: place, operation) else {
-                // The failing action says nothing, and nothing else says why the multi failed.
+                // The failing action has no known target, so the search cannot explain why the multi failed.
                 if place == failing { return }
                 continue
             }
@@ -112,7 +114,7 @@ struct PartitionBuilder {
         append(actions, operation, index)
     }
 
-    /// Errors that say something about the znode; others are left out of the search.
+    /// Whether the error reveals something about the znode. The search omits operations with other errors.
     private func isJudged(_ error: ErrorCode) -> Bool {
         [.noNode, .badVersion, .nodeExists, .notEmpty, .noChildrenForEphemerals].contains(error)
     }
@@ -130,7 +132,7 @@ struct PartitionBuilder {
         }
     }
 
-    /// The known paths that a sequential create may have made.
+    /// The known paths that a sequential create may have created.
     private func possibleNames(of action: Action) -> [PathID] {
         let prefix = history.paths.text(of: action.path)
         return (0..<history.paths.count).map { PathID(rawValue: UInt32($0)) }.filter { path in
@@ -139,7 +141,7 @@ struct PartitionBuilder {
         }
     }
 
-    /// A session that ends takes its ephemerals along, each of them maybe and at any time from then on.
+    /// Models the end of a session as an optional delete of each of its ephemerals, at any time from then on.
     private mutating func add(_ end: SessionEnd) {
         var paths: [PathID] = []
         for operation in history.operations where operation.session == end.session && operation.isWrite {
@@ -172,7 +174,8 @@ struct PartitionBuilder {
             shownVersion: result.version, shownContent: result.content)
     }
 
-    /// - Parameter isLikely: false leaves it out of the order that is tried first. The search still considers it.
+    /// - Parameter isLikely: false omits the operation from the order that is tried first. The search still considers
+    ///   it.
     private mutating func append(
         _ actions: [(path: PathID, action: SearchAction)], _ operation: Operation, _ index: Int, isLikely: Bool = true
     ) {

@@ -2,8 +2,8 @@ import CoreTypes
 import ZooKeeperWire
 
 extension SearchPartition {
-    /// Whether the order of the hints is a linearization. That it is one is checked in full; that it is none proves
-    /// nothing.
+    /// Whether the order of the hints is a linearization. A true result is fully verified. A false result proves
+    /// nothing, because another order may work.
     var isExplainedByHints: Bool {
         var order = operations.indices.filter { operations[$0].hint < .max || !operations[$0].isOptional }
         order.sort { first, second in
@@ -15,11 +15,11 @@ extension SearchPartition {
         var lastInvoked = Step(rawValue: 0)
         for index in order {
             let operation = operations[index]
-            // Somebody before it in this order began when it had been answered.
+            // An operation earlier in this order began after this one was answered, which contradicts real time.
             if operation.responded < lastInvoked { return false }
             let actions = self.actions[operation.actions]
             if operation.isOptional {
-                // What fails, or is left out, changes nothing.
+                // An optional operation that would fail is skipped, because it changes nothing.
                 if !state.mayExecute(actions) { continue }
             } else if !state.executes(actions) {
                 return false
@@ -29,7 +29,7 @@ extension SearchPartition {
         return true
     }
 
-    /// The part of the partition that is about one znode. Where the whole has a linearization, this has one.
+    /// The part of the partition that concerns one znode. If the whole partition is linearizable, so is this part.
     func projected(on znode: Int) -> SearchPartition {
         var part = SearchPartition()
         part.paths = [paths[znode]]
@@ -37,7 +37,7 @@ extension SearchPartition {
             let own = actions[operation.actions].filter { $0.znode == znode }
             let failing = actions[operation.actions].last { $0.error != .ok }
             guard !own.isEmpty else { continue }
-            // Why a multi failed can be judged only where it failed.
+            // The failure of a multi can be checked only on the znode where it failed.
             if !operation.isOptional, let failing, failing.znode != znode { continue }
             var projected = operation
             let first = part.actions.count

@@ -1,17 +1,17 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// The znodes of a partition at one point of a search, with what is needed to go back.
+/// The znodes of a partition at one point of a search, with an undo log for backtracking.
 struct SearchState: Sendable {
     private(set) var znodes: [SearchZnode]
     /// Sum of the fingerprints of the znodes.
     private(set) var fingerprint: UInt128 = 0
     private var undo: [(place: Int, znode: SearchZnode)] = []
 
-    /// Nothing is there.
+    /// Creates a state in which no znode exists.
     init(znodeCount: Int) { znodes = Array(repeating: SearchZnode(), count: znodeCount) }
 
-    /// Former values kept: an operation that adds none has changed nothing.
+    /// The length of the undo log. An operation that does not extend it has changed nothing.
     var undoCount: Int { undo.count }
 
     mutating func undo(to count: Int, fingerprint: UInt128) {
@@ -21,12 +21,13 @@ struct SearchState: Sendable {
 
     // MARK: Executing
 
-    /// Executes the actions of an answered operation; false, and no change, if their results are not those answered.
+    /// Executes the actions of an answered operation. Returns false and changes nothing if the results differ from the
+    /// reply.
     ///
-    /// The last action is the one that failed, if any did; then nothing is changed.
+    /// If an action failed, it is the last one, and the state stays unchanged.
     mutating func executes(_ actions: ArraySlice<SearchAction>) -> Bool {
         let (count, before) = (undo.count, fingerprint)
-        // A multi that failed shows nothing of what came before the failure.
+        // A failed multi returns no results for the actions before the failure.
         let showsNothing = actions.last.map { $0.error != .ok } ?? true
         for action in actions {
             if action.error != .ok {
@@ -43,7 +44,7 @@ struct SearchState: Sendable {
         return true
     }
 
-    /// Executes the actions of an operation whose results nobody knows; false, and no change, if one of them fails.
+    /// Executes the actions of an operation with an unknown outcome. Returns false and changes nothing if one fails.
     mutating func mayExecute(_ actions: ArraySlice<SearchAction>) -> Bool {
         let (count, before) = (undo.count, fingerprint)
         for action in actions {
@@ -56,7 +57,7 @@ struct SearchState: Sendable {
         return true
     }
 
-    /// Whether the znode lets the action succeed.
+    /// Whether the action can succeed in the znode's current state.
     private func isAllowed(_ action: SearchAction) -> Bool {
         let znode = znodes[action.znode]
         if action.kind == .create { return !znode.isThere }
@@ -64,7 +65,7 @@ struct SearchState: Sendable {
         return znode.isThere && (action.version == -1 || action.version == znode.version)
     }
 
-    /// Whether an action that succeeded shows what is there.
+    /// Whether the result of a successful action matches the znode's current state.
     private func isShown(_ action: SearchAction) -> Bool {
         let znode = znodes[action.znode]
         switch action.kind {
@@ -75,7 +76,7 @@ struct SearchState: Sendable {
         }
     }
 
-    /// Whether the znode makes the action fail in this way.
+    /// Whether the znode's current state explains the action's error.
     private func explains(_ action: SearchAction) -> Bool {
         let znode = znodes[action.znode]
         switch action.error {
@@ -104,56 +105,55 @@ struct SearchState: Sendable {
     }
 }
 
-/// An action as the search for a linearization sees it: on one znode of its partition, with what it must answer.
+/// An action on one znode of a partition, with the result that the search must explain.
 struct SearchAction: Sendable {
     var kind: Action.Kind
-    /// The znode's place in the partition.
+    /// The znode's index in the partition.
     var znode: Int
-    /// The version that it asks for; -1 for any.
+    /// The expected version; -1 for any.
     var version: Int32
     var content: UInt64
-    /// The session that becomes the owner of what it creates.
+    /// The owner of the created znode, if it is ephemeral.
     var owner: SessionID = .none
-    /// Deletes only what this session owns: the end of a session.
+    /// If set, the delete applies only to a znode that this session owns. This models the end of a session.
     var deletesOwned: SessionID = .none
-    /// What it answered.
+    /// The result that the client received, in this and the next two properties.
     var error: ErrorCode = .ok
     var shownVersion: Int32 = 0
     var shownContent: UInt64 = 0
 }
 
-/// An operation as the search sees it.
+/// An operation in the form that the search uses.
 struct SearchOperation: Sendable {
     var invoked: Step
     var responded: Step
-    /// Its outcome is unknown: it may be left out, and its results are not judged.
+    /// The outcome is unknown, so the search may omit the operation and does not check its results.
     var isOptional: Bool
-    /// Its place in the history; -1 for the end of a session.
+    /// The index in the history; -1 for the end of a session.
     var index: Int
-    /// Not to be trusted: the zxid that it is said to have, or for a read the last one that it saw; `max` if none is
-    /// known.
+    /// The reported zxid, which the search does not trust. For a read, it is the last zxid seen. `max` if unknown.
     var hint: UInt64 = .max
     var isWrite: Bool
     var actions: Range<Int>
 }
 
-/// Operations on znodes that must be looked at together, because multis join them.
+/// The operations on a set of znodes that must be checked together because multis join them.
 struct SearchPartition: Sendable {
-    /// By path's number.
+    /// Sorted by path number.
     var paths: [PathID] = []
-    /// By rising invocation.
+    /// Sorted by invocation.
     var operations: [SearchOperation] = []
     var actions: [SearchAction] = []
 }
 
-/// A znode of the sequential model that linearizability is judged by: what it holds, not when it came to be.
+/// A znode in the sequential model for the linearizability check. It has contents but no zxids.
 struct SearchZnode: Hashable, Sendable {
     var isThere = false
     var version: Int32 = 0
     var content: UInt64 = 0
     var owner: SessionID = .none
 
-    /// Part of the hash of a partition's state, which is the sum over its znodes: it can be changed znode by znode.
+    /// This znode's term in the hash of a partition's state. That hash is a sum, so it can be updated incrementally.
     func fingerprint(at place: Int) -> UInt128 {
         guard isThere else { return 0 }
         let first = mixedBits(UInt64(place) << 32 | UInt64(UInt32(bitPattern: version)))
@@ -162,14 +162,14 @@ struct SearchZnode: Hashable, Sendable {
     }
 }
 
-/// A set of 128-bit hashes, which are trusted to be all different: one pair among a hundred million falls together with
-/// a probability of 10⁻²³.
+/// A set of 128-bit hashes, assumed to be collision-free. Among a hundred million hashes, the probability of a
+/// collision is about 10⁻²³.
 struct FingerprintSet: Sendable {
-    /// Zero: free. Invariant: a power of two, at most half full.
+    /// Zero marks a free slot. Invariant: the size is a power of two, and at most half of the slots are used.
     private var slots: [UInt128] = Array(repeating: 0, count: 64)
     private(set) var count = 0
 
-    /// Adds a hash; false if it is there already.
+    /// Adds a hash. Returns false if it was already present.
     mutating func insert(_ fingerprint: UInt128) -> Bool {
         let key = fingerprint == 0 ? 1 : fingerprint
         guard place(key) else { return false }
