@@ -9,7 +9,7 @@ import Testing
 struct CrashTests {
     private let path = directory.appending("snapshot")
 
-    @Test("by a crash at any change of the disk, whatever survives, is either whole under its name or has none")
+    @Test("by a crash at any point is either complete under its final name or absent")
     func crashes() throws {
         let fileSystem = try makeFileSystem()
         let images = Mutex<[DiskImage]>([])
@@ -37,7 +37,7 @@ struct CrashTests {
     }
 
     @Test(
-        "by a full disk or a broken one says so, leaves no file, and can be tried again",
+        "by a full or failing disk reports the error, leaves no temporary file, and can be retried",
         arguments: [FileOperation.create, .write, .sync, .rename, .syncDirectory], [Errno.noSpace, .ioError])
     func failures(operation: FileOperation, errno: Errno) throws {
         let fileSystem = try makeFileSystem()
@@ -74,7 +74,7 @@ struct SnapshotDirectoryTests {
         return (fileSystem, snapshots)
     }
 
-    @Test("lists them newest first, whatever else lies there")
+    @Test("lists snapshots newest first, and ignores other files")
     func lists() throws {
         let (fileSystem, snapshots) = try make([9, 10, 1_000])
         for name in ["notes", "snapshot-12", "snapshot-0000000000000000000x", "snapshot-00000000000000000011.new"] {
@@ -87,7 +87,7 @@ struct SnapshotDirectoryTests {
         #expect(try fileSystem.list(directory).contains("notes"))
     }
 
-    @Test("says where one is damaged; those beside it are good")
+    @Test("reports where a snapshot is corrupt, and still verifies the others")
     func damaged() throws {
         let (fileSystem, snapshots) = try make([1, 2])
         var image = fileSystem.image
@@ -99,12 +99,12 @@ struct SnapshotDirectoryTests {
         try damaged.verify(Slot(rawValue: 1))
     }
 
-    @Test("does not take a file for the snapshot of another slot")
+    @Test("rejects a snapshot whose slot differs from its file name")
     func renamed() throws {
         let (fileSystem, snapshots) = try make([1])
         try fileSystem.rename(snapshots.path(of: Slot(rawValue: 1)), to: snapshots.path(of: Slot(rawValue: 7)))
         let error = #expect(throws: SnapshotError.self) { try snapshots.verify(Slot(rawValue: 7)) }
-        #expect(error?.field.contains("contradicts") == true)
+        #expect(error?.field.contains("differs from the file name") == true)
     }
 
     @Test("keeps the newest few, durably, and at least one")

@@ -5,11 +5,11 @@ import Testing
 
 @testable import SnapshotFile
 
-@Suite("A damaged snapshot file")
+@Suite("A corrupt snapshot file")
 struct DamageTests {
     private let path = directory.appending("damaged")
 
-    /// A whole file of a few small blocks.
+    /// An intact file with a few small blocks.
     private func sample() throws -> [UInt8] {
         let fileSystem = try makeFileSystem()
         var pace = SnapshotPace()
@@ -23,7 +23,7 @@ struct DamageTests {
         while try reader.moveToNext() {}
     }
 
-    @Test("is refused whichever bit is flipped, with the path and a place in the message")
+    @Test("is rejected for any flipped bit, with the path and offset in the error")
     func flips() throws {
         let bytes = try sample()
         let image = try fileSystem(holding: bytes, at: path).image
@@ -47,7 +47,7 @@ struct DamageTests {
     }
 
     @Test(
-        "names the region that was hit",
+        "names the corrupt region",
         arguments: [
             (0, "magic"), (8, "version"), (50, "header checksum"), (128 + 5, "header of block 0"),
             (128 + 32 + 3, "bytes of block 0"), (-96 + 20, "footer checksum"), (-1, "trailer magic"),
@@ -60,7 +60,7 @@ struct DamageTests {
         #expect(error.map { "\($0)" }?.contains("/snapshots/damaged") == true)
     }
 
-    @Test("is refused wherever it is cut, as one that ends too early")
+    @Test("is rejected as truncated at every length")
     func cuts() throws {
         let bytes = try sample()
         for count in 0..<bytes.count {
@@ -100,22 +100,22 @@ struct DamageTests {
         #expect(throws: SnapshotError.self) { try read(bytes.dropLast(96) + other.suffix(96)) }
     }
 
-    @Test("of a newer version says so, and which one")
+    @Test("of a newer version is rejected with that version")
     func newer() throws {
         var bytes = try sample()
         bytes[8] = 7
         let error = #expect(throws: SnapshotError.self) { try read(bytes) }
         #expect(error?.kind == .newerVersion(7))
-        #expect(error.map { "\($0)" }?.contains("use a newer one") == true)
+        #expect(error.map { "\($0)" }?.contains("upgrade Aviary") == true)
     }
 
-    @Test("that is something else is not taken for a snapshot")
+    @Test("of another file type is rejected as not a snapshot")
     func something() throws {
         let error = #expect(throws: SnapshotError.self) { try read([UInt8](repeating: 0x20, count: 4_000)) }
         #expect(error?.kind == .notASnapshot)
     }
 
-    @Test("whose checksums are right but whose lengths lie is refused without a trap")
+    @Test("with valid checksums but false lengths is rejected without a trap")
     func lies() throws {
         var random = SplitMix64(seed: 99)
         for _ in 0..<500 {
@@ -130,7 +130,7 @@ struct DamageTests {
         }
     }
 
-    @Test("a block header that claims more than the limits is refused before memory is asked for")
+    @Test("a block header that exceeds the limits is rejected before memory is allocated")
     func hugeBlock() throws {
         for (stored, raw) in [(UInt32.max, UInt32.max), (1, .max), (100, 5_000_000), (0, 0), (10, 5)]
             as [(UInt32, UInt32)]
@@ -147,7 +147,7 @@ struct DamageTests {
         }
     }
 
-    /// A file with one block whose bytes are whatever was asked for, and whose checksums are all right.
+    /// Builds a file with one block of arbitrary bytes, and valid checksums.
     private func forged(rows: [UInt8], rowCount: UInt32) -> [UInt8] {
         let builder = ByteBuilder()
         let checksum = sampleHeader.append(to: builder)

@@ -4,7 +4,7 @@ import SnapshotFile
 import SystemPackage
 import Testing
 
-/// Format version 1, as it was first released: these bytes are read for ever.
+/// Format version 1 as first released. These bytes must always remain readable.
 @Suite("The snapshot of the golden file")
 struct GoldenTests {
     private static let golden = FilePath(#filePath).removingLastComponent().appending("Golden/version-1.snapshot")
@@ -21,7 +21,7 @@ struct GoldenTests {
         return pace
     }
 
-    @Test("is read as what it was written from")
+    @Test("decodes to the rows that it was written from")
     func reads() throws {
         let reader = try SnapshotReader(Self.golden, fileSystem: RealFileSystem())
         #expect(reader.header == sampleHeader)

@@ -21,7 +21,7 @@ let sampleHeader = SnapshotHeader(
     slot: Slot(rawValue: 4_711), zxid: Zxid(rawValue: 815), time: WallClockTime(rawValue: 1_700_000_000_123),
     stateMachineVersion: 1)
 
-/// The directory that every test's snapshot stands in.
+/// The directory of every test's snapshot.
 let directory = FilePath("/snapshots")
 
 extension RawSpan {

@@ -9,7 +9,7 @@ import Testing
 struct RoundTripTests {
     private let path = directory.appending("one")
 
-    @Test("gives back the header and every row", arguments: [1, 100, 4_096, 1 << 20])
+    @Test("round-trips the header and every row", arguments: [1, 100, 4_096, 1 << 20])
     func roundTrip(blockByteCount: Int) throws {
         let fileSystem = try makeFileSystem()
         var pace = SnapshotPace()
@@ -67,7 +67,7 @@ struct RoundTripTests {
         #expect(fileSystem.image.paths.isEmpty, "the temporary file is removed")
     }
 
-    @Test("is synced in small portions, and lets others go first after each block")
+    @Test("is synced in small portions, and calls the pacing callback after each block")
     func pace() throws {
         let fileSystem = try makeFileSystem()
         let counter = Counter()
@@ -86,7 +86,7 @@ struct RoundTripTests {
         #expect(fileSystem.callCount(.sync) >= 15)
     }
 
-    @Test("is given up when asked to, and leaves nothing behind")
+    @Test("can be cancelled, and then leaves no file")
     func cancelled() throws {
         let fileSystem = try makeFileSystem()
         var pace = SnapshotPace()
@@ -99,13 +99,13 @@ struct RoundTripTests {
         #expect(fileSystem.image.paths.isEmpty)
     }
 
-    @Test("a rate limit asks for the time that is left, and does not save up idle time")
+    @Test("a rate limit returns the remaining delay, and carries over at most a second of idle time")
     func rateLimit() {
         var limit = RateLimit(byteCountPerSecond: 1_000_000, nowNanoseconds: 0)
         #expect(limit.pause(after: 500_000, nowNanoseconds: 100_000_000) == 400_000_000)
         #expect(limit.pause(after: 0, nowNanoseconds: 600_000_000) == 0)
         #expect(limit.pause(after: 500_000, nowNanoseconds: 20_000_000_000) == 0)
-        // Of one second of credit half is left, no more.
+        // Only half of the one second of credit remains.
         #expect(limit.pause(after: 2_000_000, nowNanoseconds: 20_000_000_000) == 1_500_000_000)
     }
 }

@@ -1,17 +1,17 @@
 internal import CLZ4
 internal import PosixIO
 
-/// LZ4's block functions over memory that is used again and again.
+/// Wraps LZ4's block functions around a reusable buffer.
 ///
-/// The block functions and not LZ4's frame format: the sizes stand in this file's own checked headers before anything is
-/// allocated, every block has CRC-32C (the frame format has xxHash-32), and a block is understood without the ones
-/// before it. What that gives up is unpacking with the `lz4` program.
+/// Snapshots use LZ4 blocks instead of the LZ4 frame format for three reasons. Sizes come from the snapshot's own
+/// checksummed headers, before anything is allocated. Every block has a CRC-32C, whereas frames use xxHash-32. Each
+/// block decodes independently. The cost is that the `lz4` tool cannot decompress a snapshot.
 final class BlockCodec {
     private var output = AlignedBuffer(byteCount: AlignedBuffer.alignment)
 
     /// Compresses a block. Returns how many bytes `bytes` then holds, or nil when it would not get smaller.
     func compress(_ block: RawSpan) -> Int? {
-        // One byte less than the source is room enough: what needs more is stored as it is.
+        // Allow one byte less than the source. A block that needs more is stored uncompressed.
         let capacity = block.byteCount - 1
         reserve(capacity)
         let output = output

@@ -4,9 +4,9 @@ internal import CoreTypes
 struct BlockHeader: Equatable {
     /// Counts from 0.
     var number: UInt32
-    /// Bytes in the file after this header.
+    /// The size of the data after this header, as stored in the file.
     var storedByteCount: UInt32
-    /// Bytes of the rows.
+    /// The uncompressed size of the rows.
     var rowByteCount: UInt32
     var encoding: UInt32
     var rowCount: UInt32
@@ -33,7 +33,7 @@ struct BlockHeader: Equatable {
         builder.append(littleEndian: checksum)
     }
 
-    /// Reads what `append` writes, and refuses sizes beyond the format's limits before anybody allocates for them.
+    /// Decodes a block header. Rejects sizes beyond the format's limits before any memory is allocated for them.
     static func read(
         _ bytes: RawSpan, headerChecksum: UInt32, number: UInt32, at start: UInt64
     ) throws(SnapshotFault) -> BlockHeader {

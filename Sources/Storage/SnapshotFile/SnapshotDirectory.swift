@@ -2,10 +2,10 @@ package import CoreTypes
 package import PosixIO
 package import SystemPackage
 
-/// The directory of a replica's snapshots: names them by slot, finds the newest good one, keeps the last few.
+/// A replica's snapshot directory. Names snapshots by slot, lists and verifies them, and keeps the newest few.
 ///
-/// A name is `snapshot-` and the slot in 20 decimal digits, so that names sort as slots do. Other files are left alone.
-/// Used by one thread.
+/// A name is `snapshot-` plus the slot in 20 decimal digits, so names sort by slot. Other files are ignored. Used by
+/// one thread.
 package struct SnapshotDirectory: Sendable {
     package let path: FilePath
     package let fileSystem: any FileSystem
@@ -17,35 +17,35 @@ package struct SnapshotDirectory: Sendable {
         self.fileSystem = fileSystem
     }
 
-    /// Where the snapshot of a slot stands.
+    /// The path of a slot's snapshot.
     package func path(of slot: Slot) -> FilePath {
         let digits = String(slot.rawValue)
         let zeros = String(repeating: "0", count: Self.digitCount - digits.utf8.count)
         return path.appending(Self.prefix + zeros + digits)
     }
 
-    /// Where a snapshot of a slot stands while it is being made.
+    /// The path of a slot's snapshot while it is being written.
     package func temporaryPath(of slot: Slot) -> FilePath {
         path.appending((path(of: slot).lastComponent?.string ?? "") + SnapshotWriter.temporarySuffix)
     }
 
-    /// The slots of all finished snapshots, newest first; their bytes are not looked at.
+    /// The slots of all finished snapshots, newest first. Does not read the files.
     package func slots() throws(SnapshotError) -> [Slot] {
         try names().compactMap(Self.slot).sorted(by: >)
     }
 
-    /// Reads the snapshot of a slot to its end.
+    /// Verifies a slot's snapshot by reading all of it.
     ///
-    /// - Parameter afterBlock: called after each block with its bytes; may wait. False gives up.
+    /// - Parameter afterBlock: called with the size of each block; may block. Returning false cancels the verification.
     package func verify(_ slot: Slot, afterBlock: ((_ byteCount: Int) -> Bool)? = nil) throws(SnapshotError) {
         let reader = try SnapshotReader(path(of: slot), fileSystem: fileSystem)
         guard reader.header.slot == slot else {
-            throw SnapshotError(.damaged, path(of: slot), offset: 48, field: "slot, which the name contradicts")
+            throw SnapshotError(.damaged, path(of: slot), offset: 48, field: "slot (differs from the file name)")
         }
         try reader.verify(afterBlock: afterBlock)
     }
 
-    /// Removes all but the newest snapshots. At least one stays; whoever calls has verified the newest.
+    /// Removes all but the newest `count` snapshots, and keeps at least one. The caller must have verified the newest.
     ///
     /// - Returns: the slots whose files were removed.
     @discardableResult
@@ -58,7 +58,7 @@ package struct SnapshotDirectory: Sendable {
         return removed
     }
 
-    /// Removes what unfinished writers of an earlier life left behind; only while none is at work.
+    /// Removes the temporary files that an earlier process left. No snapshot may be in progress.
     package func removeTemporaries() throws(SnapshotError) {
         for name in try names() where name.hasSuffix(SnapshotWriter.temporarySuffix) {
             guard Self.slot(of: String(name.dropLast(SnapshotWriter.temporarySuffix.count))) != nil else { continue }

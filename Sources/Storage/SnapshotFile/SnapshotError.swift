@@ -1,29 +1,29 @@
 package import PosixIO
 package import SystemPackage
 
-/// Why a snapshot cannot be written or read: which file, where in it, which field, and what to do next.
+/// An error from writing or reading a snapshot, with the file, the offset, the field and the remedy.
 package struct SnapshotError: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Kind: Equatable, Sendable {
-        /// It does not begin as a snapshot does.
+        /// The file does not begin with the snapshot magic.
         case notASnapshot
         /// It was written by a newer version of this software.
         case newerVersion(UInt32)
-        /// It ends too early: it was never finished, or cut.
+        /// The file ends too early, because it was never finished or was truncated.
         case truncated
-        /// Bytes are not the ones that were written.
+        /// The file is corrupt.
         case damaged
         /// A row does not fit the format.
         case rowTooLarge
         /// Rows come in the wrong order, or twice.
         case rowOutOfOrder
-        /// Whoever paces the work asked to stop.
+        /// The pacing callback cancelled the work.
         case cancelled
         case file(FileError)
     }
 
     package var kind: Kind
     package var path: FilePath
-    /// Where in the file, for what has a place.
+    /// The file offset, if the error has one.
     package var offset: UInt64?
     /// Which field or part, in words.
     package var field: String
@@ -39,7 +39,7 @@ package struct SnapshotError: Error, Equatable, Sendable, CustomStringConvertibl
         self.init(.file(error), error.path, offset: error.offset, field: error.operation.rawValue)
     }
 
-    /// The disk is full; the same call succeeds when there is room.
+    /// Whether the disk is full. The same call can succeed once space is available.
     package var isOutOfSpace: Bool {
         if case .file(let error) = kind { error.isOutOfSpace } else { false }
     }
@@ -52,24 +52,27 @@ package struct SnapshotError: Error, Equatable, Sendable, CustomStringConvertibl
 }
 
 extension SnapshotError.Kind {
-    /// What it means, and the remedy.
+    /// The cause and the remedy.
     package var text: String {
         switch self {
-        case .notASnapshot: "not a snapshot of Aviary; check the path"
+        case .notASnapshot: "not an Aviary snapshot; check the path"
         case .newerVersion(let version):
-            "format version \(version) is newer than this software knows (\(SnapshotFormat.version)); use a newer one"
-        case .truncated: "the file ends too early; use an older snapshot, or copy it again"
-        case .damaged: "bytes changed since they were written; use another snapshot, or copy it again"
+            """
+            format version \(version) is newer than this binary supports (\(SnapshotFormat.version)); upgrade \
+            Aviary
+            """
+        case .truncated: "the file is truncated; use an older snapshot, or copy it again"
+        case .damaged: "the file is corrupt; use another snapshot, or copy it again"
         case .rowTooLarge: "larger than the format allows"
         case .rowOutOfOrder:
-            "rows are not in ascending order; the writer is at fault, or the file was put together by hand"
-        case .cancelled: "stopped by request"
+            "rows are not in ascending order; the file was edited, or its writer has a bug"
+        case .cancelled: "cancelled"
         case .file(let error): error.description
         }
     }
 }
 
-/// What is wrong with some bytes of a snapshot and where, before anybody said which file they are from.
+/// A decoding error and its offset. The caller adds the file's path to make a `SnapshotError`.
 struct SnapshotFault: Error {
     var kind: SnapshotError.Kind
     var offset: UInt64

@@ -1,11 +1,11 @@
 internal import CoreTypes
 
-/// What a whole snapshot holds: the last 96 bytes of the file, which only a finished one has.
+/// The totals of a snapshot, stored in the last 96 bytes of the file. Only a finished snapshot has a footer.
 package struct SnapshotFooter: Equatable, Sendable {
     package var blockCount: UInt64
     /// Bytes of all rows before compression.
     package var rowByteCount: UInt64
-    /// Bytes of all blocks as they stand in the file, their headers included.
+    /// The size of all blocks in the file, including their headers.
     package var storedByteCount: UInt64
     /// The digest of the state, as the writer's caller computed it; this module only keeps it.
     package var digest: UInt64
@@ -58,7 +58,7 @@ package struct SnapshotFooter: Equatable, Sendable {
         builder.append(littleEndian: SnapshotFormat.trailerMagic)
     }
 
-    /// Reads what `append` writes from the last bytes of a file; `start` is where in the file they begin.
+    /// Decodes a footer from the last bytes of a file. `start` is their file offset.
     static func read(
         _ bytes: RawSpan, headerChecksum: UInt32, at start: UInt64
     ) throws(SnapshotFault) -> SnapshotFooter {

@@ -1,8 +1,8 @@
-/// The numbers of the file format, version 1; the article *Format* explains them.
+/// The constants of the file format, version 1. The article *Format* explains them.
 enum SnapshotFormat {
     /// "AVIARYSN", read as a little-endian integer.
     static let magic: UInt64 = 0x4E53_5952_4149_5641
-    /// "AVIARYSE", the last eight bytes of a whole file.
+    /// "AVIARYSE", the last eight bytes of a complete file.
     static let trailerMagic: UInt64 = 0x4553_5952_4149_5641
     /// "BLOK".
     static let blockMagic: UInt32 = 0x4B4F_4C42
@@ -13,13 +13,13 @@ enum SnapshotFormat {
     static let headerByteCount = 128
     static let blockHeaderByteCount = 32
     static let footerByteCount = 96
-    /// Section, key count, value count.
+    /// The section, the key length and the value length.
     static let rowHeaderByteCount = 1 + 2 + 4
 
-    /// Bytes of rows in one block, at most: what a reader may have to keep in memory.
+    /// The maximum uncompressed size of a block, which bounds a reader's memory.
     static let blockByteCountMax = 4 * 1_048_576
     static let keyByteCountMax = 65_535
-    /// Bytes of one value: a row fits into one block.
+    /// The maximum size of a value, chosen so that a row fits in one block.
     static let valueByteCountMax = blockByteCountMax - rowHeaderByteCount - keyByteCountMax
 
     /// How the bytes of a block are stored.
@@ -29,9 +29,9 @@ enum SnapshotFormat {
     }
 }
 
-/// What kind of row it is. A file has its sections in ascending order, and in each section its keys.
+/// The kind of a row. A file's rows are sorted by section, and by key within a section.
 ///
-/// This module gives the numbers no meaning but their order; 1 to 4 are counted in the footer, others are refused.
+/// This module uses section numbers only for ordering. It accepts 1 to 4, and counts their rows in the footer.
 package struct SnapshotSection: RawRepresentable, Hashable, Comparable, Sendable {
     package let rawValue: UInt8
 
@@ -44,6 +44,6 @@ package struct SnapshotSection: RawRepresentable, Hashable, Comparable, Sendable
     /// How many sections a file can have.
     package static let countMax = 4
 
-    /// The place of its count in the footer; nil for a number that this version does not know.
+    /// The index of the section's row count in the footer; nil if this version does not know the section.
     var index: Int? { (1...UInt8(Self.countMax)).contains(rawValue) ? Int(rawValue) - 1 : nil }
 }

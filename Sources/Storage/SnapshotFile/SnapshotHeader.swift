@@ -1,17 +1,17 @@
 package import CoreTypes
 
-/// Of what a snapshot is: the first 128 bytes of the file.
+/// The first 128 bytes of a snapshot, which identify its origin and its slot.
 package struct SnapshotHeader: Equatable, Sendable {
     package var cluster: ClusterID
-    /// The life of the replica's directory it was taken from.
+    /// The incarnation of the replica that wrote the snapshot.
     package var incarnation: Incarnation
-    /// The last slot whose commands are in it.
+    /// The last slot whose commands the snapshot includes.
     package var slot: Slot
-    /// The last zxid that was given out up to that slot.
+    /// The last zxid assigned up to that slot.
     package var zxid: Zxid
-    /// When it was taken, by the clock of the machine.
+    /// The wall-clock time at which the snapshot was taken.
     package var time: WallClockTime
-    /// The version of the rules by which the commands were executed.
+    /// The version of the state machine that executed the commands.
     package var stateMachineVersion: UInt32
 
     package init(
@@ -28,8 +28,8 @@ package struct SnapshotHeader: Equatable, Sendable {
 }
 
 extension SnapshotHeader {
-    /// Appends the header. Returns its checksum, which every later part of the file continues: parts of two snapshots do
-    /// not go together.
+    /// Appends the header and returns its checksum. That checksum seeds those of the blocks and the footer, so parts of
+    /// different snapshots cannot be mixed.
     func append(to builder: ByteBuilder) -> UInt32 {
         let start = builder.count
         builder.append(littleEndian: SnapshotFormat.magic)
@@ -61,13 +61,13 @@ extension SnapshotHeader {
         static let checksum = SnapshotFormat.headerByteCount - 4
     }
 
-    /// Reads what `append` writes; returns the checksum beside it.
+    /// Decodes a header, and returns it with its checksum.
     static func read(_ bytes: RawSpan) throws(SnapshotFault) -> (SnapshotHeader, checksum: UInt32) {
         guard bytes.byteCount >= SnapshotFormat.headerByteCount else {
             throw SnapshotFault(.truncated, UInt64(bytes.byteCount), "header")
         }
         guard bytes.integer(at: 0) == SnapshotFormat.magic else { throw SnapshotFault(.notASnapshot, 0, "magic") }
-        // The version stands before the checksum: that of a newer one may lie elsewhere.
+        // Check the version first, because a newer format may keep its checksum elsewhere.
         let version: UInt32 = bytes.integer(at: Offset.version)
         guard version <= SnapshotFormat.version else {
             throw SnapshotFault(.newerVersion(version), UInt64(Offset.version), "version")

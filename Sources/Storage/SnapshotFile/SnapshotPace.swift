@@ -1,16 +1,18 @@
-/// How a snapshot gives way to other work: it is written by a thread of low priority, in small portions.
+/// Throttles a snapshot in favor of other work. A low-priority thread writes it in small portions.
 package struct SnapshotPace: Sendable {
-    /// Bytes of rows in a block before it is closed. Measured: 64 KiB to 256 KiB differ by less than 3 % in ratio and speed.
+    /// The uncompressed size at which a block is closed. From 64 to 256 KiB, ratio and speed vary by less than 3%.
     package var blockByteCount = 128 * 1024
-    /// Bytes written between two syncs: the disk's queue is never full of a snapshot when the log wants to sync.
+    /// The number of bytes between syncs. Keeps the disk queue short, so that WAL syncs do not wait behind the
+    /// snapshot.
     package var syncByteCount = 1024 * 1024
-    /// Called after each block with the bytes written; may wait, so as to keep to a rate. False gives up.
+    /// Called with the bytes written after each block. May block to limit the rate. Returning false cancels the
+    /// snapshot.
     package var afterBlock: (@Sendable (_ byteCount: Int) -> Bool)?
 
     package init() {}
 }
 
-/// A rate in bytes per second, as a value: told what was done and when, it says how long to wait.
+/// A rate limiter without a clock. The caller reports the bytes processed and the time, and gets the delay to apply.
 package struct RateLimit: Sendable {
     package var byteCountPerSecond: UInt64
     private var startNanoseconds: UInt64
@@ -22,9 +24,9 @@ package struct RateLimit: Sendable {
         startNanoseconds = nowNanoseconds
     }
 
-    /// Nanoseconds to wait after so many more bytes; 0 when the work is behind its rate.
+    /// Counts `count` more bytes, and returns the nanoseconds to wait; 0 if the work is below the rate.
     ///
-    /// Time that was not used is not saved up for more than a second.
+    /// At most one second of unused time carries over.
     package mutating func pause(after count: Int, nowNanoseconds: UInt64) -> UInt64 {
         if nowNanoseconds > 1_000_000_000, due < nowNanoseconds - 1_000_000_000 {
             startNanoseconds = nowNanoseconds - 1_000_000_000
@@ -34,6 +36,6 @@ package struct RateLimit: Sendable {
         return due > nowNanoseconds ? due - nowNanoseconds : 0
     }
 
-    /// When what was counted should have taken its time.
+    /// The time at which the counted bytes would finish at the target rate.
     private var due: UInt64 { startNanoseconds &+ byteCount &* 1_000 / byteCountPerSecond &* 1_000_000 }
 }

@@ -2,14 +2,15 @@ internal import CoreTypes
 package import PosixIO
 package import SystemPackage
 
-/// Reads a snapshot front to back and verifies every byte of it; no length is believed before its checksum.
+/// Reads a snapshot sequentially and verifies every byte. No length is trusted before its checksum is verified.
 ///
-/// Opening reads header and footer. Then `moveToNext` goes from row to row; only when it has returned false is the whole
-/// file verified. Memory: one block and its stored form, each at most 4 MiB. Used by one thread.
+/// Opening reads the header and the footer, and `moveToNext` then iterates over the rows. The file is fully verified
+/// only once `moveToNext` has returned false. The reader holds one block and its stored form, each at most 4 MiB. Used
+/// by one thread.
 package final class SnapshotReader {
     package let path: FilePath
     package let header: SnapshotHeader
-    /// What the writer counted; the rows are checked against it.
+    /// The writer's totals, against which the reader checks the rows.
     package let footer: SnapshotFooter
     package let fileByteCount: UInt64
     private let file: any File
@@ -31,7 +32,7 @@ package final class SnapshotReader {
     /// The section of the row the reader is at.
     package private(set) var section: SnapshotSection?
 
-    /// Opens a file and reads its header and footer, so that one that was never finished is refused at once.
+    /// Opens a file and reads its header and footer, so that an unfinished file is rejected at once.
     package init(_ path: FilePath, fileSystem: any FileSystem) throws(SnapshotError) {
         self.path = path
         do throws(FileError) {
@@ -61,7 +62,7 @@ package final class SnapshotReader {
         }
     }
 
-    /// Tells this file from every other one: of its header and of all rows.
+    /// Identifies this snapshot, by combining the checksums of the header and of all rows.
     package var checksum: UInt64 { UInt64(headerChecksum) << 32 | UInt64(footer.rowChecksum) }
 
     /// The key of the row the reader is at; valid until it moves.
@@ -76,7 +77,7 @@ package final class SnapshotReader {
         get { unsafe _overrideLifetime(blockBytes.extracting(valueRange), borrowing: self) }
     }
 
-    /// To the next row. False at the end, after everything was found to agree with the footer.
+    /// Moves to the next row. Returns false at the end, after checking the totals against the footer.
     package func moveToNext() throws(SnapshotError) -> Bool {
         if blockRowsLeft == 0 {
             guard rowEnd == Int(block?.rowByteCount ?? 0) else {
@@ -93,10 +94,10 @@ package final class SnapshotReader {
         return true
     }
 
-    /// Bytes of the file that were read through.
+    /// The number of file bytes consumed so far.
     package var readByteCount: UInt64 { offset }
 
-    /// Reads on for about so many bytes of the file, and no further than needed: for whoever verifies in portions.
+    /// Verifies about `byteCount` more bytes of the file, for incremental verification.
     ///
     /// - Returns: false once the whole file is verified.
     package func verifyNext(byteCount: Int) throws(SnapshotError) -> Bool {
@@ -202,7 +203,7 @@ extension SnapshotReader {
         counted.digest = footer.digest
         let end = fileByteCount - UInt64(SnapshotFormat.footerByteCount)
         guard offset == end, counted == footer else {
-            throw SnapshotError(.damaged, path, offset: end, field: "counts of the footer")
+            throw SnapshotError(.damaged, path, offset: end, field: "footer totals")
         }
     }
 

@@ -2,11 +2,10 @@ internal import CoreTypes
 package import PosixIO
 package import SystemPackage
 
-/// Writes a snapshot: rows in ascending order go in, a file that is whole and durable comes out, or none.
+/// Writes a snapshot from rows in ascending order. The result is a complete, durable file or no file.
 ///
-/// Everything is written under a temporary name; `finish` syncs the file, gives it its name and syncs the directory. A
-/// crash before that leaves at most the temporary file. Memory: one block of rows and its compressed form. Used by one
-/// thread.
+/// The writer uses a temporary name. `finish` syncs the file, renames it and syncs the directory. An earlier crash
+/// leaves at most the temporary file. The writer holds one block of rows and its compressed form. Used by one thread.
 package final class SnapshotWriter {
     package let path: FilePath
     private let temporaryPath: FilePath
@@ -23,16 +22,16 @@ package final class SnapshotWriter {
     private var blockRowCount: UInt32 = 0
     private var offset: UInt64 = 0
     private var unsyncedByteCount = 0
-    /// Set by `finish`; a writer that goes away without it removes its temporary file.
+    /// Set by `finish`. An unfinished writer removes its temporary file when it is released.
     private var isFinished = false
 
     /// Bytes of the file so far.
     package var byteCount: UInt64 { offset }
 
-    /// What a temporary file's name ends with.
+    /// The suffix of a temporary file's name.
     static let temporarySuffix = ".new"
 
-    /// Begins a snapshot that will stand at `path`, in a directory that exists.
+    /// Starts a snapshot at `path`, whose directory must exist.
     package init(
         _ path: FilePath, header: SnapshotHeader, fileSystem: any FileSystem, pace: SnapshotPace = .init()
     ) throws(SnapshotError) {
@@ -51,7 +50,8 @@ package final class SnapshotWriter {
         try write(small.bytes)
     }
 
-    /// Refuses a path at which anything stands that is no snapshot, or where the temporary file would replace such a thing.
+    /// Throws if `path` or its temporary path holds a file that is not a snapshot, so that such a file is never
+    /// replaced.
     package static func refuseOther(at path: FilePath, fileSystem: any FileSystem) throws(SnapshotError) {
         for place in [path, temporaryPath(of: path)] {
             let start: [UInt8]
@@ -62,7 +62,7 @@ package final class SnapshotWriter {
                 throw SnapshotError(error)
             }
             guard start.reversed().reduce(0, { $0 << 8 | UInt64($1) }) == SnapshotFormat.magic else {
-                throw SnapshotError(.notASnapshot, place, field: "the file that stands there is not replaced")
+                throw SnapshotError(.notASnapshot, place, field: "refusing to overwrite the existing file")
             }
         }
     }
@@ -100,7 +100,7 @@ package final class SnapshotWriter {
         lastKey.append(key)
     }
 
-    /// Closes the file with the digest of the state it holds. When this returns the snapshot is whole and durable.
+    /// Writes the footer with the state's digest. The snapshot is complete and durable on return.
     @discardableResult
     package func finish(digest: UInt64) throws(SnapshotError) -> SnapshotFooter {
         if blockRowCount > 0 { try closeBlock() }
@@ -153,7 +153,7 @@ package final class SnapshotWriter {
                 unsyncedByteCount = 0
                 try file.sync()
             } else {
-                // Durability rests on `finish` alone, which syncs all of the file before it gets its name.
+                // Durability depends only on `finish`, which syncs the whole file before renaming it.
                 try file.writeBack()
             }
         } catch {
