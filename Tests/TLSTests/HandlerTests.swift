@@ -97,7 +97,7 @@ struct HandlerTests {
         let written = pair.client.writeAndFlush(ByteBuffer(string: "secret"))
         try pair.deliver()
         #expect(pair.atClient.events == ["refused: certificate is not for db.corp.example"])
-        #expect(pair.atServer.events == ["refused: it refuses this end: certificate unknown"])
+        #expect(pair.atServer.events == ["refused: the peer sent an alert: certificate unknown"])
         #expect(pair.atServer.bytes.isEmpty && !pair.client.isActive && !pair.server.isActive)
         #expect(throws: ChannelError.ioOnClosedChannel) { try written.wait() }
     }
@@ -129,6 +129,6 @@ struct HandlerTests {
     func endInHandshake() throws {
         let pair = try Pair()
         pair.client.pipeline.fireChannelInactive()
-        #expect(pair.atClient.events == ["refused: it closed the connection during the handshake"])
+        #expect(pair.atClient.events == ["refused: the peer closed the connection during the handshake"])
     }
 }

@@ -5,8 +5,8 @@ import Testing
 
 @testable import TLS
 
-/// The golden files hold one key that protects nothing, made by `keytool` with the password `changeit`.
-@Suite("files of keys")
+/// The golden files hold one test-only key, made by `keytool` with the password `changeit`.
+@Suite("key stores")
 struct KeyStoreTests {
     private static func path(_ name: String) -> String {
         URL(filePath: #filePath).deletingLastPathComponent().path + "/Golden/" + name
@@ -26,14 +26,14 @@ struct KeyStoreTests {
     }
 
     @Test(
-        "without its password there is no key", arguments: ["keys.jks", "keys.p12", "keys.pem"],
+        "a key cannot be read without its password", arguments: ["keys.jks", "keys.p12", "keys.pem"],
         [nil, "other", String(repeating: "x", count: 5_000)])
     func passwords(name: String, password: String?) throws {
         let bytes = try Self.bytes(name)
         #expect(throws: TLSError.self) { try KeyStore(bytes, password: password, wantsKey: true) }
     }
 
-    @Test("a file that is cut short anywhere is refused", arguments: ["keys.jks", "keys.p12", "keys.pem"])
+    @Test("a truncated file is refused", arguments: ["keys.jks", "keys.p12", "keys.pem"])
     func cutShort(name: String) throws {
         let bytes = try Self.bytes(name)
         for count in 0..<(bytes.count - 1) {
@@ -43,7 +43,7 @@ struct KeyStoreTests {
         }
     }
 
-    @Test("no byte of a JKS can be changed unnoticed, and none makes more of it than there was")
+    @Test("a changed byte in a JKS file is detected, and never adds a certificate")
     func changedByte() throws {
         let bytes = try Self.bytes("keys.jks")
         for index in bytes.indices {
@@ -54,7 +54,7 @@ struct KeyStoreTests {
         }
     }
 
-    @Test("a file that is no revocation list does not pass for an empty one")
+    @Test("an invalid revocation file is not treated as empty")
     func revocations() {
         #expect(throws: TLSError.self) { try TLSKeys.load(TLSSettings(revocationPath: Self.path("keys.jks"))) }
     }
@@ -70,7 +70,7 @@ struct KeyStoreTests {
         #expect(second !== first && contexts.current(at: tomorrow) === second)
     }
 
-    @Test("what was loaded stays while its file is gone or makes no sense")
+    @Test("the loaded value stays while its file is missing or invalid")
     func watching() throws {
         let path = FileManager.default.temporaryDirectory.path + "/watched-\(UUID())"
         try "1".write(toFile: path, atomically: true, encoding: .utf8)

@@ -195,7 +195,7 @@ static void forget_errors(void) {
 
 static aviary_step outcome(aviary_connection *connection, int result) {
     if (connection->has_refused_renegotiation) {
-        connection->failure = "it tried to renegotiate";
+        connection->failure = "the peer tried to renegotiate";
         ERR_clear_error();
         return aviary_step_failed;
     }

@@ -41,7 +41,8 @@ bool aviary_trust_revoke(aviary_trust *trust, const uint8_t *bytes, size_t count
     return certificate ? sk_X509_push(trust->revoked, certificate) != 0 : list && sk_X509_CRL_push(trust->lists, list);
 }
 
-/// By issuer and number, not by bytes: the holder of a certificate can write its signature in a second way.
+/// Compares issuer and serial number rather than bytes, because a certificate's holder can encode its signature in a
+/// second way.
 static bool is_revoked(const aviary_trust *trust, X509 *certificate) {
     for (int index = 0; index < sk_X509_CRL_num(trust->lists); index++) {
         X509_REVOKED *entry;
@@ -66,14 +67,14 @@ static bool has_weak_signature(X509 *certificate) {
 
 static int verify(const aviary_trust *trust, STACK_OF(X509) *chain, bool of_server) {
     X509 *holder = sk_X509_value(chain, 0);
-    // A store looks certificates up by name, and several that signed themselves may have the same.
+    // A store looks certificates up by name, and several self-signed ones may share a name.
     X509_STORE *alone = is_trusted_itself(trust, holder) ? made(X509_STORE_new()) : NULL;
     if (alone) X509_STORE_add_cert(alone, holder);
     X509_STORE_CTX *context = made(X509_STORE_CTX_new());
     int error = X509_V_ERR_UNSPECIFIED;
     if (X509_STORE_CTX_init(context, alone ? alone : trust->store, holder, chain)
         && X509_STORE_CTX_set_default(context, of_server ? "ssl_server" : "ssl_client")) {
-        // As in Java, what is in the trust store is trusted, whoever signed it.
+        // As in Java, a certificate in the trust store is trusted regardless of its issuer.
         X509_STORE_CTX_set_flags(context, X509_V_FLAG_PARTIAL_CHAIN);
         X509_STORE_CTX_set_depth(context, 8);
         if (X509_verify_cert(context) == 1) {
@@ -101,7 +102,7 @@ const char *aviary_trust_refusal(const aviary_trust *trust, aviary_chain *chain,
     case X509_V_OK: return NULL;
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
-    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN: return "certificate is signed by nobody in the trust store";
+    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN: return "certificate is not signed by a trusted CA";
     case X509_V_ERR_INVALID_PURPOSE: return of_server ? "certificate is not for a server" : "certificate is not for a client";
     default: return X509_verify_cert_error_string(error);
     }

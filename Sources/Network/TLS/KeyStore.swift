@@ -2,11 +2,11 @@ internal import Cryptography
 internal import NIOCore
 internal import SwiftASN1
 
-/// What is in a file of keys and certificates.
+/// The parsed contents of a key store or trust store.
 struct KeyStore {
-    /// As unencrypted PKCS#8.
+    /// The private key, as unencrypted PKCS#8.
     private(set) var key: [UInt8]?
-    /// As DER; that of the key first.
+    /// The certificates as DER, the key's own first.
     private(set) var certificates: [[UInt8]] = []
 
     /// - Parameter wantsKey: false for a trust store. Its keys are skipped, and may have another password.
@@ -25,16 +25,16 @@ struct KeyStore {
         } else if bytes.first == 0x30 {
             blocks = try Self.trusted(among: try PEMBlock.entries(inPKCS12: bytes, password: password ?? ""))
         } else {
-            throw TLSError("it is neither PEM nor PKCS#12 nor JKS")
+            throw TLSError("unsupported format: expected PEM, PKCS#12 or JKS")
         }
         certificates = blocks.filter { $0.label == PEMBlock.certificate }.map(\.bytes)
-        if certificates.isEmpty { throw TLSError("it holds no certificate") }
+        if certificates.isEmpty { throw TLSError("the file contains no certificate") }
         guard wantsKey else { return }
         guard let block = blocks.first(where: { $0.label.hasSuffix(PEMBlock.key) }), !block.bytes.isEmpty else {
-            throw TLSError("it holds no private key: put the key and its certificate into one file")
+            throw TLSError("the file contains no private key: put the key and its certificate into one file")
         }
         key = isText ? PEMBlock.firstKey(inPEM: bytes, password: password ?? "") : block.bytes
-        if key == nil { throw TLSError("its private key cannot be read: is the password right?") }
+        if key == nil { throw TLSError("cannot read the private key: check the password") }
     }
 
     /// The certificates that a PKCS#12 or JKS trust store trusts: its trusted-certificate entries, never the issuers of a key.
@@ -52,18 +52,19 @@ struct KeyStore {
     }
 }
 
-/// Java's own format, which no library here reads; the article *TLS* has it.
+/// Reads Java's JKS format, which OpenSSL does not support; the article *TLS* describes it.
 private struct JavaKeyStore {
     static let magic: [UInt8] = [0xFE, 0xED, 0xFE, 0xED, 0, 0, 0, 2]
     private static let hashByteCount = 20
-    private static let damaged = TLSError("the password is wrong, or its JKS is damaged")
+    private static let damaged = TLSError("the password is wrong, or the JKS file is corrupt")
 
-    /// UTF-16, the high byte first. As in Java, certificates can be read without it.
+    /// UTF-16, big-endian. As in Java, certificates can be read without the password.
     private let password: [UInt8]
 
     init(password: String?) { self.password = (password ?? "").utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] } }
 
-    /// The first key and its certificates; or the first certificate of each entry, which leaves out the issuers of keys.
+    /// With `wantsKey`, the first key and its certificate chain. Otherwise the first certificate of each entry, which
+    /// omits the issuers of keys.
     func blocks(in bytes: [UInt8], wantsKey: Bool) throws(TLSError) -> [PEMBlock] {
         let body = Array(bytes.dropLast(Self.hashByteCount))
         let seal = Digest.sha1.hash(password + Array("Mighty Aphrodite".utf8) + body)
@@ -105,7 +106,7 @@ private struct JavaKeyStore {
             key[index] ^= pad[index % Self.hashByteCount]
         }
         guard Digest.sha1.hash(password + key).elementsEqual(sealed.suffix(Self.hashByteCount)) else {
-            throw TLSError("the password is not that of its key")
+            throw TLSError("the password does not decrypt the private key")
         }
         return key
     }

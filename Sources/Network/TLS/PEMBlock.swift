@@ -18,13 +18,13 @@ struct PEMBlock {
 
     static func all(inPEM bytes: [UInt8]) throws(TLSError) -> [PEMBlock] {
         let (isRead, blocks) = gather { aviary_read_pem(bytes, bytes.count, $0, $1) }
-        guard isRead else { throw TLSError("its PEM is damaged or cut short") }
+        guard isRead else { throw TLSError("the PEM file is corrupt or truncated") }
         return blocks
     }
 
     static func all(inPKCS12 bytes: [UInt8], password: String) throws(TLSError) -> [PEMBlock] {
         let (isRead, blocks) = gather { aviary_read_pkcs12(bytes, bytes.count, password, $0, $1) }
-        guard isRead else { throw TLSError("the password is wrong, or it is no PKCS#12 with one key at most") }
+        guard isRead else { throw TLSError("the password is wrong, or the file is not PKCS#12 with at most one key") }
         return blocks
     }
 

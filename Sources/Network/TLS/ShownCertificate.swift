@@ -1,10 +1,10 @@
 internal import COpenSSL
 internal import SwiftASN1
 
-/// The certificate of one end, and the names in it.
+/// An X.509 certificate, and the names in it.
 // Sendable because the certificate is immutable.
 package final class ShownCertificate: @unchecked Sendable {
-    /// What can stand for its holder.
+    /// The fields that can identify a certificate's holder.
     package enum Field: String, Sendable, CaseIterable {
         case subject
         case commonName = "cn"
@@ -25,14 +25,14 @@ package final class ShownCertificate: @unchecked Sendable {
 
     var der: [UInt8] { PEMBlock.gather { aviary_certificate_encode(pointer, $0, $1) }.blocks.flatMap(\.bytes) }
 
-    /// When it expires, since 1970.
+    /// The expiry time, in seconds since 1970.
     var expirySeconds: Int64 { aviary_certificate_expiry(pointer) }
 
-    /// For messages.
-    package var holder: String { String((names(.subject).first ?? "a holder without a name").prefix(200)) }
+    /// The subject, shortened for messages.
+    package var holder: String { String((names(.subject).first ?? "(no subject)").prefix(200)) }
 
-    /// All of a kind, none of them empty. The subject is written as Java's `X500Principal.getName` writes it, since that is what
-    /// access lists from ZooKeeper hold.
+    /// The non-empty names in a field. The subject is formatted as by Java's `X500Principal.getName`, because ACLs from
+    /// ZooKeeper contain that form.
     package func names(_ field: Field) -> [String] {
         let names: [String] =
             switch field {
@@ -52,7 +52,7 @@ package final class ShownCertificate: @unchecked Sendable {
     /// The encoded subject and public key, which a renewed copy of a CA shares with the original.
     var subjectAndKey: [UInt8] { fieldsFromSubject.prefix(2).flatMap(\.encodedBytes) }
 
-    /// The most specific part first; nothing unless all of it can be read.
+    /// The subject's parts, the most specific first; empty if any part is malformed.
     private var subject: [[NameAttribute]] {
         guard let name = fieldsFromSubject.first else { return [] }
         return (try? name.children.reversed().map { try $0.children.map(NameAttribute.init) }) ?? []
@@ -77,7 +77,7 @@ private struct NameAttribute: CustomStringConvertible {
 
     init(_ node: ASN1Node) throws {
         let parts = node.children
-        guard parts.count == 2 else { throw TLSError("a name cannot be read") }
+        guard parts.count == 2 else { throw TLSError("malformed name in the certificate") }
         type = try ASN1ObjectIdentifier(derEncoded: parts[0]).description
         value = parts[1]
     }

@@ -21,7 +21,7 @@ final class TLSConnection {
         var holder: String?
     }
 
-    /// What some bytes from the peer amounted to, in the order of the fields.
+    /// The result of processing bytes from the peer. The events happened in the order of the fields.
     struct Received {
         /// The handshake was completed and the peer is accepted.
         var isNewlyEstablished = false
@@ -31,7 +31,7 @@ final class TLSConnection {
         var failure: Failure?
     }
 
-    static let closedInHandshake = Failure(reason: "it closed the connection during the handshake")
+    static let closedInHandshake = Failure(reason: "the peer closed the connection during the handshake")
 
     /// The peer's certificate, once the handshake is complete.
     private(set) var peer: ShownCertificate?
@@ -166,11 +166,11 @@ final class TLSConnection {
         let text = String(cString: aviary_connection_failure(pointer))
         let reason =
             switch text {
-            case "unsupported protocol", "version too low": "it offers no version of TLS that is allowed here"
-            case "no shared cipher": "it offers no cipher suite that is allowed here"
-            case "peer did not return a certificate": "it shows no certificate, and one is needed"
-            case "wrong version number": "it does not speak TLS"
-            default: text.firstRange(of: "alert ").map { "it refuses this end: \(text[$0.upperBound...])" } ?? text
+            case "unsupported protocol", "version too low": "the peer offers no enabled TLS version"
+            case "no shared cipher": "the peer offers no enabled cipher suite"
+            case "peer did not return a certificate": "the peer presented no certificate, but one is required"
+            case "wrong version number": "the peer does not speak TLS"
+            default: text.firstRange(of: "alert ").map { "the peer sent an alert: \(text[$0.upperBound...])" } ?? text
             }
         return Failure(reason: reason)
     }

@@ -18,7 +18,7 @@ final class TLSContext: @unchecked Sendable {
         }
         guard keys.certificates.allSatisfy({ aviary_context_add_certificate(made, $0, $0.count) }),
             aviary_context_set_key(made, key, key.count)
-        else { throw TLSError("\(path): its first certificate must be that of its key") }
+        else { throw TLSError("\(path): the first certificate does not match the private key") }
     }
 
     deinit { aviary_context_free(pointer) }

@@ -1,4 +1,5 @@
 internal import NIOCore
+internal import SystemPackage
 
 /// Runs a `TLSConnection` on a channel, and reports the outcome of its handshake as a `TLSEvent`.
 ///
@@ -37,7 +38,10 @@ final class TLSHandler: ChannelDuplexHandler {
         endInput(context)
     }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { fail(.init(reason: "\(error)"), context) }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        let reason = (error as? IOError).map { "\(Errno(rawValue: $0.errnoCode))" }
+        fail(.init(reason: reason ?? "\(error)"), context)
+    }
 
     func channelInactive(context: ChannelHandlerContext) {
         if case .handshake = phase { fail(TLSConnection.closedInHandshake, context) }

@@ -4,9 +4,10 @@ package import Logging
 package import NIOCore
 internal import PosixIO
 
-/// The keys of one end and whom it trusts, as its files were at one moment.
+/// One endpoint's key, trust store and revocations, as loaded from its files at one point in time.
 ///
-/// What lets a client resume a session belongs to this value: after any change of the files everybody is judged anew.
+/// The session ticket key belongs to this value. After any file changes, no session resumes, so every peer is validated
+/// again.
 package final class TLSKeys: Sendable {
     package let settings: TLSSettings
     let contexts: TLSContexts
@@ -43,10 +44,11 @@ package final class TLSKeys: Sendable {
             Dictionary(authorities.map { ($0.subjectAndKey, $0.expirySeconds) }, uniquingKeysWith: max).values.min()
     }
 
-    /// Until the first CA of the trust store or of the own chain expires. Only the last copy of a renewed CA counts.
+    /// Seconds until the first CA in the trust store or in this endpoint's chain expires. For a renewed CA, only the
+    /// latest copy counts.
     package var authoritySecondsLeft: Int64? { authorityExpirySeconds.map { $0 - WallClock.now.rawValue / 1_000 } }
 
-    /// Until the own certificate expires.
+    /// Seconds until this endpoint's certificate expires.
     package var secondsLeft: Int64? { own.map { $0.expirySeconds - WallClock.now.rawValue / 1_000 } }
 
     /// Why a peer's `aviary_chain` is refused; nil if it is valid.
@@ -58,7 +60,8 @@ package final class TLSKeys: Sendable {
         aviary_trust_has_revoked(trust.pointer, certificate.pointer)
     }
 
-    /// Whether a certificate is for a name or an address. Nothing is looked up: who answers for names has no say.
+    /// Whether a certificate is valid for a host name or an address. No DNS lookup is made, so name servers cannot
+    /// influence the result.
     package func finds(host: String, in certificate: ShownCertificate) -> Bool {
         let name = host.hasSuffix(".") ? String(host.dropLast()) : host
         return aviary_trust_finds_host(trust.pointer, certificate.pointer, name)
@@ -66,9 +69,10 @@ package final class TLSKeys: Sendable {
 }
 
 extension WatchedFiles<TLSKeys> {
-    /// Looks at the files each second, and warns each hour of a certificate in its last two weeks. Call it on the loop.
+    /// Checks the files for changes every second. In a certificate's last two weeks, logs a warning every hour. Call it
+    /// on the event loop.
     ///
-    /// - Parameter onChange: is given new keys, on the loop.
+    /// - Parameter onChange: called on the event loop with the new keys.
     package func watch(on eventLoop: any EventLoop, logger: Logger, onChange: @escaping (TLSKeys) -> Void)
         -> RepeatedTask
     {
@@ -89,7 +93,7 @@ extension WatchedFiles<TLSKeys> {
     }
 }
 
-// Sendable because one thread fills it before others have it, and OpenSSL has a lock for what it remembers later.
+// Sendable because one thread fills it before it is shared, and OpenSSL guards its later caching with a lock.
 private final class Trust: @unchecked Sendable {
     let pointer = aviary_trust_new()
 
@@ -101,12 +105,16 @@ private final class Trust: @unchecked Sendable {
         }
     }
 
-    /// An empty file revokes nobody; one that is not understood must not pass for that.
+    /// Loads revocations. An empty file revokes nothing; a malformed file is an error and must not be treated as empty.
     func revoke(_ bytes: [UInt8], of path: String) throws(TLSError) {
         if bytes.allSatisfy({ $0 == 0x0A || $0 == 0x0D }) || aviary_trust_revoke(pointer, bytes, bytes.count) { return }
         let blocks = ((try? PEMBlock.all(inPEM: bytes)) ?? []).filter { !$0.label.hasSuffix(PEMBlock.key) }
         guard !blocks.isEmpty, blocks.allSatisfy({ aviary_trust_revoke(pointer, $0.bytes, $0.bytes.count) }) else {
-            throw TLSError("\(path): it must hold revocation lists or certificates, as PEM or DER, or be empty")
+            throw TLSError(
+                """
+                \(path): invalid revocation file; it must contain revocation lists or certificates, as PEM or DER, \
+                or be empty
+                """)
         }
     }
 }

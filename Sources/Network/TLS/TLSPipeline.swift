@@ -1,22 +1,24 @@
 package import NIOCore
 
-/// What the handler behind those of TLS is told. It is given no bytes before `plain` or `established`, and none after `refused`.
+/// An event for the handler after the TLS handlers. That handler gets no bytes before `plain` or `established`, and
+/// none after `refused`.
 package enum TLSEvent: Sendable {
-    /// The other end does not speak TLS, and need not.
+    /// The peer does not use TLS, and the port allows that.
     case plain
-    /// A handshake is about to be answered; to close the channel now saves its work.
+    /// A handshake is about to start. Closing the channel now saves its CPU cost.
     case beginning
     case established(ShownCertificate?)
-    /// The channel closes.
+    /// The handshake failed, and the channel is closing.
     case refused(reason: String, holder: String?)
 }
 
 extension ChannelPipeline.SynchronousOperations {
-    /// Answers TLS on a channel that was accepted.
+    /// Adds the server side of TLS to an accepted channel.
     ///
     /// - Parameters:
-    ///   - fromServers: who connects shows a server's certificate, too.
-    ///   - heard: if events are judged on another loop, completes once `beginning` was; the handshake waits for that.
+    ///   - fromServers: the connecting peer must present a server certificate too.
+    ///   - heard: for events that are handled on another event loop. Its future completes once `beginning` was handled,
+    ///     and the handshake waits for that.
     package func acceptTLS(
         _ keys: WatchedFiles<TLSKeys>, allowsPlain: Bool, fromServers: Bool = false,
         heard: (() -> EventLoopFuture<Void>)? = nil
@@ -24,15 +26,15 @@ extension ChannelPipeline.SynchronousOperations {
         try addHandler(FirstByte(keys, allowsPlain: allowsPlain, fromServers: fromServers, heard: heard))
     }
 
-    /// Speaks TLS on a channel that is being connected.
+    /// Adds the client side of TLS to a channel that is connecting.
     ///
-    /// - Parameter host: whom the certificate must be for; nil if the caller judges its names.
+    /// - Parameter host: the host that the certificate must be valid for; nil if the caller checks its names.
     package func dialTLS(_ keys: WatchedFiles<TLSKeys>, host: String?) throws {
         try addHandler(TLSHandler(TLSConnection(keys, .dialling(host: host))))
     }
 }
 
-/// Tells TLS from the rest by the first byte, and leaves. Who says nothing costs none of the memory of a handshake.
+/// Detects TLS from the first byte, then removes itself. A silent connection therefore allocates no handshake state.
 private final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
 
@@ -42,7 +44,7 @@ private final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
     private let allowsPlain: Bool
     private let fromServers: Bool
     private let heard: (() -> EventLoopFuture<Void>)?
-    /// What came while that is waited for.
+    /// Input that arrived while waiting for `heard`.
     private var held: ByteBuffer?
 
     init(_ keys: WatchedFiles<TLSKeys>, allowsPlain: Bool, fromServers: Bool, heard: (() -> EventLoopFuture<Void>)?) {
@@ -57,7 +59,7 @@ private final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
         let isTLS = unwrapInboundIn(data).readableBytesView.first == Self.handshakeRecord
         guard isTLS || allowsPlain else {
             context.fireUserInboundEventTriggered(
-                TLSEvent.refused(reason: "it does not speak TLS, and this port serves nothing else", holder: nil))
+                TLSEvent.refused(reason: "the peer does not speak TLS, which this port requires", holder: nil))
             return context.close(promise: nil)
         }
         context.fireUserInboundEventTriggered(isTLS ? TLSEvent.beginning : .plain)

@@ -1,10 +1,10 @@
-/// Where the keys of one end lie, and what it asks of the other. Nothing is looked up.
+/// The paths of one endpoint's key files, and its requirements for the peer. No file is read here.
 package struct TLSSettings: Equatable, Sendable {
-    /// A file of keys or certificates: PEM, PKCS#12 or JKS, told apart by what is in it.
+    /// A key store or trust store. Its format, PEM, PKCS#12 or JKS, is detected from its contents.
     package struct Store: Equatable, Sendable, CustomStringConvertible, CustomReflectable {
         package var path: String
         package var password: String?
-        /// A file with the password; it wins.
+        /// A file that contains the password. It overrides `password`.
         package var passwordPath: String?
 
         package init(_ path: String, password: String? = nil, passwordPath: String? = nil) {
@@ -13,27 +13,27 @@ package struct TLSSettings: Equatable, Sendable {
             self.passwordPath = passwordPath
         }
 
-        /// Without the password: it must not get into messages.
+        /// Omits the password, which must not appear in messages.
         package var description: String { path }
         package var customMirror: Mirror { Mirror(self, children: []) }
     }
 
-    /// Whether who connects must show a certificate. One that is shown must be good.
+    /// Whether a client must present a certificate. A presented certificate must always be valid.
     package enum ClientCertificate: String, Sendable { case none, want, need }
 
-    /// The own key and its certificates; a client may have none.
+    /// This endpoint's key and certificate chain; optional for a client.
     package var keys: Store?
-    /// Who may sign the other end's certificate.
+    /// The CAs that may sign the peer's certificate.
     package var trust: Store?
     package var revocationPath: String?
     package var clientCertificate = ClientCertificate.need
-    /// Whether the other end's certificate must be for its host.
+    /// Whether the peer's certificate must match its host.
     package var checksHost = true
-    /// The cipher suites of TLS 1.2, out of `knownCiphers`; without any that version is off.
+    /// The enabled TLS 1.2 cipher suites, a subset of `knownCiphers`. If it is empty, TLS 1.2 is disabled.
     package var ciphers = knownCiphers.filter { !$0.hasSuffix("CBC_SHA") }
     package var allowsVersion13 = true
 
-    /// All of them keep what was recorded secret when a key is stolen later.
+    /// The supported TLS 1.2 cipher suites. All have forward secrecy.
     package static let knownCiphers = [
         "AES_128_GCM_SHA256", "AES_256_GCM_SHA384", "CHACHA20_POLY1305_SHA256", "AES_128_CBC_SHA", "AES_256_CBC_SHA",
     ].flatMap { ["TLS_ECDHE_ECDSA_WITH_\($0)", "TLS_ECDHE_RSA_WITH_\($0)"] }
@@ -59,7 +59,7 @@ package struct TLSSettings: Equatable, Sendable {
     }
 }
 
-/// A file that cannot be used, or another end that is refused: which, and why.
+/// An unusable key file, or a refused peer, with the cause.
 package struct TLSError: Error, Equatable, CustomStringConvertible {
     package let description: String
 

@@ -3,10 +3,10 @@ internal import NIOPosix
 internal import Synchronization
 internal import SystemPackage
 
-/// What is made of some small files, and made anew when what is in them changes.
+/// A value that is built from small files, and rebuilt when their contents change.
 ///
-/// Files that make no sense, as when one of two is replaced and the other not yet, change nothing. Contents are compared, not times:
-/// so it does not matter how a file was replaced, or a link to it.
+/// If the files are invalid, for example when only one of two has been replaced so far, the previous value stays.
+/// Contents are compared rather than timestamps, so any way of replacing a file or a symbolic link works.
 ///
 /// Threads: any.
 package final class WatchedFiles<Value: Sendable>: Sendable {
@@ -17,7 +17,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
     private let make: @Sendable (Contents) throws -> Value
     private let findWarnings: @Sendable (Value) -> [String]
     private let present: Mutex<Value>
-    /// What was found last, good or not; nil if it could not be read.
+    /// The contents at the last check, valid or not; nil if they could not be read.
     private let seen: Mutex<Contents?>
     private let isLooking = Atomic(false)
 
@@ -39,7 +39,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
 
     package var warnings: [String] { findWarnings(value) }
 
-    /// Has another thread look at the files: they may lie where reading takes long.
+    /// Checks the files for changes on another thread, because their file system may be slow.
     package func lookSoon(logger: Logger) {
         guard !isLooking.exchange(true, ordering: .acquiring) else { return }
         NIOThreadPool.singleton.submit { [self] _ in
@@ -59,7 +59,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
             logger.notice("reloaded \(paths.filter { former?[$0] != contents?[$0] }.joined(separator: ", "))")
             for warning in findWarnings(value) { logger.warning("\(warning)") }
         } catch {
-            logger.error("what was loaded before stays in use: \(error)")
+            logger.error("reload failed; the previous contents stay in use", metadata: ["reason": "\(error)"])
         }
     }
 
@@ -68,7 +68,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
         var block = [UInt8](repeating: 0, count: 16_384)
         for path in paths {
             do {
-                // Without waiting, should it be a pipe.
+                // Non-blocking, in case the path is a pipe.
                 let file = try FileDescriptor.open(FilePath(path), .readOnly, options: [.closeOnExec, .nonBlocking])
                 defer { try? file.close() }
                 var bytes: [UInt8] = []
@@ -76,7 +76,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
                     bytes += block[..<count]
                     guard bytes.count <= 16 << 20 else { throw TLSError("it is larger than 16 MiB") }
                 }
-                // The mark that some editors put before text.
+                // Strip a UTF-8 byte order mark.
                 contents[path] = bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? Array(bytes[3...]) : bytes
             } catch {
                 throw TLSError("\(path) cannot be read: \(error)")
