@@ -1,5 +1,6 @@
-// Makes a store in the directory that is the first argument and writes some checkpoints: a process whose system calls a
-// test records. What is acknowledged is said on standard output, a line at a time, so that it stands in the record too.
+// Creates a store in the directory given as the first argument, and writes some checkpoints. A test records this
+// process's system calls. Acknowledgements are printed line by line to standard output, so that they appear in the
+// recording too.
 
 import CoreTypes
 import Glibc

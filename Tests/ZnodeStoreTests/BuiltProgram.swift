@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-/// A program of the project that is built beside the tests.
+/// An executable of the project that is built in the same directory as the tests.
 enum BuiltProgram {
     static func path(_ name: String) throws -> String {
         let program = Bundle.main.executableURL?.deletingLastPathComponent() ?? URL(filePath: ".")

@@ -9,7 +9,7 @@ import ZooKeeperWire
 
 @Suite("A checkpoint")
 struct CheckpointTests {
-    @Test("is there after close and open, with sessions and meta")
+    @Test("survives close and open, with sessions and the meta row")
     func reopen() throws {
         let directory = try ScratchDirectory("store-reopen")
         var digest = TreeDigest()
@@ -31,7 +31,7 @@ struct CheckpointTests {
         #expect(throws: TreeFailure.self) { try driver.data("/after") }
     }
 
-    @Test("holds the same rows as the model of a store, whatever was done between")
+    @Test("holds the same rows as the model store after random operations")
     func model() throws {
         let seed: UInt64 = 0x5703_E000
         var random = SplitMix64(seed: seed)
@@ -79,7 +79,7 @@ struct CheckpointTests {
         Set(try store.chunkRows().map { Array($0.key.prefix(8)) }).count
     }
 
-    @Test("with rows beyond the last ones fills pages to the brim")
+    @Test("that appends rows fills pages completely")
     func appends() throws {
         let directory = try ScratchDirectory("store-append")
         let driver = try StoreDriver(directory.path)
@@ -97,7 +97,7 @@ struct CheckpointTests {
         #expect(statistics.overflowPageCount == 0)
     }
 
-    @Test("that adds to many parents in turn keeps pages full, and the rows behind them where they were")
+    @Test("that adds children to many parents in turn keeps pages full and preserves the following rows")
     func gaps() throws {
         let directory = try ScratchDirectory("store-gaps")
         let driver = try StoreDriver(directory.path)
@@ -110,7 +110,7 @@ struct CheckpointTests {
                     let path = "/p\(parent)/\(1_000 + round)-\(100 + child)"
                     try driver.create(path, data: [UInt8](repeating: 7, count: 100))
                 }
-                // Changes of rows that stand behind the gap, in the same page.
+                // Change rows that follow the gap in the same page.
                 try driver.set("/p\(parent)/1000-10\(round % 5)", [UInt8(round)])
                 if round == 3, parent % 2 == 0 { try driver.delete("/p\(parent)/1001-102") }
             }
@@ -143,7 +143,7 @@ struct CheckpointTests {
         #expect(try driver.store.verify().findings == [])
     }
 
-    @Test("is reported with what it changed and how long it took")
+    @Test("reports its row counts and duration")
     func status() throws {
         let directory = try ScratchDirectory("store-status")
         let driver = try StoreDriver(directory.path)
@@ -160,7 +160,7 @@ struct CheckpointTests {
         #expect(status.usedByteCount > 0 && status.usedByteCount < 200_000)
     }
 
-    @Test("that finds no address space left says so, and leaves the one before whole")
+    @Test("that runs out of address space reports that, and leaves the previous one intact")
     func mapFull() throws {
         let directory = try ScratchDirectory("store-full")
         var options = ZnodeStoreOptions()
@@ -178,7 +178,7 @@ struct CheckpointTests {
         #expect(try driver.store.nodeRows() == before)
         #expect(driver.store.status.failure == error)
         #expect(try driver.store.verify().findings == [])
-        // The deltas still answer.
+        // Reads are still served from the deltas.
         #expect(try driver.data("/c").count == 1_000_000)
     }
 }

@@ -8,11 +8,11 @@ import ZnodeTree
 
 @testable import ZnodeStore
 
-@Suite("A damaged store")
+@Suite("A corrupt store")
 struct StoreDamageTests {
     private static let name = "znodes.mdb"
 
-    /// What a scrub of a closed file says: nil when nothing is wrong with it.
+    /// Scrubs a closed file. Returns the first error, or nil if the file is intact.
     private func scrub(_ directory: ScratchDirectory) throws -> StoreError? {
         do throws(StoreError) {
             try ZnodeStore.checkPages(in: directory.path)
@@ -22,7 +22,7 @@ struct StoreDamageTests {
         }
     }
 
-    @Test("is noticed whichever byte was hit, or what was hit was of no consequence")
+    @Test("is detected for any flipped byte, unless the flip is harmless")
     func flips() throws {
         let source = try ScratchDirectory("damage-source")
         let rows: [[StoredRow]]
@@ -60,7 +60,7 @@ struct StoreDamageTests {
         #expect(outcomes.noticed > outcomes.harmless)
     }
 
-    @Test("is refused at open when an entry of a page points elsewhere, before a row can seem never to have been")
+    @Test("is rejected at open if a page entry points elsewhere, before a row can appear missing")
     func pointer() throws {
         let source = try ScratchDirectory("damage-pointer")
         do { _ = try makeSampleStore(source.path) }
@@ -71,7 +71,7 @@ struct StoreDamageTests {
             var damaged = bytes
             damaged[page + format.headerByteCount + 3] ^= 4
             try directory.write(damaged, to: Self.name)
-            // Pages that no tree uses may be as they like.
+            // Corruption of unused pages is harmless.
             guard (try? ZnodeStore.checkPages(in: directory.path)) == nil else { continue }
             pageCount += 1
             let error = #expect(throws: StoreError.self) { try ZnodeStore.open(directory.path) }
@@ -95,7 +95,7 @@ struct StoreDamageTests {
         return Array(offsets.shuffled(using: &random).prefix(16))
     }
 
-    @Test("gives a fault that names file and key when a damaged row is read, while it is open")
+    @Test("reports the file and key when a row corrupted while the store is open is read")
     func readsFault() throws {
         let directory = try ScratchDirectory("damage-read")
         let driver = try makeSampleStore(directory.path)
@@ -119,7 +119,7 @@ struct StoreDamageTests {
         #expect(report.findings.first?.what.contains(key) == true)
     }
 
-    @Test("gives a fault when large data is damaged, and none to who does not ask for it")
+    @Test("reports corrupt large data only to reads that request the data")
     func largeData() throws {
         let directory = try ScratchDirectory("damage-large")
         let driver = try makeSampleStore(directory.path)
@@ -137,7 +137,7 @@ struct StoreDamageTests {
     }
 
     @Test(
-        "is noticed by all rows together when a whole row is not as it was",
+        "is detected by the totals if a whole row is missing, stale or extra",
         arguments: ["child lost", "parent lost", "older row", "orphan piece", "session lost"])
     func rowsTogether(damage: String) throws {
         let directory = try ScratchDirectory("damage-together")
@@ -164,7 +164,7 @@ struct StoreDamageTests {
         case "orphan piece":
             let key: [UInt8] = [0, 0, 0, 0, 0, 0, 0, 9, 0, 0]
             try transaction.put(store.databases.chunks, key.span.bytes, key.span.bytes)
-            expected = "no znode has this piece"
+            expected = "belongs to no znode"
         default:
             try transaction.remove(store.databases.system, session.key.span.bytes)
             expected = "sessions"
@@ -174,7 +174,7 @@ struct StoreDamageTests {
         #expect(report.findings.first?.what.contains(expected) == true, "\(report.findings)")
     }
 
-    @Test("names the parent whose children are not the ones it counts")
+    @Test("names the parent whose children do not match its row")
     func families() throws {
         let directory = try ScratchDirectory("damage-family")
         let driver = try makeSampleStore(directory.path)
@@ -192,7 +192,7 @@ struct StoreDamageTests {
         #expect(faults.first?.what.contains("202 children") == true || faults.first?.what.contains("201") == true)
     }
 
-    @Test("is refused at open when it is of a newer version, something else, or its marker is damaged")
+    @Test("is rejected at open for a newer version, another file type or a corrupt marker")
     func marker() throws {
         let directory = try ScratchDirectory("damage-marker")
         do {
@@ -212,7 +212,7 @@ struct StoreDamageTests {
         #expect(error?.kind == .notAStore)
     }
 
-    @Test("that is cut is refused with the file's name")
+    @Test("that is truncated is rejected with the file's name")
     func cut() throws {
         let source = try ScratchDirectory("damage-cutsource")
         do { _ = try makeSampleStore(source.path) }
@@ -225,7 +225,7 @@ struct StoreDamageTests {
         }
     }
 
-    @Test("what a crash left of a file that was being made is removed, and not taken for the store")
+    @Test("a temporary file that a crash left is removed, and not mistaken for the store")
     func leftovers() throws {
         let directory = try ScratchDirectory("damage-leftover")
         try directory.write([1, 2, 3], to: "znodes.mdb.new")

@@ -8,7 +8,8 @@ import ZnodeTree
 
 @testable import ZnodeStore
 
-/// Store format version 1: these rows are read for ever. The file is a snapshot, whose rows are the store's as they are.
+/// Store format version 1. These rows must always remain readable. The file is a snapshot, which holds the store's rows
+/// unchanged.
 @Suite("The rows of the golden store")
 struct StoreGoldenTests {
     private let golden = FilePath(#filePath).removingLastComponent().appending("Golden/store-version-1.snapshot")

@@ -13,14 +13,14 @@ struct PageAuditTests {
     private static let name = "znodes.mdb"
 
     /// The long run is a command: `swift run -c release lmdb-workload 100000`.
-    @Test("finds nothing wrong with what LMDB writes", arguments: [4_096, 16_384, 32_768])
+    @Test("has no false positives on files that LMDB wrote", arguments: [4_096, 16_384, 32_768])
     func falseAlarms(pageByteCount: Int) throws {
         let program = try BuiltProgram.path("lmdb-workload")
         let (status, output) = try BuiltProgram.run(program, ["100", "4", "\(pageByteCount)"])
         #expect(status == 0, "\(output)")
     }
 
-    @Test("knows that LMDB keeps a run of pages for a shorter value that takes the place of a longer one")
+    @Test("accepts an overflow run that LMDB kept for a shorter value")
     func longRuns() throws {
         let directory = try ScratchDirectory("audit-runs")
         let environment = try Environment.open(directory.file(Self.name).string)
@@ -36,7 +36,7 @@ struct PageAuditTests {
         try ZnodeStore.checkPages(in: directory.path)
     }
 
-    @Test("knows that LMDB does not write pages which a transaction took and gave back, even at the end of the file")
+    @Test("accepts unwritten pages that one transaction allocated and freed, even at the end of the file")
     func unwrittenPages() throws {
         let directory = try ScratchDirectory("audit-unwritten")
         let environment = try Environment.open(directory.file(Self.name).string)
@@ -45,7 +45,7 @@ struct PageAuditTests {
         let first: [UInt8] = [1]
         let second: [UInt8] = [2]
         var unwrittenCount = 0
-        // Only once there are free pages of earlier transactions are those of this one put among them unwritten.
+        // LMDB frees this transaction's pages unwritten only once earlier transactions have left free pages.
         for _ in 0..<8 {
             var transaction = try environment.beginWriting()
             let database = try transaction.makeDatabase(named: "nodes")
@@ -59,7 +59,7 @@ struct PageAuditTests {
         #expect(unwrittenCount > 0, "the case that this test is about")
     }
 
-    @Test("calls a page damaged that the disk cannot read, and nothing when it could not look")
+    @Test("reports an unreadable page as corruption, but not an inaccessible file")
     func unreadable() throws {
         let directory = try ScratchDirectory("audit-unreadable")
         do { _ = try makeSampleStore(directory.path) }
@@ -83,7 +83,7 @@ struct PageAuditTests {
         #expect(throws: StoreError.self) { try store.verify() }
     }
 
-    @Test("and the store itself take a file's pages as long as it says they are", arguments: [8_192, 16_384, 32_768])
+    @Test("and the store use the page size that the file records", arguments: [8_192, 16_384, 32_768])
     func pageSizes(pageByteCount: Int) throws {
         let directory = try ScratchDirectory("audit-sizes")
         try EmptyDataFile.write(directory.file(Self.name), pageByteCount: pageByteCount)
@@ -107,7 +107,7 @@ struct PageAuditTests {
         #expect(try driver.data("/dir/z1777").count == 1_777 % 120)
     }
 
-    @Test("is not kept from its work by a small address space")
+    @Test("works with a small address space")
     func addressSpace() throws {
         let directory = try ScratchDirectory("audit-space")
         let program = try BuiltProgram.path("store-workload")

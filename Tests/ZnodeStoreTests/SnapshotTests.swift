@@ -56,7 +56,7 @@ struct StoreSnapshotTests {
         #expect(tree.ephemeralCount == 1 && tree.sessionCount == 1)
     }
 
-    @Test("holds who the replicas are, as the store does")
+    @Test("includes the membership")
     func membership() throws {
         let source = try ScratchDirectory("store-members")
         let target = try ScratchDirectory("store-members-copy")
@@ -78,7 +78,7 @@ struct StoreSnapshotTests {
         #expect(tree.digest() == driver.tree.digest())
     }
 
-    @Test("is of one checkpoint, whatever is checkpointed while it is written")
+    @Test("holds one checkpoint, even if others are written meanwhile")
     func oneState() throws {
         let directory = try ScratchDirectory("store-onestate")
         let driver = try makeSampleStore(directory.path)
@@ -98,7 +98,7 @@ struct StoreSnapshotTests {
         try reader.verify()
     }
 
-    @Test("replaces the store that was there, and is refused while that is open")
+    @Test("replaces an existing store, but not while that store is open")
     func replaces() throws {
         let directory = try ScratchDirectory("store-replace")
         let other = try ScratchDirectory("store-other")
@@ -121,7 +121,7 @@ struct StoreSnapshotTests {
     }
 
     @Test(
-        "whose rows are not one whole state is refused, and the store that was there stays",
+        "with inconsistent rows is rejected, and the existing store is kept",
         arguments: [
             "row lost", "row changed", "piece lost", "piece changed", "session lost", "meta lost", "wrong slot",
         ])
@@ -146,7 +146,7 @@ struct StoreSnapshotTests {
         #expect(restored.digest() == digest)
     }
 
-    @Test("of a store whose row is damaged is not written")
+    @Test("is not written if a row is corrupt")
     func damaged() throws {
         let directory = try ScratchDirectory("store-damaged")
         let driver = try makeSampleStore(directory.path)
@@ -162,7 +162,7 @@ struct StoreSnapshotTests {
         #expect(try fileSystem.exists(path) == false)
     }
 
-    /// Copies a snapshot through a writer, so that all its checksums are right, with one thing changed.
+    /// Copies a snapshot with one change, through a writer so that all checksums are valid.
     private func forge(_ path: FilePath, to target: FilePath, _ forgery: String) throws {
         let reader = try SnapshotReader(path, fileSystem: fileSystem)
         var header = reader.header
@@ -229,7 +229,7 @@ func flip(_ directory: ScratchDirectory, finding bytes: [UInt8], at offset: Int)
     }
 }
 
-/// Where some bytes begin in others.
+/// Returns the index of the first occurrence of `part` in `whole`, from `start` on.
 func firstRange(of part: [UInt8], in whole: [UInt8], from start: Int) -> Int? {
     guard let first = part.first, whole.count >= part.count else { return nil }
     return whole.withUnsafeBufferPointer { whole in

@@ -4,7 +4,7 @@ import Testing
 
 @testable import ZnodeStore
 
-@Suite("The deaths of a store's process")
+@Suite("The crashes of a store's process")
 struct StoreDeathsTests {
     private let disk = MemoryFileSystem()
 
@@ -12,7 +12,7 @@ struct StoreDeathsTests {
 
     private func next() -> StoreDeaths { StoreDeaths(in: "/store", fileSystem: disk) }
 
-    @Test("are too many after two that came to no checkpoint")
+    @Test("reach the threshold after two before any checkpoint")
     func early() {
         for _ in 0..<2 {
             let life = next()
@@ -22,7 +22,7 @@ struct StoreDeathsTests {
         #expect(next().areTooMany)
     }
 
-    @Test("are too many after eight, whatever was done between them")
+    @Test("reach the threshold after eight, despite checkpoints and clean stops")
     func late() {
         for number in 0..<8 {
             let life = next()
@@ -30,7 +30,7 @@ struct StoreDeathsTests {
             life.lifeBegins()
             life.checkpointWasWritten()
             life.checkpointWasWritten()
-            // A clean end is no death, and proves nothing either.
+            // A clean stop neither counts as a crash nor resets the count.
             let other = next()
             other.lifeBegins()
             other.lifeEnds()
@@ -38,7 +38,7 @@ struct StoreDeathsTests {
         #expect(next().areTooMany)
     }
 
-    @Test("are forgotten when all pages were found in order, and remembered when they were not")
+    @Test("are reset once all pages are verified, and reach the threshold if corruption is found")
     func looks() {
         for _ in 0..<2 { next().lifeBegins() }
         let life = next()
@@ -50,7 +50,7 @@ struct StoreDeathsTests {
         #expect(next().areTooMany)
     }
 
-    @Test("are none where the file says nothing, or cannot be written")
+    @Test("count as zero if the file is invalid or inaccessible")
     func nonsense() throws {
         for text in ["", "x12\n", "-90\n", "\u{0}\u{0}\u{0}\u{0}"] {
             let bytes = Array(text.utf8)

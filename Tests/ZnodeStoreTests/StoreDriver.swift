@@ -25,8 +25,7 @@ struct StoredRow: Equatable {
     init(_ row: ModelZnodeBase.Row) { self.init(key: row.key, value: row.value) }
 }
 
-/// A tree over a store, driven by whole commands as the engine would; beside it the model of a store, which is given the
-/// same checkpoints.
+/// Drives a tree over a store with whole commands, as the engine would. A model store receives the same checkpoints.
 final class StoreDriver {
     let directory: FilePath
     let store: ZnodeStore
@@ -64,7 +63,7 @@ final class StoreDriver {
         return output.results.first?.error
     }
 
-    /// Changes the membership, which the tree does not look into.
+    /// Changes the membership, which is opaque to the tree.
     func changeMembership(_ present: [UInt8], _ changed: [UInt8]) throws {
         let body = ByteBuilder()
         ChangeMembershipBody(
@@ -97,7 +96,7 @@ final class StoreDriver {
         return data.copied
     }
 
-    /// Freezes the delta, writes it to store and model, and lets go of it.
+    /// Freezes the delta, writes it to the store and the model, and drops it.
     func checkpoint() throws {
         let delta = tree.freeze()
         try store.writeCheckpoint(delta)

@@ -3,30 +3,30 @@ internal import PosixIO
 internal import Synchronization
 internal import SystemPackage
 
-/// Keeps the pages of the file that stand in this process's page tables below a bound.
+/// Limits the number of the store's pages that are resident in this process's page tables.
 ///
-/// They are clean pages of the page cache, which the kernel could take at any time; but they count as this process's
-/// memory, and the kernel has no bound of that kind. Beyond the bound a window that moves through the file is released,
-/// an eighth of the bound at a time: what is read often comes back at the cost of a minor fault for every 64 KiB.
+/// These are clean pages that the kernel can reclaim at any time. They count as this process's memory, however, and the
+/// kernel offers no limit for them. Above the limit, this class releases a window that rotates through the file, an
+/// eighth of the limit at a time. Frequently read pages come back at the cost of one minor fault per 64 KiB.
 final class Residency: Sendable {
     private let environment: Environment
     private let byteCountMax: Int
     /// `/proc/self/statm`, kept open; nil where there is none.
     private let statistics: (any File)?
-    /// Bytes of mapped files before this store was opened: the program itself.
+    /// The resident size of mapped files before the store was opened, which is the executable itself.
     private let baseByteCount: Int
     private let releaseCount = Atomic(0)
-    /// Reads since the last look at the end of a checkpoint, about.
+    /// The approximate number of reads since the last `releaseAfterWork`.
     private let readCount = Atomic(0)
-    /// What `readCount` was when idleness was asked for last.
+    /// The value of `readCount` at the last `releaseIfIdle`.
     private let idleReadCount = Atomic(-1)
-    /// Where in the file the window begins.
+    /// A counter that selects the next window to release.
     private let windowStart = Atomic(0)
 
     private static let windowByteCount = 8 * 1_048_576
     /// Fewer pages than this are not worth a release.
     private static let releasedByteCountMin = 16 * 1_048_576
-    /// Fewer reads than this from one checkpoint to the next do not keep pages.
+    /// With fewer reads than this between two checkpoints, all pages are released.
     private static let readCountMin = 16_384
 
     init(_ environment: Environment, byteCountMax: Int) {
@@ -36,13 +36,13 @@ final class Residency: Sendable {
         baseByteCount = Self.read(statistics) ?? 0
     }
 
-    /// Bytes of the file in the page tables, about; nil where the kernel does not say.
+    /// The approximate resident size of the file; nil if the kernel does not report it.
     var byteCount: Int? { Self.read(statistics).map { max($0 - baseByteCount, 0) } }
 
-    /// How often they were released.
+    /// The number of times that pages were released.
     var releases: Int { releaseCount.load(ordering: .relaxed) }
 
-    /// Releases pages until they are few enough. Costs about 1 µs when they are. Any thread.
+    /// Releases pages if they exceed the limit. Costs about 1 µs if they do not. Thread-safe.
     func releaseIfNeeded() {
         guard let byteCount, byteCount > byteCountMax else { return }
         releaseCount.wrappingAdd(1, ordering: .relaxed)
@@ -54,29 +54,29 @@ final class Residency: Sendable {
         }
     }
 
-    /// Notes that a reader has read, and releases pages if they are too many.
+    /// Counts reads, and releases pages if they exceed the limit.
     func noteReads(_ count: Int) {
         readCount.wrappingAdd(count, ordering: .relaxed)
         releaseIfNeeded()
     }
 
-    /// Releases what work that is done has touched, unless there are readers who would miss it.
+    /// Releases all pages after a checkpoint or another bulk operation, unless readers are active enough to need them.
     func releaseAfterWork() {
         let reads = readCount.exchange(0, ordering: .relaxed)
         if reads < Self.readCountMin { releaseAll() }
     }
 
-    /// Releases all pages if hardly anybody has read since the last call; to be called about once a second.
+    /// Releases all pages if almost no reads happened since the last call. Call this about once a second.
     func releaseIfIdle() {
         let reads = readCount.load(ordering: .relaxed)
         if idleReadCount.exchange(reads, ordering: .relaxed) == reads { releaseAll() }
     }
 
-    /// Releases all pages, if they are worth the trouble.
+    /// Releases all pages, unless too few are resident to make that worthwhile.
     func releaseAll() {
         guard let byteCount, byteCount > Self.releasedByteCountMin else { return }
         releaseCount.wrappingAdd(1, ordering: .relaxed)
-        // A failure changes nothing but a figure, so it is not reported.
+        // A failure affects only the reported memory use, so it is ignored.
         try? environment.releaseResidentPages()
     }
 
@@ -86,7 +86,7 @@ final class Residency: Sendable {
         try? environment.releaseResidentPages(start..<(start + Self.windowByteCount))
     }
 
-    /// The third number of the file: resident pages that belong to files.
+    /// Parses the third field of `statm`, the resident file-backed pages, and returns their size in bytes.
     private static func read(_ statistics: (any File)?) -> Int? {
         guard let statistics else { return nil }
         var bytes: InlineArray<128, UInt8> = InlineArray(repeating: 0)

@@ -7,7 +7,7 @@ internal import ZnodeTree
 struct StoreDatabases: Sendable {
     /// Key and value of `ZnodeRow`: one row for each znode.
     var nodes: Database
-    /// Data too large for a row, in pieces: `ChunkKey`.
+    /// Chunks of data that is too large for a row, keyed by `ChunkKey`.
     var chunks: Database
     /// `SystemKey` and `SystemRow`: sessions, indexes, meta; and the store's own marker.
     var system: Database
@@ -16,7 +16,7 @@ struct StoreDatabases: Sendable {
     private static let chunksName = "chunks"
     private static let systemName = "system"
 
-    /// Opens them in a file that has them; nil where one is missing.
+    /// Opens the databases of an existing file. Returns nil if one is missing.
     init?(_ environment: Environment) throws(LMDBError) {
         guard let nodes = try environment.database(named: Self.nodesName),
             let chunks = try environment.database(named: Self.chunksName),
@@ -27,7 +27,7 @@ struct StoreDatabases: Sendable {
         self.system = system
     }
 
-    /// Makes them in a file that is new.
+    /// Creates the databases in a new file.
     init(making transaction: borrowing WriteTransaction) throws(LMDBError) {
         nodes = try transaction.makeDatabase(named: Self.nodesName)
         chunks = try transaction.makeDatabase(named: Self.chunksName)
@@ -44,20 +44,20 @@ struct StoreDatabases: Sendable {
     }
 }
 
-/// Where the pieces of large data lie: node id and number of the piece, both big-endian, so that they are one range.
+/// The key of a chunk of large data: node ID and chunk index. Both are big-endian, so a znode's chunks are adjacent.
 enum ChunkKey {
-    /// Bytes of the node id, which all pieces of one znode have in common.
+    /// The size of the node ID, the prefix that all chunks of a znode share.
     static let prefixByteCount = 8
     static let byteCount = prefixByteCount + 2
 
-    /// Bytes of one piece: under LMDB 0.9, two fill a page of 4096 to the last byte.
+    /// The size of a chunk. Under LMDB 0.9, two chunks fill a 4096-byte page exactly.
     ///
-    /// A page has 4080 bytes for nodes; each costs 8 bytes of header, 2 of pointer and 10 of key. Anything longer than
-    /// this goes to overflow pages, of which LMDB needs contiguous runs. Measured bytes of file for each byte of data of
-    /// 100 KiB: pieces of 1000: 1.025, of 1340: 1.019, of 2020: 1.013, whole (overflow pages): 1.000.
+    /// A page has 4080 bytes for entries, and each entry adds 8 bytes of header, 2 of pointer and 10 of key. A longer
+    /// value would go to overflow pages, for which LMDB needs contiguous runs. For 100 KiB of data, the space overhead
+    /// is 1.3% at this size, 1.9% at 1340 bytes, 2.5% at 1000 bytes, and none with overflow pages.
     static let dataByteCount = 2_020
 
-    /// Pieces that data of so many bytes has.
+    /// The number of chunks for data of this size.
     static func count(dataByteCount count: Int) -> Int { (count + dataByteCount - 1) / dataByteCount }
 
     static func replace(_ builder: ByteBuilder, node: NodeID, index: Int) {
@@ -66,7 +66,7 @@ enum ChunkKey {
         builder.append(bigEndian: UInt16(truncatingIfNeeded: index))
     }
 
-    /// The node id and number of a key; nil unless it is one.
+    /// Parses a chunk key into its node ID and index. Returns nil if it is not a chunk key.
     static func parse(_ key: RawSpan) -> (node: NodeID, index: Int)? {
         guard key.byteCount == byteCount else { return nil }
         let node = key.integer(bigEndianAt: 0, UInt64.self)
@@ -77,12 +77,12 @@ enum ChunkKey {
 
 /// The names in a store's directory.
 enum StoreFiles {
-    /// The data file; LMDB keeps its lock file beside it.
+    /// The data file. LMDB's lock file, if it is on disk, has the same name plus `lockSuffix`.
     static let name = "znodes.mdb"
     static let lockSuffix = "-lock"
-    /// Added to the data file's name while a new one is being made.
+    /// The suffix of a new data file while it is being built.
     static let temporarySuffix = ".new"
-    /// Added to the data file's name when another one is made because it is damaged.
+    /// The suffix of an old data file that was set aside, usually because it is corrupt.
     static let damagedSuffix = ".damaged"
 
     static func data(in directory: FilePath) -> FilePath { directory.appending(name) }

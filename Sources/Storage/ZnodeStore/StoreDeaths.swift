@@ -2,24 +2,24 @@ package import PosixIO
 internal import Synchronization
 package import SystemPackage
 
-/// How often the process of a store died since all pages of its file were last found in order; kept beside the file.
+/// Counts the process crashes since the store's pages were last verified. The count is in a file next to the store.
 ///
-/// A page that the disk cannot read, or that LMDB stumbles over, ends the process that touches it through the map, and the
-/// next one touches it again. A read that fails, as against that, is an error. So after a few deaths a start reads all
-/// pages before it maps them, and a store that is damaged is made anew. This needs no signal handler, which in an embedded
-/// process is its host's, and hears of every way to die.
+/// If the disk cannot read a page, or LMDB trips over a corrupt one, access through the map kills the process, and the
+/// next process repeats that. An ordinary read returns an error instead. So after a few crashes, startup reads all
+/// pages before mapping them, and rebuilds a corrupt store. This covers every kind of crash and needs no signal
+/// handler, which an embedded store must leave to its host.
 ///
-/// Most deaths have another cause, and reading takes time. One that came to no checkpoint counts as much as four others,
-/// and what comes to eight is too much: two deaths in a row at the start, or eight at any time before the scrub that
-/// follows the first one is done.
+/// Most crashes have other causes, and reading all pages is slow. A crash before the run's first checkpoint therefore
+/// counts 4, any other crash counts 1, and the threshold is 8. That means two consecutive crashes during startup, or
+/// eight crashes before the scrub that follows the first one completes.
 ///
-/// Invariant: while a life goes on, the file says what it will count if the process dies now. It is not synced: a machine
-/// that stops may take a number away, and none that matters.
+/// Invariant: while the process runs, the file holds the count that applies if the process crashes now. The file is not
+/// synced, because a count lost in a machine crash does not matter.
 package final class StoreDeaths: Sendable {
     private struct State {
-        /// What was counted before this life.
+        /// The count from earlier runs.
         var earlier: Int
-        /// What this life counts if it ends now.
+        /// The weight of this run if it crashes now.
         var own = 0
     }
 
@@ -35,7 +35,7 @@ package final class StoreDeaths: Sendable {
     /// Records an I/O error. Versions 0.1 and 0.2 read it as `weightMax`.
     private static let weightOfIOError = 100
 
-    /// Reads what is noted in a store's directory. A file that cannot be read notes nothing.
+    /// Reads the count from a store's directory. An unreadable file counts as 0.
     package init(in directory: FilePath, fileSystem: any FileSystem) {
         path = directory.appending(Self.name)
         self.fileSystem = fileSystem
@@ -46,21 +46,21 @@ package final class StoreDeaths: Sendable {
         state = Mutex(State(earlier: hadIOError ? Self.weightOfIOError : min(number, Self.weightMax)))
     }
 
-    /// All pages must be read before they are mapped.
+    /// Whether all pages must be checked before they are mapped.
     package var areTooMany: Bool { state.withLock { $0.earlier >= Self.weightMax } }
 
-    /// The file is about to be mapped.
+    /// Call this just before mapping the file.
     package func lifeBegins() { change { $0.own = Self.weightBeforeCheckpoint } }
 
-    /// A checkpoint is durable: this life got on.
+    /// Call this after a durable checkpoint, which shows that this run makes progress.
     package func checkpointWasWritten() {
         change { if $0.own > 0 { $0.own = Self.weight } }
     }
 
-    /// All pages were read and found in order: no earlier death was their fault.
+    /// Call this after all pages were verified, which shows that they caused no earlier crash.
     package func pagesAreInOrder() { change { $0.earlier = 0 } }
 
-    /// Something is damaged: the next start must look, however this life ends.
+    /// Call this when corruption is found. The next start then checks all pages, however this run ends.
     package func damageWasFound() { change { $0.earlier = max($0.earlier, Self.weightMax) } }
 
     /// The disk fails writes to this file, so the next start must rebuild it even if all its pages can be read.
@@ -73,7 +73,7 @@ package final class StoreDeaths: Sendable {
         return true
     }
 
-    /// The file is closed: no death.
+    /// Call this when the file is closed cleanly.
     package func lifeEnds() { change { $0.own = 0 } }
 
     private func change(_ body: (inout State) -> Void) {
@@ -85,7 +85,7 @@ package final class StoreDeaths: Sendable {
         }
     }
 
-    /// A number that cannot be noted is one death less that is known, and no reason not to serve.
+    /// Ignores errors: a failed write only loses one count, which is no reason to stop serving.
     private func write(_ sum: Int) {
         let digits = String(sum)
         let text = String(repeating: "0", count: 3 - digits.utf8.count) + digits + "\n"

@@ -5,23 +5,23 @@ internal import SnapshotFile
 internal import SystemPackage
 internal import ZnodeTree
 
-/// Why the store could not be opened, written or verified: which file, which key, and what to do next.
+/// An error from opening, writing or verifying the store, with the file, the key and the remedy.
 package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Kind: Equatable, Sendable {
-        /// The disk is full. The state before is whole; the same call succeeds when there is room.
+        /// The disk is full. The previous state is intact, and the same call can succeed once space is available.
         case outOfSpace
-        /// The reserved address space is used up. The state before is whole.
+        /// The reserved address space is used up. The previous state is intact.
         case mapFull
-        /// The system failed to read or write. The state before is whole; the call may be made again.
+        /// A read or write failed. The previous state is intact, and the call may be retried.
         case failed
         /// The disk reported an I/O error for the store's file. The state before is intact.
         case ioError
-        /// The last write of a commit failed: the state is the one before it or the one after it, whole in either case,
-        /// and the store takes no more writes until it is opened again.
+        /// The last write of a commit failed. The file holds either the previous or the new state, intact. The store
+        /// accepts no writes until it is reopened.
         case fenced
-        /// Bytes are not the ones that were written, or the disk has lost them.
+        /// The file is corrupt, or the disk has lost part of it.
         case damaged
-        /// The snapshot is no snapshot, not whole, or contradicts itself.
+        /// The snapshot is invalid, incomplete or inconsistent.
         case damagedSnapshot
         /// Written by a newer version of this software.
         case newerVersion(UInt32)
@@ -29,18 +29,18 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
         case unsupportedLibrary
         /// The file has the format of the other supported LMDB release, and a read-only open cannot convert it.
         case needsConversion
-        /// The file is something else.
+        /// The file is not a store.
         case notAStore
-        /// This process has it open already.
+        /// This process already has the store open.
         case inUse
-        /// Whoever paces the work asked to stop.
+        /// The pacing callback cancelled the work.
         case cancelled
     }
 
     package var kind: Kind
     /// The data file.
     package var path: String
-    /// What was being done and what was found, with the key where there is one.
+    /// The operation and the failure, with the key if there is one.
     package var what: String
 
     package init(_ kind: Kind, _ path: String, _ what: String) {
@@ -49,35 +49,35 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
         self.what = what
     }
 
-    /// The disk is full; the same call succeeds when there is room.
+    /// Whether the disk is full. The same call can succeed once space is available.
     package var isOutOfSpace: Bool { kind == .outOfSpace }
 
-    /// The store is not what was written, as against one that could not be looked at.
+    /// Whether the error proves that the store is corrupt, rather than merely inaccessible.
     package var provesDamage: Bool { kind == .damaged || kind == .notAStore }
 
     package var description: String { "\(path): \(what); \(remedy)" }
 
-    /// What to do about it.
+    /// The remedy for the operator.
     package var remedy: String {
         switch kind {
-        case .outOfSpace: "free space on the file system, or enlarge it; it is tried again"
+        case .outOfSpace: "free space on the file system, or enlarge it; the operation is retried"
         case .mapFull: "open the store with more address space"
-        case .failed: "look at the kernel's log; it may be tried again"
+        case .failed: "check the kernel log; the operation can be retried"
         case .ioError: "check the disk and the kernel log"
-        case .fenced: "restart this process; the log replays what is missing"
+        case .fenced: "restart this process, which replays the missing writes from the transaction log"
         case .damaged: StoreError.rebuildRemedy
         case .damagedSnapshot: "use another snapshot"
         case .newerVersion: "use the version that wrote it, or a newer one"
         case .unsupportedLibrary: "install LMDB 0.9 or 1.0 and link this program against it; the data is unchanged"
         case .needsConversion:
             "start the server (or open the embedded store) once to convert it, or use a build linked against that LMDB"
-        case .notAStore: "check the path, or rebuild the store from the newest snapshot and the log"
-        case .inUse: "use the store that is open"
-        case .cancelled: "start it again when there is time"
+        case .notAStore: "check the path, or rebuild the store from the newest snapshot and the transaction log"
+        case .inUse: "use the instance that is already open"
+        case .cancelled: "run it again later"
         }
     }
 
-    static let rebuildRemedy = "rebuild the store from the newest snapshot and the log: aviaryctl rebuild"
+    static let rebuildRemedy = "rebuild the store from the newest snapshot and the transaction log: aviaryctl rebuild"
 }
 
 extension StoreError {
@@ -96,7 +96,7 @@ extension StoreError {
         self.init(kind, error.path, "\(error.operation): \(error.kind.text)")
     }
 
-    /// The same, with the key of the row it happened at.
+    /// Wraps an LMDB error, and adds the key of the affected row.
     init(_ error: LMDBError, key: RawSpan) {
         self.init(error)
         what += ", key \(hexadecimal(key))"
@@ -109,7 +109,7 @@ extension StoreError {
         self.init(kind, error.path.string, "\(error.operation.rawValue)\(place): \(error.errno)")
     }
 
-    /// A snapshot that cannot be written or read.
+    /// Wraps an error from writing or reading a snapshot.
     init(_ error: SnapshotError) {
         let kind: Kind
         switch error.kind {
@@ -122,21 +122,21 @@ extension StoreError {
         self.init(kind, error.path.string, "snapshot: \(error.field)\(place): \(error.kind.text)")
     }
 
-    /// Runs what reads or writes a snapshot.
+    /// Runs `body` and wraps any snapshot error.
     static func ofSnapshots<Result: ~Copyable>(
         _ body: () throws(SnapshotError) -> Result
     ) throws(StoreError) -> Result {
         do throws(SnapshotError) { return try body() } catch { throw StoreError(error) }
     }
 
-    /// Runs what calls the file system.
+    /// Runs `body` and wraps any file error.
     static func ofFiles<Result: ~Copyable>(
         _ body: () throws(FileError) -> Result
     ) throws(StoreError) -> Result {
         do throws(FileError) { return try body() } catch { throw StoreError(error) }
     }
 
-    /// Runs what calls LMDB.
+    /// Runs `body` and wraps any LMDB error.
     static func ofLMDB<Result: ~Copyable>(_ body: () throws(LMDBError) -> Result) throws(StoreError) -> Result {
         do throws(LMDBError) { return try body() } catch { throw StoreError(error) }
     }
@@ -145,8 +145,8 @@ extension StoreError {
 
     /// ENOSPC, EDQUOT and EFBIG.
     private static let spaceCodes: [Int32] = [28, 122, 27]
-    /// What a read of bytes that the disk has lost ends with: EIO, EBADMSG and EUCLEAN. Any other answer says nothing
-    /// about them.
+    /// The errors of a read whose data the disk has lost: EIO, EBADMSG and EUCLEAN. Other errors do not prove
+    /// corruption.
     private static let unreadableCodes: [Int32] = [5, 74, 117]
 }
 
@@ -158,7 +158,7 @@ extension StorageFault {
             remedy: StoreError.rebuildRemedy)
     }
 
-    /// What a row's bytes are found to be.
+    /// A corrupt row; `what` describes the corruption.
     init(_ what: String, _ path: String, _ database: String, key: RawSpan) {
         self.init(what, at: "\(path), \(database), key \(hexadecimal(key))", remedy: StoreError.rebuildRemedy)
     }

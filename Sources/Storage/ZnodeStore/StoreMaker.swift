@@ -3,9 +3,9 @@ internal import LMDB
 internal import PosixIO
 internal import SystemPackage
 
-/// Makes data files under a temporary name and puts them in place: a file under its own name is always whole.
+/// Creates data files under a temporary name and then renames them, so a file with the final name is always complete.
 enum StoreMaker {
-    /// Makes an empty store: databases and marker. Durable on return.
+    /// Creates an empty store with its databases and marker. Durable on return.
     static func makeEmpty(in directory: FilePath) throws(StoreError) {
         let temporary = StoreFiles.temporary(in: directory)
         try StoreError.ofLMDB { () throws(LMDBError) in
@@ -26,9 +26,10 @@ enum StoreMaker {
         unsafe try transaction.put(databases.system, key.span.bytes, value.bytes)
     }
 
-    /// Gives the temporary file, which is synced and closed, the name of the data file. Durable on return.
+    /// Renames the temporary file, which must be synced and closed, to the data file. Durable on return.
     ///
-    /// A lock file of the data file that was there holds nothing that outlives its processes; LMDB makes it anew.
+    /// A lock file of the old data file is harmless: it holds no state that outlives its processes, and LMDB
+    /// reinitializes it.
     static func putInPlace(in directory: FilePath) throws(StoreError) {
         let fileSystem = RealFileSystem()
         let temporary = StoreFiles.temporary(in: directory)
@@ -39,7 +40,7 @@ enum StoreMaker {
         }
     }
 
-    /// Removes what a crash left of a file that was being made.
+    /// Removes a temporary file that a crash left behind.
     static func removeTemporary(in directory: FilePath) throws(StoreError) {
         let fileSystem = RealFileSystem()
         let temporary = StoreFiles.temporary(in: directory)

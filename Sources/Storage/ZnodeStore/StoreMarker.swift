@@ -1,9 +1,9 @@
 internal import CoreTypes
 internal import ZnodeTree
 
-/// The store's own system row: which format the file has. Written when it is made, read before anything else.
+/// The system row that records the store's format. It is written when the file is created, and read first on open.
 struct StoreMarker: Equatable {
-    /// Of the file: databases, keys, chunks. The layout of rows has a version of its own, in each row.
+    /// The version of the file layout: databases, keys and chunks. Each row has a separate version for its own layout.
     var version: UInt32 = 1
     var chunkByteCount = UInt32(ChunkKey.dataByteCount)
 
@@ -23,7 +23,7 @@ struct StoreMarker: Equatable {
 
     init() {}
 
-    /// Reads the value of the row; nil when it is damaged. Later versions may have more behind these fields.
+    /// Decodes the row's value, or returns nil if it is corrupt. Later versions may append more fields.
     init?(value: RawSpan) {
         guard let payload = unsafe SystemRow.payload(key: Self.key.span.bytes, value: value) else { return nil }
         var reader = ByteReader(payload)
@@ -34,7 +34,8 @@ struct StoreMarker: Equatable {
         chunkByteCount = count
     }
 
-    /// Whether a system row's key is the tree's: begins with a lower-case letter.
+    /// Returns whether a system row belongs to the replicated tree, which is true if its key starts with a lower-case
+    /// letter.
     static func isReplicated(_ key: RawSpan) -> Bool {
         guard key.byteCount > 0 else { return false }
         let kind = key.byte(at: 0)

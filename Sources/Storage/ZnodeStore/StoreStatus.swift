@@ -1,20 +1,20 @@
 package import CoreTypes
 
-/// What a store is doing and how it is, for status output and metrics.
+/// The store's current state and counters, for status output and metrics.
 package struct StoreStatus: Sendable {
     package var path = ""
-    /// Bytes of the file that pages were ever given to, free ones included.
+    /// The size of all pages ever allocated, including free pages.
     package var usedByteCount = 0
     /// Address space reserved: the most the file can grow to.
     package var mapByteCount = 0
-    /// Bytes of the file in this process's page tables, about; nil where the kernel does not say.
+    /// The approximate size of the file's pages in this process's page tables; nil if the kernel does not report it.
     package var residentByteCount: Int?
     /// How often resident pages were released.
     package var residentReleaseCount = 0
     /// Write transactions ever committed to this file.
     package var transactionCount: UInt64 = 0
     package var readerCount = 0
-    /// For how long the oldest reader has held its state: for so long no page was reused.
+    /// The age of the oldest read transaction. It has prevented page reuse for that long.
     package var oldestReaderNanoseconds: UInt64 = 0
     /// The checkpoint that is being written.
     package var current: CurrentCheckpoint?
@@ -22,12 +22,12 @@ package struct StoreStatus: Sendable {
     package var last: WrittenCheckpoint?
     package var checkpointCount: UInt64 = 0
     package var failedCheckpointCount: UInt64 = 0
-    /// Why the last one that failed did; nil once one succeeded after it.
+    /// The error of the last checkpoint; nil if it succeeded.
     package var failure: StoreError?
 
     package init() {}
 
-    /// A checkpoint under way.
+    /// A checkpoint in progress.
     package struct CurrentCheckpoint: Sendable {
         package var slot: Slot
         package var rowCount: Int
@@ -40,10 +40,10 @@ package struct StoreStatus: Sendable {
 package struct WrittenCheckpoint: Equatable, Sendable {
     package var slot: Slot
     package var counts: CheckpointCounts
-    /// From the call to its durability.
+    /// The time from the call until the checkpoint was durable.
     package var nanoseconds: UInt64
-    /// Of which for the commit: writing pages and two syncs.
+    /// The part of that time spent in the commit, which writes the pages and syncs twice.
     package var commitNanoseconds: UInt64
-    /// By how much the used part of the file grew.
+    /// The growth of the used part of the file.
     package var grownByteCount: Int
 }

@@ -2,7 +2,7 @@ internal import CoreTypes
 internal import LMDB
 internal import ZnodeTree
 
-/// One read transaction and the reads that the store knows. Used by one thread at a time.
+/// A read transaction with the store's read operations. Used by one thread at a time.
 struct StoreView: ~Copyable {
     var transaction: ReadTransaction
     let databases: StoreDatabases
@@ -56,7 +56,7 @@ struct StoreView: ~Copyable {
         }
     }
 
-    /// Appends the pieces of large data to a buffer that holds the rest of the znode, and compares their hash.
+    /// Appends a znode's large data to a buffer that holds the rest of the znode, and verifies the data's hash.
     func readLargeData(_ row: RawSpan, into buffer: ZnodeBuffer) throws(StorageFault) {
         buffer.beginData()
         let byteCount = Int(buffer.node.dataByteCount)
@@ -68,11 +68,12 @@ struct StoreView: ~Copyable {
         let data = buffer.data
         guard data.byteCount == byteCount, hash64(data) == buffer.dataHash else {
             throw StorageFault(
-                "the data in \(found) pieces is not the one that the row's hash was made of", path, "chunks", key: row)
+                "the data in \(found) chunks does not match the hash in its row", path, "chunks", key: row)
         }
     }
 
-    /// Calls `body` with the pieces of a znode's large data in order, until it returns false. Returns how many there were.
+    /// Calls `body` with each chunk of a znode's large data in order, until it returns false. Returns the number
+    /// visited.
     @discardableResult
     func forEachChunk(
         of node: NodeID, _ body: (_ piece: RawSpan) throws(StorageFault) -> Bool
@@ -84,7 +85,7 @@ struct StoreView: ~Copyable {
         try forEachRow(databases.chunks, "chunks", from: key.bytes) { found, value throws(StorageFault) in
             guard found.begins(with: prefix) else { return false }
             guard ChunkKey.parse(found)?.index == count else {
-                throw StorageFault("piece \(count) is missing", path, "chunks", key: found)
+                throw StorageFault("chunk \(count) is missing", path, "chunks", key: found)
             }
             count += 1
             return try body(value)
@@ -92,12 +93,12 @@ struct StoreView: ~Copyable {
         return count
     }
 
-    /// Calls `body` with the rows of all children of a znode behind a name, in key order, until it returns false.
+    /// Calls `body` with the row of each child after `keyName`, in key order, until it returns false.
     func forEachChild(
         of parent: NodeID, after keyName: RawSpan,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault) {
-        // The body may read through this view, so the key is one of its own.
+        // Use a separate key buffer, because `body` may read through this view.
         let start = ByteBuilder(capacity: ZnodeKey.byteCountMax)
         ZnodeKey.append(parent: parent, keyName: keyName, to: start)
         let first = start.bytes

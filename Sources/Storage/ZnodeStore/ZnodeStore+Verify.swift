@@ -5,21 +5,21 @@ package import SystemPackage
 internal import ZnodeTree
 
 extension ZnodeStore {
-    /// Reads the whole of the last checkpoint and checks it: pages, checksums of rows, large data, what parents say of
-    /// their children, counts and digests of the meta row.
+    /// Verifies the whole last checkpoint: pages, row checksums, large data, the parents' records of their children,
+    /// and the counts and digests in the meta row.
     ///
-    /// May run beside checkpoints and readers; holds one state meanwhile, so that the file may grow. For a scrub in the
-    /// background the pace waits between steps. Memory: a few pages, one bit for each page, eight bytes for each znode
-    /// with large data.
+    /// May run concurrently with checkpoints and readers. It holds one read transaction, so the file may grow
+    /// meanwhile. For a background scrub, `pace` waits between steps. Memory use is a few pages, one bit per page, and
+    /// eight bytes per znode with large data.
     ///
-    /// - Throws: when it cannot be done, or is cancelled. Damage is no error but a finding of the report.
+    /// - Throws: if the verification cannot run or is cancelled. Corruption is returned in the report instead.
     @discardableResult
     package func verify(_ pace: VerifyPace = .init()) throws(StoreError) -> VerifyReport {
         let start = MonotonicClock.nanoseconds
         let number = readers.enter()
         defer { readers.leave(number) }
-        // Nobody commits while the one write transaction is open: so the state that is read from here on has its meta page,
-        // and that is not half written.
+        // Holding the only write transaction blocks commits. The meta page of the state read below therefore still
+        // exists, and is not half written.
         let pause = try pauseCommits()
         let view = try StoreError.ofLMDB { () throws(LMDBError) in try StoreView(environment, databases) }
         var report = VerifyReport()
@@ -34,7 +34,7 @@ extension ZnodeStore {
             guard error.provesDamage else { throw error }
             report.findings.append(error)
         }
-        // What a damaged page makes of LMDB is not tried.
+        // Never let LMDB read a file with corrupt pages.
         if report.isWhole {
             let verifier = RowVerifier(path: path, pace: pace, report: report)
             try verifier.run(view)
@@ -45,7 +45,7 @@ extension ZnodeStore {
         return report
     }
 
-    /// An open write transaction; nil where nobody writes.
+    /// Blocks commits by opening a write transaction. Returns nil for a read-only store.
     private func pauseCommits() throws(StoreError) -> WriteTransaction? {
         if options.isReadOnly { return nil }
         return try StoreError.ofLMDB { () throws(LMDBError) in try environment.beginWriting() }
@@ -64,19 +64,19 @@ extension ZnodeStore {
         report.freePageCount = pages.freePageCount
     }
 
-    /// Checks the pages of the store of a directory without opening it, so that nothing in them can stop the process:
-    /// for starts, and for offline tools. Does nothing where there is no store.
+    /// Checks the pages of a store without opening it in LMDB, so that corruption cannot crash the process. For startup
+    /// and offline tools. Does nothing if the directory has no store.
     ///
-    /// Costs about 1 s for each 2 GB that are in the page cache, and the disk's time for what is not.
+    /// Takes about 1 s per 2 GB in the page cache, plus the disk's time for uncached pages.
     ///
-    /// - Throws: `.damaged` at the first page that LMDB could stumble over, or that the disk cannot read; `.notAStore` for
-    ///   a file that does not even begin like one.
+    /// - Throws: `.damaged` at the first page that is unreadable or unsafe for LMDB; `.notAStore` if the file does not
+    ///   begin like a store.
     package static func checkPages(in directory: FilePath) throws(StoreError) {
         try checkPages(in: directory, byteCountMax: .max, RealFileSystem())
     }
 
-    /// The same for a file of at most so many bytes. Of a longer one only the first two pages are looked at, unless it
-    /// ends before its last page.
+    /// Checks all pages if the file has at most `byteCountMax` bytes, or ends before its last page. Otherwise checks
+    /// only the first two pages.
     static func checkPages(
         in directory: FilePath, byteCountMax: UInt64, _ fileSystem: any FileSystem
     ) throws(StoreError) {
@@ -91,10 +91,10 @@ extension ZnodeStore {
         }
     }
 
-    /// The slot of the last checkpoint in the store of a directory that is not open; nil if there is no store, or one
-    /// that is too damaged to ask.
+    /// Returns the slot of the last checkpoint in a store that is not open. Returns nil if there is no store, or if it
+    /// is too corrupt to read.
     ///
-    /// - Throws: when the store could not be looked at.
+    /// - Throws: if the store is inaccessible.
     package static func checkpointSlot(in directory: FilePath) throws(StoreError) -> Slot? {
         do throws(StoreError) {
             let isThere = try StoreError.ofFiles { () throws(FileError) in

@@ -5,11 +5,12 @@ internal import Synchronization
 package import SystemPackage
 package import ZnodeTree
 
-/// The znodes as of the last checkpoint, on disk, in one LMDB file: never the truth, always derived from the log.
+/// The znodes as of the last checkpoint, in one LMDB file. The store is derived from the transaction log, which is the
+/// source of truth.
 ///
-/// One thread writes checkpoints; any number read, each with a reader of its own. What a checkpoint is and
-/// what a crash leaves is in the article *ZnodeStore*, what the rows are in the article *RowFormat*.
-// Safe to share: LMDB's environment is thread-safe; what changes is guarded by Mutexes and atomics.
+/// One thread writes checkpoints. Any number of threads may read, each with its own reader. The article *ZnodeStore*
+/// covers checkpoints and crashes, and the article *RowFormat* covers the rows.
+// Safe to share: LMDB's environment is thread-safe, and Mutexes and atomics guard the mutable state.
 package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
     let environment: Environment
     let databases: StoreDatabases
@@ -21,7 +22,7 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
     let readers = ReaderRegistry()
     let residency: Residency
     let state = Mutex(State())
-    /// Rows that the checkpoint under way has written.
+    /// The number of rows that the current checkpoint has written.
     let rowsWritten = Atomic(0)
 
     struct State: Sendable {
@@ -29,22 +30,22 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         var checkpointCount: UInt64 = 0
         var failedCheckpointCount: UInt64 = 0
         var failure: StoreError?
-        /// The checkpoint under way, and when it began.
+        /// The checkpoint in progress, and its start time.
         var current: (slot: Slot, rowCount: Int, start: UInt64)?
     }
 
     /// The data file.
     package var path: String { environment.path }
 
-    /// Opens the store of a directory, which exists; makes an empty one where there is none, and converts one that
-    /// the other supported LMDB release wrote.
+    /// Opens the store in an existing directory. Creates an empty store if there is none, and converts one that the
+    /// other supported LMDB release wrote.
     ///
-    /// The pages of a file of at most `Limits.auditedAtOpenByteCountMax`, or as many as the options say, are all read and
-    /// checked first (about 30 ms for 64 MiB). Beyond that it costs a few system calls, whatever the size: nothing is read
-    /// but the first pages and the marker row.
+    /// If the file is no larger than the options allow (by default `Limits.auditedAtOpenByteCountMax`), all its pages
+    /// are checked first, in about 30 ms for 64 MiB. A larger file costs only a few system calls, because only the
+    /// first pages and the marker row are read.
     ///
-    /// What is checked is read before the file is mapped: what the disk cannot read, or what is not there, is an error then,
-    /// and through the map a signal that ends the process.
+    /// The check reads the file before it is mapped. An unreadable or missing page then causes an error, whereas access
+    /// through the map would raise a fatal signal.
     package static func open(
         _ directory: FilePath, options: ZnodeStoreOptions = .init()
     ) throws(StoreError) -> ZnodeStore {
@@ -95,7 +96,7 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         let path = environment.path
         let found = try StoreError.ofLMDB { () throws(LMDBError) in try StoreDatabases(environment) }
         guard let databases = found else {
-            throw StoreError(.notAStore, path, "open: it lacks the databases of a store")
+            throw StoreError(.notAStore, path, "open: the file lacks the store's databases")
         }
         self.environment = environment
         self.databases = databases
@@ -112,7 +113,7 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         if !options.isReadOnly { try reserveSlack() }
     }
 
-    /// Whether a directory has the file of a store; also if that cannot be told.
+    /// Returns whether a directory has a store file. Also returns true if the check fails.
     package static func isThere(in directory: FilePath, _ fileSystem: any FileSystem) -> Bool {
         (try? fileSystem.exists(StoreFiles.data(in: directory))) ?? true
     }
@@ -131,7 +132,8 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
     /// Takes the file's pages out of this process's page tables.
     package func trimResidentPages() { residency.releaseAll() }
 
-    /// The same if hardly anybody has read since the last call; to be called about once a second.
+    /// Releases the file's resident pages if almost no reads happened since the last call. Call this about once a
+    /// second.
     package func trimResidentPagesIfIdle() { residency.releaseIfIdle() }
 
     private static func environmentOptions(
@@ -146,7 +148,7 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         return made
     }
 
-    /// Refuses a file of a newer version, or one whose marker is damaged.
+    /// Rejects a file that has a newer version or a corrupt marker.
     private func checkMarker() throws(StoreError) {
         let view = try StoreError.ofLMDB { () throws(LMDBError) in try StoreView(environment, databases) }
         let key = StoreMarker.key
@@ -156,7 +158,7 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         } catch {
             throw StoreError(error, path: path)
         }
-        guard let value else { throw StoreError(.notAStore, path, "open: it lacks the marker of a store") }
+        guard let value else { throw StoreError(.notAStore, path, "open: the file lacks the store's marker row") }
         guard let marker = StoreMarker(value: value) else {
             throw StoreError(.damaged, path, "open: the marker row's checksum does not match")
         }
@@ -165,8 +167,8 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         }
     }
 
-    /// Keeps the file longer than its last page: LMDB looks up to 128 KiB behind a damaged page, and beyond the end of
-    /// the file that would end the process.
+    /// Keeps the file longer than its last page. LMDB may read up to 128 KiB past a corrupt page, and a read beyond the
+    /// end of the file would kill the process.
     func reserveSlack() throws(StoreError) {
         let wanted = UInt64(environment.information.usedByteCount + ZnodeStore.slackByteCount / 2)
         let data = StoreFiles.data(in: directory)

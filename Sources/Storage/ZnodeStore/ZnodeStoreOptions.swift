@@ -1,24 +1,24 @@
 internal import CoreTypes
 package import PosixIO
 
-/// How a store is opened. Nothing here weakens durability.
+/// Options for opening a store. None of them weakens durability.
 package struct ZnodeStoreOptions: Sendable {
-    /// Address space to reserve: the size the store can grow to; less where it does not fit. Costs no memory.
+    /// The address space to reserve, which is the store's maximum size. It is reduced if it does not fit, and uses no
+    /// memory.
     package var mapByteCount = 1 << 40
-    /// Readers at one time.
+    /// The maximum number of concurrent readers.
     package var readerCountMax = 510
-    /// Bytes of the file that may stand in this process's page tables before some are taken out of them again. What is
-    /// taken out stays in the page cache: to touch it costs a minor fault for every 64 KiB (about 5 µs), so a bound
-    /// below what is read all the time costs a multiple of the reads themselves. Nil: an eighth of `AllowedMemory`,
-    /// and at least 192 MiB.
+    /// The limit on the size of the file's pages in this process's page tables. Released pages stay in the page cache,
+    /// and touching them again costs one minor fault per 64 KiB (about 5 µs). A limit below the working set therefore
+    /// makes reads several times slower. Nil means an eighth of `AllowedMemory`, and at least 192 MiB.
     package var residentByteCountMax: Int?
     /// Whether the kernel reads ahead. Nil: as long as the file is smaller than half of `AllowedMemory`.
     package var readsAhead: Bool?
-    /// Bytes of a file up to which an open reads and checks all of its pages before it maps them.
+    /// The largest file whose pages are all checked on open, before they are mapped.
     package var pagesCheckedByteCountMax = UInt64(Limits.auditedAtOpenByteCountMax)
-    /// What pages are read through when they are checked.
+    /// The file system through which the page check reads.
     package var fileSystem: any FileSystem = RealFileSystem()
-    /// For looking only: no checkpoint can be written, and a store that does not exist is not made.
+    /// Whether to open read-only, without writing checkpoints or creating a missing store.
     package var isReadOnly = false
 
     package init() {}

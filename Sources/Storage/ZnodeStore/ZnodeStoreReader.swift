@@ -4,21 +4,20 @@ internal import PosixIO
 internal import Synchronization
 package import ZnodeTree
 
-/// A reader of `ZnodeStore`: one consistent state, that of the last checkpoint before it was made or renewed.
+/// Reads one consistent state of a `ZnodeStore`: the last checkpoint before the reader was created or renewed.
 ///
-/// While it holds its state the file can only grow: pages that a later checkpoint replaces are not reused before. Hence
-/// `renew` after every checkpoint. Used by one thread at a time; each thread that reads has one of its own.
+/// While a reader holds its state, LMDB cannot reuse the pages that later checkpoints replace, so the file grows. Call
+/// `renew` after every checkpoint. A reader is not thread-safe, so each thread needs its own.
 package final class ZnodeStoreReader: ZnodeBaseReader {
-    // One thread at a time uses a reader, so that checking at run time whether two accesses overlap only costs (4 % of a
-    // read).
+    // Only one thread uses a reader at a time, so run-time exclusivity checks (4% of a read) are unnecessary.
     @exclusivity(unchecked) var view: StoreView
     private let store: ZnodeStore
-    /// Under which number the store knows it.
+    /// The reader's number in the store's `ReaderRegistry`.
     private let number: Int
-    /// Reads until the resident pages are looked at again.
+    /// The number of reads until the next residency check.
     @exclusivity(unchecked) private var readsLeft = ZnodeStoreReader.readsPerLook
 
-    /// A look costs about 1 µs, so 4 ns for each read; meanwhile at most 16 MiB come in, 64 KiB with each read.
+    /// A check costs about 1 µs, or 4 ns per read. Each read maps at most 64 KiB, so at most 16 MiB between checks.
     private static let readsPerLook = 256
 
     init(_ store: ZnodeStore, _ view: consuming StoreView) {
@@ -73,12 +72,12 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     }
 }
 
-/// Since when each reader has held its state: the oldest says from when on no page of the file was reused.
+/// Tracks when each reader began its read transaction. The oldest one shows how long page reuse has been blocked.
 final class ReaderRegistry: Sendable {
-    /// Nanoseconds of the monotonic clock, by number; 0 where there is none.
+    /// Monotonic start times in nanoseconds, indexed by reader number; 0 for an unused number.
     private let starts = Mutex<[UInt64]>([])
 
-    /// A new reader begins. Returns its number.
+    /// Registers a new reader and returns its number.
     func enter() -> Int {
         let now = MonotonicClock.nanoseconds
         return starts.withLock { starts in

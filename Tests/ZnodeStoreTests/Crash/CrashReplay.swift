@@ -5,15 +5,15 @@ import SystemPackage
 /// The disk at one moment of a recorded run, and what was acknowledged by then.
 struct CrashMoment: Sendable {
     var image: DiskImage
-    /// Whether the store had been opened: it must be there.
+    /// Whether the store had been opened, in which case it must exist.
     var isOpened = false
     /// Slots of the checkpoint that was last acknowledged, and of the one that was being written.
     var writtenSlot: UInt64 = 0
     var writingSlot: UInt64 = 0
 }
 
-/// Does recorded calls again on a disk in memory, and keeps the disk of every moment at which most is not durable:
-/// in the middle of each sync, of each write that syncs, of each rename.
+/// Replays recorded system calls on an in-memory disk. Captures the disk wherever the most data is unsynced: in the
+/// middle of each sync, synchronous write and rename.
 final class CrashReplay {
     static let directory = FilePath("/store")
     private let recorded: FilePath
@@ -22,9 +22,9 @@ final class CrashReplay {
     private var files: [Int: any File] = [:]
     private var offsets: [Int: UInt64] = [:]
     private var directories: Set<Int> = []
-    /// Names outside of the directory that lead to files in it.
+    /// Symbolic links from outside the directory to files in it.
     private var links: [String: String] = [:]
-    /// Leaves syncs of files out, as a system that lies about them would: what must be noticed.
+    /// Whether to skip file syncs, like a system that ignores them. The test must detect that.
     private let ignoresSyncs: Bool
 
     init(recordedIn directory: FilePath, ignoresSyncs: Bool = false) throws {
@@ -37,7 +37,7 @@ final class CrashReplay {
         }
     }
 
-    /// Every moment, and the end.
+    /// Replays the calls, and returns every captured image plus the final one.
     func run(_ calls: [SystemCall]) throws -> [CrashMoment] {
         for call in calls { try perform(call) }
         history.add(fileSystem.image)
@@ -84,7 +84,7 @@ final class CrashReplay {
         }
     }
 
-    /// A file of the recorded directory as it is called here; lock files say nothing after a crash.
+    /// Maps a file of the recorded directory to its replay path. Skips lock files, which are irrelevant after a crash.
     private func mapped(_ path: String) -> FilePath? {
         let path = FilePath(links[path] ?? path)
         guard path.removingLastComponent() == recorded, let name = path.lastComponent?.string,
@@ -94,7 +94,7 @@ final class CrashReplay {
     }
 }
 
-/// The moments so far, and what the process has said.
+/// The images captured so far, and the progress that the process has reported.
 final class History: Sendable {
     private let state = Mutex((now: CrashMoment(image: DiskImage()), moments: [CrashMoment]()))
 
@@ -107,7 +107,7 @@ final class History: Sendable {
         }
     }
 
-    /// Takes a line that the process said of itself.
+    /// Parses a progress line that the process printed.
     func hear(_ line: String) {
         let words = line.split(whereSeparator: \.isWhitespace)
         let slot = words.last.flatMap { UInt64($0) } ?? 0

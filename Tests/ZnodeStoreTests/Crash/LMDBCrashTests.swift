@@ -32,7 +32,8 @@ struct LMDBCrashTests {
         return try SystemCallReader.read(bytes)
     }
 
-    /// What is wrong with the store of a disk after a crash; nil when it is a checkpoint that it may be.
+    /// Checks the store on a crashed disk. Returns a description of the fault, or nil if it holds an allowed
+    /// checkpoint.
     private func fault(_ image: DiskImage, _ moment: CrashMoment) throws -> String? {
         let scratch = try ScratchDirectory("crash")
         let disk = MemoryFileSystem(image: image)
@@ -98,7 +99,7 @@ struct LMDBCrashTests {
         try removeAll(directory)
     }
 
-    @Test("a system that does not sync is found out by the same test")
+    @Test("the same test detects a system that ignores syncs")
     func negativeControl() throws {
         let scratch = try ScratchDirectory("record-lying")
         let directory = FilePath(scratch.path.string + "-store")

@@ -1,4 +1,4 @@
-/// A call that a recorded process made to change its files, or to say something.
+/// A recorded system call that changes files or prints output.
 enum SystemCall: Equatable {
     case open(descriptor: Int, path: String, isDataSync: Bool)
     case close(descriptor: Int)
@@ -13,7 +13,7 @@ enum SystemCall: Equatable {
 
 /// Reads what `strace -xx` writes: one call a line, every string in hexadecimal.
 struct SystemCallReader {
-    /// A line that is not understood: nothing may be missed.
+    /// A line that cannot be parsed. It is an error, because no call may be missed.
     struct Unreadable: Error {
         var line: String
     }
@@ -78,7 +78,7 @@ struct SystemCallReader {
         return .write(descriptor: descriptor, offset: offset, bytes: bytes)
     }
 
-    /// Where " = result" begins, behind the closing parenthesis.
+    /// The index of the "=" before the result, after the closing parenthesis.
     private static func lastResult(_ line: [UInt8]) -> Int? {
         var index = line.count - 3
         while index > 0 {
@@ -97,7 +97,7 @@ struct SystemCallReader {
     static func text(_ bytes: some Sequence<UInt8>) -> String { String(decoding: Array(bytes), as: UTF8.self) }
 }
 
-/// What stands between the parentheses of a call.
+/// The argument list of a call.
 private struct Arguments {
     private let bytes: [UInt8]
     private var index = 0

@@ -8,7 +8,7 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
     private var chunks: WriteCursor
     private var system: WriteCursor
     private let path: String
-    /// The greatest key of chunks by now; empty when there is none.
+    /// The greatest chunk key so far; empty if there is none.
     private let lastChunk = ByteBuilder(capacity: ChunkKey.byteCount)
     private let chunkKey = ByteBuilder(capacity: ChunkKey.byteCount)
     private(set) var counts = CheckpointCounts()
@@ -44,7 +44,7 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
         }
     }
 
-    /// Puts back what was set aside; before the commit.
+    /// Reinserts the rows that `NodeRunWriter` removed temporarily. Call this before the commit.
     @_lifetime(self: copy self)
     mutating func finish() throws(StoreError) {
         do throws(LMDBError) { try nodes.finish() } catch { throw StoreError(error) }
@@ -65,7 +65,8 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
         }
     }
 
-    /// Looks at the row that is there: takes away the large data that goes with it, and the row itself if it goes too.
+    /// Checks the existing row, if any. Removes its large data if that is obsolete, and the row itself if the znode is
+    /// deleted.
     @_lifetime(self: copy self)
     private mutating func clear(_ row: borrowing DeltaRow) throws(StoreError) {
         do throws(LMDBError) {
@@ -121,11 +122,11 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
     }
 }
 
-/// What one checkpoint changed.
+/// The numbers of rows that one checkpoint changed.
 package struct CheckpointCounts: Equatable, Sendable {
     /// Rows of znodes written.
     package var rowCount = 0
-    /// Rows of znodes that were to be removed; some were never there.
+    /// The number of znode deletions, including those of rows that were never in the store.
     package var removedRowCount = 0
     package var chunkCount = 0
     package var removedChunkCount = 0

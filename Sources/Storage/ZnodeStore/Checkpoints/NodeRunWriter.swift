@@ -2,28 +2,29 @@ internal import CoreTypes
 internal import LMDB
 internal import ZnodeTree
 
-/// Writes rows of znodes that come in key order, so that pages end up full.
+/// Writes znode rows in key order so that pages end up full.
 ///
-/// LMDB splits a full page in the middle, unless the new row comes last in it: then the old page stays full and the row
-/// begins a new one. Children that are added to many parents in turn come behind their siblings, but before the next
-/// parent's children in the same page, so that every page would stay half empty (measured: 287 bytes of file for a row
-/// that needs 159). So once a *gap* between two rows that were there has taken a few new ones, the rows behind it in the
-/// page are taken out and put back when the gap is done: the new ones come last in their page.
+/// LMDB splits a full page in the middle, unless the new row is the last in the page. In that case the old page stays
+/// full, and the row starts a new one. When clients add children to many parents in turn, each new row lands after its
+/// siblings but before the next parent's children in the same page. Every page would then stay half empty.
+///
+/// So once a *gap* between two existing rows has received a few new rows, the writer removes the page's rows after the
+/// gap, and reinserts them when the gap is finished. The new rows are then the last in their page.
 struct NodeRunWriter: ~Copyable, ~Escapable {
     private var cursor: WriteCursor
     /// The greatest key before this transaction; empty when there was none.
     private let lastKey = ByteBuilder(capacity: ZnodeKey.byteCountMax)
-    /// Keys are beyond `lastKey` from now on.
+    /// Whether all further keys are greater than `lastKey`.
     private var isAppending = false
-    /// The key of the row behind the gap that rows are put into; empty when they are not put into one.
+    /// The key of the row after the current gap; empty if the writer is not in a gap.
     private let gapEnd = ByteBuilder(capacity: ZnodeKey.byteCountMax)
     private var gapRowCount = 0
-    /// Rows that were taken out: count of key, count of value, key, value.
+    /// The temporarily removed rows, each as key length, value length, key and value.
     private let tail = ByteBuilder(capacity: 8_192)
 
-    /// New rows in a gap before the rows behind it are taken out: fewer are not worth the work.
+    /// The number of new rows in a gap at which the following rows are removed. Fewer are not worth the work.
     private static let gapRowCountMin = 8
-    /// Bytes of a page: rows further apart in memory are not in one, and so much is taken out at most.
+    /// The page size. Rows further apart in memory are in different pages. Also limits how much is removed at once.
     private let pageByteCount: Int
 
     @_lifetime(copy cursor)
@@ -35,9 +36,9 @@ struct NodeRunWriter: ~Copyable, ~Escapable {
         self.pageByteCount = pageByteCount
     }
 
-    /// Goes to where a row belongs, whose key is greater than all before.
+    /// Moves to the position of a key, which must be greater than all earlier keys.
     ///
-    /// - Returns: whether a row of that key is there; `key` and `value` are its then.
+    /// - Returns: whether a row with that key exists. If so, `key` and `value` refer to it.
     @_lifetime(self: copy self)
     mutating func seek(_ key: RawSpan) throws(LMDBError) -> Bool {
         if isAppending { return false }
@@ -82,11 +83,11 @@ struct NodeRunWriter: ~Copyable, ~Escapable {
     @_lifetime(self: copy self)
     mutating func removeFound() throws(LMDBError) { try cursor.removeCurrent() }
 
-    /// Puts back what was taken out; before the commit.
+    /// Reinserts the temporarily removed rows. Call this before the commit.
     @_lifetime(self: copy self)
     mutating func finish() throws(LMDBError) { try endGap() }
 
-    /// Takes the rows out that stand behind the gap, in the page of the row put last.
+    /// Temporarily removes the rows after the gap from the page of the last written row.
     @_lifetime(self: copy self)
     private mutating func takeTail() throws(LMDBError) {
         guard try cursor.readCurrent() else { return }
@@ -106,7 +107,7 @@ struct NodeRunWriter: ~Copyable, ~Escapable {
         (left > right ? left - right : right - left) < pageByteCount
     }
 
-    /// The rows behind the gap come back, in order.
+    /// Reinserts the rows after the gap, in order.
     @_lifetime(self: copy self)
     private mutating func endGap() throws(LMDBError) {
         gapRowCount = 0

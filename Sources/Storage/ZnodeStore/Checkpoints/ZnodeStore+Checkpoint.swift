@@ -6,12 +6,12 @@ internal import SystemPackage
 package import ZnodeTree
 
 extension ZnodeStore {
-    /// Moves a frozen delta into the store, in one transaction that is durable when this returns.
+    /// Writes a frozen delta to the store in one transaction, which is durable on return.
     ///
-    /// Blocks for as long as it takes; on the maintenance thread. Readers keep their state until they renew.
+    /// Runs on the maintenance thread and blocks until it is done. Readers keep their state until they renew.
     ///
-    /// - Throws: when anything fails. The checkpoint before is whole and still the newest, and the same delta may be
-    ///   written again; except after `.fenced`, when either of the two may be the newest once the store is opened again.
+    /// - Throws: on any failure. The previous checkpoint is then intact and current, and the same delta may be written
+    ///   again. The exception is `.fenced`, after which either checkpoint may be current when the store is reopened.
     package func writeCheckpoint(_ delta: Delta) throws(StoreError) {
         let start = MonotonicClock.nanoseconds
         let slot = delta.meta.appliedSlot
@@ -20,7 +20,7 @@ extension ZnodeStore {
             state.current = (slot, delta.count, start)
             return true
         }
-        invariant(isFree, "two checkpoints at one time")
+        invariant(isFree, "only one checkpoint may run at a time")
         rowsWritten.store(0, ordering: .relaxed)
         do throws(StoreError) {
             let written = try write(delta, start: start)
@@ -39,7 +39,7 @@ extension ZnodeStore {
             }
             throw failure
         }
-        // Room behind the last page guards against damage only; without space for it the checkpoint is durable all the same.
+        // The slack after the last page only guards against corruption. The checkpoint is durable even without it.
         try? reserveSlack()
         if !options.readsAhead(inFileOf: usedByteCount) { environment.stopReadingAhead() }
         residency.releaseAfterWork()
@@ -105,19 +105,19 @@ extension ZnodeStore {
         }
     }
 
-    /// Rows, some 50 us of work, after which others may run: a thread on this one's processor, however urgent, may otherwise
-    /// be kept waiting for a slice of a millisecond or more; even if this one gives way to all that wake up, by one that
-    /// yields.
+    /// The number of rows (about 50 µs of work) between yields. Without yielding, even an urgent thread on the same CPU
+    /// may wait a millisecond or more for the time slice to end. Preemption on wake-up does not prevent that, because
+    /// it does not help a thread that has itself yielded.
     private static let rowsPerYield = 32
-    /// Rows between two looks at progress and residency.
+    /// The number of rows between progress updates and residency checks.
     private static let rowsPerLook = 4_096
     /// Less free space than this explains a short write.
     private static let freeByteCountMin: UInt64 = 16 * 1_048_576
 
-    /// Bytes of the file up to its last page in use. Waits for nobody; any thread.
+    /// The size of the file up to its last used page. Non-blocking and thread-safe.
     package var usedByteCount: Int { environment.information.usedByteCount }
 
-    /// How the store is, now. Costs a few microseconds; any thread.
+    /// The store's current state and counters. Costs a few microseconds. Thread-safe.
     package var status: StoreStatus {
         var status = StoreStatus()
         let information = environment.information

@@ -3,23 +3,23 @@ internal import LMDB
 internal import PosixIO
 internal import SystemPackage
 
-/// Checks the pages of one state of a store's file for being what LMDB takes them for, without LMDB.
+/// Verifies the page structure of one state of a store file, without using LMDB.
 ///
-/// LMDB's pages carry no checksum, and it does not doubt them: a damaged header can make it read and write where it must
-/// not. This walk reads the file itself and finds every page that LMDB could stumble over: wrong kind, wrong number,
-/// offsets and counts beyond the page, keys out of order, a page that is used twice or beyond the end, totals that
-/// disagree. What it cannot find is damage inside keys and values that keeps all of that: the checksums of rows do.
+/// LMDB's pages have no checksums, and LMDB trusts them, so a corrupt header can make it read or write out of bounds.
+/// The audit reads the file directly and finds every page that is unsafe for LMDB: a wrong kind or number, offsets or
+/// counts beyond the page, keys out of order, a page used twice or beyond the end, and inconsistent totals. It cannot
+/// find corruption within keys and values that preserves the structure; the row checksums do that.
 ///
-/// Memory: one page for each level, and one bit for each page of the file.
+/// Memory: one page per tree level, and one bit per page of the file.
 struct PageAudit {
-    /// What was found to be in order.
+    /// The page counts of a successful audit.
     struct Report: Equatable {
         var transaction: UInt64 = 0
         /// Pages of all trees.
         var usedPageCount = 0
         /// Pages on the lists of free ones.
         var freePageCount = 0
-        /// Pages that are neither: lost until the store is rebuilt, and harmless.
+        /// Pages that are neither used nor free. They are harmless, and a rebuild reclaims them.
         var lostPageCount = 0
     }
 
@@ -31,25 +31,24 @@ struct PageAudit {
     private let meta: MetaPage
     private var format: PageFormat { meta.format }
     private let pageByteCount: Int
-    /// Whole pages that the file has.
+    /// The number of complete pages in the file.
     private let filePageCount: UInt64
     private var seen: PageSet
-    /// Free pages behind the end of the file: given out and taken back by one transaction, LMDB never wrote them.
+    /// Free pages beyond the end of the file. One transaction allocated and freed them, so LMDB never wrote them.
     private var unwritten: Set<UInt64> = []
     private var pages: [AlignedBuffer] = []
     private var databases: [(name: String, record: DatabaseRecord)] = []
     private var report = Report()
-    /// Called now and then with the pages and bytes read since; false gives up.
+    /// Called periodically with the pages and bytes read since the last call. Returning false cancels the audit.
     private let afterPages: (Int, Int) -> Bool
     private var pagesSinceCall = 0
     private var visitRow: RowVisitor?
 
     private static let pagesPerCall = 256
 
-    /// Checks the state that a meta page stands for.
+    /// Checks the state that a meta page describes.
     ///
-    /// - Throws: `.damaged` at the first page that is not in order; `.failed` when the file cannot be read for a reason
-    ///   that is not the disk's.
+    /// - Throws: `.damaged` at the first invalid page; `.failed` if a read fails for a reason other than a disk error.
     static func run(
         _ file: any File, _ meta: MetaPage, visitRow: RowVisitor? = nil,
         afterPages: @escaping (Int, Int) -> Bool = { _, _ in true }
@@ -83,10 +82,10 @@ struct PageAudit {
         report.transaction = meta.transaction
     }
 
-    /// What was never written is free, and on the lists: a last page beyond that is not LMDB's.
+    /// Checks that every page between the end of the file and the last page is on a free list, as LMDB guarantees.
     private func checkEnd() throws(StoreError) {
         guard meta.lastPage < filePageCount || meta.lastPage - filePageCount + 1 == UInt64(unwritten.count) else {
-            throw StoreError(.damaged, path, "the last page is \(meta.lastPage), behind the end of the file")
+            throw StoreError(.damaged, path, "the last page (\(meta.lastPage)) is beyond the end of the file")
         }
     }
 }
@@ -114,12 +113,12 @@ extension PageAudit {
         else {
             throw StoreError(
                 .damaged, path,
-                "\(name): it has \(totals.entryCount) entries where \(record.entryCount) are claimed, or "
-                    + "another number of pages than is claimed")
+                "\(name): the entry or page counts differ from its record "
+                    + "(\(totals.entryCount) entries found, \(record.entryCount) expected)")
         }
     }
 
-    /// What is the same for all pages of one tree.
+    /// The properties that all pages of one tree share.
     private struct KeyBounds {
         /// For messages.
         var name: String
@@ -128,7 +127,7 @@ extension PageAudit {
         var isFreeList: Bool
         var isMain: Bool
 
-        /// Whether one key stands before another in this tree's order.
+        /// Returns whether `left` sorts before `right` in this tree.
         func precedes(_ left: RawSpan, _ right: RawSpan) -> Bool {
             guard isFreeList else { return left.precedes(right) }
             guard left.byteCount == 8, right.byteCount == 8 else { return false }
@@ -136,7 +135,7 @@ extension PageAudit {
         }
     }
 
-    /// Checks a page and everything below it. Its keys are not before `lower` and before `upper`.
+    /// Checks a page and its subtree. Every key must be at least `lower` and less than `upper`.
     private mutating func visit(
         _ number: UInt64, level: Int, depth: Int, _ tree: KeyBounds, _ lower: RawSpan?, _ upper: RawSpan?,
         _ totals: inout Totals
@@ -152,7 +151,7 @@ extension PageAudit {
         for index in 0..<entryCount {
             let node = try node(page, index, number, isLeaf: isLeaf, tree.name)
             byteCount += node.byteCount
-            // The first key of a branch page stands for everything before the second, and is not looked at.
+            // The first key of a branch page represents everything before the second key, so it is not checked.
             if isLeaf || index > 0 {
                 let key = page.extracting(node.keyRange)
                 guard isInOrder(key, previous, in: page, lower, upper, tree) else {
@@ -176,11 +175,11 @@ extension PageAudit {
         }
         let upperEnd = format.position(in: page, at: format.upperOffset)
         guard byteCount == pageByteCount - upperEnd else {
-            throw damage(number, tree.name, "its entries do not fill the space that is claimed for them")
+            throw damage(number, tree.name, "the size of its entries does not match its header")
         }
     }
 
-    /// Whether a key stands behind the one before it in the page, or not before `lower`, and before `upper`.
+    /// Returns whether a key follows the page's previous key (or is at least `lower`), and is less than `upper`.
     private func isInOrder(
         _ key: RawSpan, _ previous: Range<Int>?, in page: RawSpan, _ lower: RawSpan?, _ upper: RawSpan?,
         _ tree: KeyBounds
@@ -202,19 +201,21 @@ extension PageAudit {
         try checkOrigin(page, number, name)
         let flags: UInt16 = page.integer(at: format.flagsOffset)
         guard flags == (isLeaf ? PageFormat.Flag.leaf : PageFormat.Flag.branch) else {
-            throw damage(number, name, "it is of kind \(flags)")
+            throw damage(number, name, "unexpected page flags \(flags)")
         }
         guard lower >= format.headerByteCount, lower % 2 == 0, lower <= upper, upper <= pageByteCount else {
-            throw damage(number, name, "its free space is claimed from \(lower) to \(upper)")
+            throw damage(number, name, "invalid free space bounds \(lower) to \(upper)")
         }
         let count = (lower - format.headerByteCount) / 2
-        guard count >= (isLeaf ? 1 : 2) else { throw damage(number, name, "it has \(count) entries") }
+        guard count >= (isLeaf ? 1 : 2) else { throw damage(number, name, "too few entries (\(count))") }
         return count
     }
 
     private func checkOrigin(_ page: RawSpan, _ number: UInt64, _ name: String) throws(StoreError) {
-        guard page.integer(at: 0, UInt64.self) == number else { throw damage(number, name, "it has another number") }
-        // LMDB would take such a page for one of its own transaction, and write to the read-only map.
+        guard page.integer(at: 0, UInt64.self) == number else {
+            throw damage(number, name, "its header has the wrong page number")
+        }
+        // LMDB would treat such a page as dirty in its own transaction, and write to the read-only map.
         guard format.transaction(of: page) <= meta.transaction else {
             throw damage(number, name, "it claims to be from a transaction that was never committed")
         }
@@ -226,7 +227,7 @@ extension PageAudit {
         let offset = format.position(in: page, at: format.headerByteCount + index * 2)
         let upper = format.position(in: page, at: format.upperOffset)
         guard offset >= upper, let node = PageNode(page, at: offset, isLeaf: isLeaf, format) else {
-            throw damage(number, name, "entry \(index) does not lie within the page")
+            throw damage(number, name, "entry \(index) extends beyond the page")
         }
         return node
     }
@@ -236,7 +237,7 @@ extension PageAudit {
     ) throws(StoreError) {
         if node.isDatabase {
             guard tree.isMain, node.valueByteCount == DatabaseRecord.byteCount else {
-                throw damage(number, tree.name, "it lists a database where none can be")
+                throw damage(number, tree.name, "unexpected database record")
             }
             // LMDB 1.0 stores a name with its terminating zero.
             let name = [UInt8](copying: page.extracting(node.keyRange)).prefix { $0 != 0 }
@@ -246,7 +247,7 @@ extension PageAudit {
             let first: UInt64 = page.integer(at: node.valueRange.lowerBound)
             let count = try visitOverflow(first, node, tree)
             guard format.file == .lmdb09 || page.integer(at: node.valueRange.upperBound - 8, UInt64.self) == count
-            else { throw damage(number, tree.name, "it claims another length for the run at page \(first)") }
+            else { throw damage(number, tree.name, "wrong length for the overflow run at page \(first)") }
             totals.overflowPageCount += count
             // The audit itself needs only the header of a large value.
             guard tree.isFreeList || visitRow != nil else { return }
@@ -269,8 +270,8 @@ extension PageAudit {
         }
     }
 
-    /// - Returns: pages of the run: at least as many as the value needs. LMDB keeps a run when a shorter value takes the
-    ///   place of a longer one in the transaction that made it, as it does with lists of free pages.
+    /// - Returns: the number of pages in the run, which may exceed what the value needs. LMDB keeps a run when a
+    ///   shorter value replaces a longer one within the same transaction, as happens with free lists.
     private mutating func visitOverflow(
         _ first: UInt64, _ node: PageNode, _ tree: KeyBounds
     ) throws(StoreError) -> UInt64 {
@@ -291,10 +292,12 @@ extension PageAudit {
     /// A list of free pages: their count, then their numbers.
     private mutating func visitFreeList(_ list: RawSpan, _ number: UInt64) throws(StoreError) {
         let name = "list of free pages"
-        guard list.byteCount >= 8, list.byteCount % 8 == 0 else { throw damage(number, name, "a list is cut") }
+        guard list.byteCount >= 8, list.byteCount % 8 == 0 else {
+            throw damage(number, name, "a free list is truncated")
+        }
         let count: UInt64 = list.integer(at: 0)
         guard count <= UInt64(list.byteCount / 8 - 1) else {
-            throw damage(number, name, "a list is longer than its row")
+            throw damage(number, name, "a free list is longer than its row")
         }
         for index in 0..<Int(count) {
             try claim(list.integer(at: 8 + index * 8), name, isFree: true)
@@ -302,14 +305,16 @@ extension PageAudit {
         }
     }
 
-    /// Notes that a page is used, or free; it may be so once.
+    /// Marks a page as used or free. Each page may be claimed only once.
     private mutating func claim(_ number: UInt64, _ name: String, isFree: Bool = false) throws(StoreError) {
         guard number >= PageFormat.metaPageCount, number <= meta.lastPage else {
-            throw damage(number, name, "there is no such page")
+            throw damage(number, name, "the page does not exist")
         }
-        guard number < filePageCount || isFree else { throw damage(number, name, "it lies behind the end of the file") }
+        guard number < filePageCount || isFree else {
+            throw damage(number, name, "the page is beyond the end of the file")
+        }
         let isNew = number < filePageCount ? seen.insert(number) : unwritten.insert(number).inserted
-        guard isNew else { throw damage(number, name, "it is used twice") }
+        guard isNew else { throw damage(number, name, "the page is used twice") }
     }
 
     /// Reads a page into the buffer of its level.
@@ -321,7 +326,7 @@ extension PageAudit {
         if pagesSinceCall == Self.pagesPerCall {
             pagesSinceCall = 0
             guard afterPages(Self.pagesPerCall, Self.pagesPerCall * pageByteCount) else {
-                throw StoreError(.cancelled, path, "check of pages")
+                throw StoreError(.cancelled, path, "page check cancelled")
             }
         }
         return buffer
@@ -333,7 +338,7 @@ extension PageAudit {
             var target = buffer.mutableBytes(0..<byteCount)
             return try file.read(into: &target, at: number * UInt64(pageByteCount))
         }
-        guard count == byteCount else { throw damage(number, "file", "it is cut") }
+        guard count == byteCount else { throw damage(number, "file", "the page is truncated") }
     }
 
     private func damage(_ page: UInt64, _ name: String, _ what: String) -> StoreError {
@@ -346,10 +351,10 @@ struct PageSet {
     private var words: [UInt64]
     private(set) var count = 0
 
-    /// For numbers up to `last`.
+    /// Creates an empty set for page numbers up to `last`.
     init(through last: UInt64) { words = Array(repeating: 0, count: Int(last / 64) + 1) }
 
-    /// Adds a number, which is at most the last; false when it was there.
+    /// Inserts a page number, which must not exceed `last`. Returns false if it was already present.
     mutating func insert(_ page: UInt64) -> Bool {
         let bit: UInt64 = 1 << (page % 64)
         guard words[Int(page / 64)] & bit == 0 else { return false }

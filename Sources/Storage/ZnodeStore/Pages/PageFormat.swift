@@ -33,14 +33,14 @@ struct PageFormat: Equatable {
     /// Bytes from the start of a key to its value.
     func paddedKeyByteCount(_ count: Int) -> Int { file == .lmdb09 ? count : (count + 1) & ~1 }
 
-    /// Count of data or page number in two halves, flags, count of key.
+    /// A node header: the data size or page number in two halves, the flags, and the key size.
     static let nodeHeaderByteCount = 8
     static let nodeFlagsOffset = 4
     static let nodeKeyCountOffset = 6
     /// The longest key that LMDB 0.9 accepts; the store writes no longer one under 1.0.
     static let keyByteCountMax = 511
 
-    /// Two pages of meta stand before all others.
+    /// The file begins with two meta pages.
     static let metaPageCount: UInt64 = 2
     static let metaMagic: UInt32 = 0xBEEF_C0DE
     /// Deeper than any tree that LMDB can walk.
@@ -54,7 +54,7 @@ struct PageFormat: Equatable {
     }
 
     enum NodeFlag {
-        /// The value lies in overflow pages; the node has their number.
+        /// The value is in overflow pages, and the node holds the first page's number.
         static let big: UInt16 = 0x01
         /// The value is the record of a named database.
         static let database: UInt16 = 0x02
@@ -86,12 +86,12 @@ struct DatabaseRecord: Equatable {
     var isEmpty: Bool { root == Self.noRoot }
 }
 
-/// One entry of a page: where its parts lie, after every offset and count was found to be within the page.
+/// The positions of the parts of one page entry, all verified to be within the page.
 struct PageNode {
     var keyRange: Range<Int>
     /// The value in a leaf; the page number of its overflow pages where `isBig`.
     var valueRange: Range<Int>
-    /// Bytes of the value, wherever it lies.
+    /// The size of the value, whether it is inline or in overflow pages.
     var valueByteCount: Int
     var isBig: Bool
     var isDatabase: Bool
@@ -103,7 +103,7 @@ struct PageNode {
         (PageFormat.nodeHeaderByteCount + valueRange.upperBound - keyRange.lowerBound + 1) & ~1
     }
 
-    /// Reads the entry that begins at an offset of a page; nil when it does not lie within.
+    /// Decodes the entry at an offset. Returns nil if it is invalid or extends beyond the page.
     init?(_ page: RawSpan, at offset: Int, isLeaf: Bool, _ format: PageFormat) {
         let start = offset + PageFormat.nodeHeaderByteCount
         guard offset >= format.headerByteCount, offset % 2 == 0, start <= page.byteCount else { return nil }
@@ -135,7 +135,7 @@ struct PageNode {
     }
 }
 
-/// What one of the two meta pages says: `MDB_meta`.
+/// The contents of one of the two meta pages: `MDB_meta`.
 struct MetaPage: Equatable {
     var format: PageFormat
     var free: DatabaseRecord
@@ -145,10 +145,10 @@ struct MetaPage: Equatable {
     var lastPage: UInt64
     var transaction: UInt64
 
-    /// Bytes of a meta page that mean something, in the longer format.
+    /// The significant bytes of a meta page, in the longer format.
     private static let byteCount = 160
 
-    /// Reads a meta page; nil when it is none, or of another format.
+    /// Decodes a meta page. Returns nil if the page is not a meta page of this format.
     private init?(_ page: RawSpan, _ format: PageFormat) {
         let start = format.headerByteCount
         self.format = format
@@ -165,23 +165,24 @@ struct MetaPage: Equatable {
         guard lastPage >= PageFormat.metaPageCount - 1 else { return nil }
     }
 
-    /// The state of a transaction, or the newest one where that is nil.
+    /// Reads the meta page of a transaction, or the newest one if `transaction` is nil.
     ///
-    /// Nobody may commit meanwhile: a page that is being written may be read half old and half new.
+    /// The caller must prevent concurrent commits, because a page that is being written may be read half old and half
+    /// new.
     ///
-    /// - Throws: `.notAStore` when the file does not begin as one of LMDB's; `.damaged` when only its second page is none;
-    ///   `.failed` when the transaction given is not one of the newest two.
+    /// - Throws: `.notAStore` if the first page is not an LMDB meta page; `.damaged` if only the second is not;
+    ///   `.failed` if the transaction is not one of the newest two.
     static func read(_ file: any File, transaction: UInt64? = nil) throws(StoreError) -> MetaPage {
         let path = file.path.string
         guard let first = try read(file, at: 0) else {
-            throw StoreError(.notAStore, path, "page 0 is no meta page of LMDB")
+            throw StoreError(.notAStore, path, "page 0 is not an LMDB meta page")
         }
         guard let second = try read(file, at: UInt64(first.pageByteCount)),
             second.pageByteCount == first.pageByteCount, second.format == first.format
-        else { throw StoreError(.damaged, path, "page 1 is no meta page of LMDB") }
+        else { throw StoreError(.damaged, path, "page 1 is not an LMDB meta page") }
         guard let transaction else { return first.transaction >= second.transaction ? first : second }
         guard let wanted = [first, second].first(where: { $0.transaction == transaction }) else {
-            throw StoreError(.failed, path, "state \(transaction) is not one of the newest two any more")
+            throw StoreError(.failed, path, "transaction \(transaction) is no longer one of the newest two")
         }
         return wanted
     }

@@ -4,7 +4,7 @@ internal import SnapshotFile
 internal import SystemPackage
 internal import ZnodeTree
 
-/// Fills a new data file with the rows of a snapshot, in key order, and checks that they are one whole state.
+/// Loads a snapshot's rows into a new data file in key order, and checks that they form a complete, consistent state.
 struct BulkLoad: ~Copyable {
     private let environment: Environment
     private let databases: StoreDatabases
@@ -15,8 +15,8 @@ struct BulkLoad: ~Copyable {
     private var large = LargeDataCheck()
     private let afterStep: ((_ byteCount: Int) -> Bool)?
 
-    /// Bytes of rows in one transaction: LMDB keeps their pages in memory until the commit, and for the life of the
-    /// environment.
+    /// The size of the rows per transaction. LMDB holds their pages in memory until the commit, and keeps that memory
+    /// until the environment is closed.
     private static let transactionByteCount = 16 * 1_048_576
 
     init(
@@ -41,15 +41,15 @@ struct BulkLoad: ~Copyable {
         while hasMore {
             let transaction = try StoreError.ofLMDB { () throws(LMDBError) in try environment.beginWriting() }
             hasMore = try fill(transaction)
-            // Not committed before the last rows are known to be right.
+            // Validate the totals before committing the last rows.
             if !hasMore { try check() }
             do throws(LMDBError) { try transaction.commit() } catch { throw StoreError(error) }
         }
-        guard let meta else { throw refusal("it lacks the row that says what it is a checkpoint of") }
+        guard let meta else { throw refusal("the meta row is missing") }
         return meta
     }
 
-    /// Loads as much as one transaction takes. False at the end of the snapshot.
+    /// Loads one transaction's worth of rows. Returns false at the end of the snapshot.
     private mutating func fill(_ transaction: borrowing WriteTransaction) throws(StoreError) -> Bool {
         var cursors = try BulkCursors(transaction, databases)
         let reader = reader
@@ -73,11 +73,11 @@ struct BulkLoad: ~Copyable {
         }
     }
 
-    /// Checks one row, and adds it to what is compared at the end.
+    /// Checks one row, and adds it to the totals that are compared at the end.
     private mutating func take(_ section: SnapshotSection, _ key: RawSpan, _ value: RawSpan) throws(StoreError) {
         switch section {
         case StoreSection.nodes:
-            guard ZnodeRow.verify(key: key, value: value) else { throw refusal("a row of a znode is damaged", key) }
+            guard ZnodeRow.verify(key: key, value: value) else { throw refusal("a znode row is corrupt", key) }
             rowCount += 1
             digest.znodes &+= value.integer(at: 0, UInt64.self)
             do throws(RowError) {
@@ -87,10 +87,10 @@ struct BulkLoad: ~Copyable {
                 throw refusal(error.description, key)
             }
         case StoreSection.chunks:
-            guard large.take(key, value) else { throw refusal("a piece of data is not the one that a row names", key) }
+            guard large.take(key, value) else { throw refusal("a data chunk does not match its znode", key) }
         case StoreSection.system:
             guard StoreMarker.isReplicated(key), let payload = SystemRow.payload(key: key, value: value) else {
-                throw refusal("a system row is damaged", key)
+                throw refusal("a system row is corrupt", key)
             }
             if SystemKey.isInDigest(key) {
                 digest.sessions &+= value.integer(at: 0, UInt64.self)
@@ -98,21 +98,21 @@ struct BulkLoad: ~Copyable {
             guard key.byteCount == 1, key.integer(at: 0, UInt8.self) == SystemKey.meta[0] else { return }
             do throws(RowError) { meta = try MetaRow(payload: payload) } catch { throw refusal(error.description, key) }
         default:
-            throw refusal("section \(section.rawValue) is not known", key)
+            throw refusal("unknown section \(section.rawValue)", key)
         }
     }
 
-    /// Compares all rows with what the snapshot says of itself.
+    /// Compares the totals of all rows with the snapshot's meta row, header and footer.
     private mutating func check() throws(StoreError) {
-        guard large.isComplete else { throw refusal("pieces of large data are missing") }
-        guard let meta else { throw refusal("it lacks the row that says what it is a checkpoint of") }
-        // Beyond it there would be no room for what comes next.
+        guard large.isComplete else { throw refusal("chunks of large data are missing") }
+        guard let meta else { throw refusal("the meta row is missing") }
+        // Larger values would leave no headroom for future slots and zxids.
         guard max(meta.appliedSlot.rawValue, meta.lastZxid.rawValue) <= 1 << 62 else {
-            throw refusal("its slot or its zxid cannot be")
+            throw refusal("the slot or the zxid is out of range")
         }
         guard meta.digest == digest, meta.nodeCount == rowCount, meta.appliedSlot == reader.header.slot,
             meta.lastZxid == reader.header.zxid, meta.snapshotDigest == reader.footer.digest
-        else { throw refusal("its rows are not those of the slot it claims") }
+        else { throw refusal("the rows do not match the snapshot's slot, zxid, digest or znode count") }
     }
 
     private func refusal(_ what: String) -> StoreError {

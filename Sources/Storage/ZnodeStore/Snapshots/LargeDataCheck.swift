@@ -1,21 +1,21 @@
 internal import CoreTypes
 internal import ZnodeTree
 
-/// Compares pieces of large data, which come in the order of node ids, with what the rows before them said.
+/// Verifies chunks of large data, in node ID order, against the sizes and hashes in the znode rows read earlier.
 ///
-/// Memory: 24 bytes for each znode with large data, and the data of one.
+/// Memory: 24 bytes per znode with large data, plus the data of one znode.
 struct LargeDataCheck {
     private var expected: [(node: NodeID, data: ZnodeRow.LargeData)] = []
     private var isSorted = false
-    /// The place in `expected` of the znode whose pieces come next.
+    /// The index in `expected` of the znode whose chunks come next.
     private var next = 0
     private var pieceCount = 0
     private let bytes = ByteBuilder(capacity: 4_096)
 
-    /// A row refers to data that will come.
+    /// Registers a znode whose chunks will follow.
     mutating func expect(_ node: NodeID, _ data: ZnodeRow.LargeData) { expected.append((node, data)) }
 
-    /// Takes the next piece. False when it is not the one that must come.
+    /// Consumes the next chunk. Returns false if it is not the expected one.
     mutating func take(_ key: RawSpan, _ piece: RawSpan) -> Bool {
         if !isSorted {
             expected.sort { $0.node < $1.node }
@@ -37,6 +37,6 @@ struct LargeDataCheck {
         return true
     }
 
-    /// All data came whole.
+    /// Whether all expected data has arrived intact.
     var isComplete: Bool { next == expected.count && bytes.count == 0 }
 }

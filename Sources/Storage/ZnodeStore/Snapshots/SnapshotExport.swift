@@ -3,7 +3,7 @@ internal import LMDB
 internal import SnapshotFile
 internal import ZnodeTree
 
-/// Copies the rows of one state of a store into a snapshot, and checks them on the way: damage is not passed on.
+/// Copies one state of a store into a snapshot. Verifies the rows as it goes, so that corruption never spreads.
 final class SnapshotExport {
     private let writer: SnapshotWriter
     private let path: String
@@ -40,7 +40,7 @@ final class SnapshotExport {
             return true
         }
         guard digest == meta.digest, rowCount == meta.nodeCount else {
-            throw StoreError(.damaged, path, "snapshot: digest or number of the rows is not that of the checkpoint")
+            throw StoreError(.damaged, path, "snapshot: the rows' digest or count does not match the checkpoint")
         }
         return try StoreError.ofSnapshots { () throws(SnapshotError) in try writer.finish(digest: meta.snapshotDigest) }
     }
@@ -59,7 +59,7 @@ final class SnapshotExport {
         try view.readLargeData(key, into: buffer)
     }
 
-    /// Copies the rows of a database that `check` says are to be copied.
+    /// Copies the rows of a database for which `check` returns true.
     private func copy(
         _ view: borrowing StoreView, _ database: Database, _ name: String, _ section: SnapshotSection,
         _ check: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
@@ -83,7 +83,7 @@ final class SnapshotExport {
 }
 
 extension MetaRow {
-    /// What the footer of a snapshot of this state holds.
+    /// The digest that a snapshot of this state has in its footer.
     var snapshotDigest: UInt64 { digest.znodes &+ digest.sessions }
 }
 
@@ -91,11 +91,11 @@ extension MetaRow {
 enum StoreSection {
     static let nodes = SnapshotSection(rawValue: 1)
     static let chunks = SnapshotSection(rawValue: 2)
-    /// System rows that belong to the tree; those of the store and the engine stay behind.
+    /// System rows that belong to the tree. The store's and the engine's own rows are left out.
     static let system = SnapshotSection(rawValue: 3)
 }
 
-/// What the header of a snapshot says beside what the store knows itself.
+/// The fields of a snapshot header that the store does not know itself.
 package struct SnapshotOrigin: Sendable {
     package var cluster: ClusterID
     package var incarnation: Incarnation
@@ -110,7 +110,7 @@ package struct SnapshotOrigin: Sendable {
     }
 }
 
-/// A snapshot that is whole and durable.
+/// A complete, durable snapshot.
 package struct WrittenSnapshot: Equatable, Sendable {
     package var slot: Slot
     package var zxid: Zxid

@@ -5,7 +5,7 @@ package import SnapshotFile
 package import SystemPackage
 internal import ZnodeTree
 
-/// A store that was made from a snapshot.
+/// The result of restoring a store from a snapshot.
 package struct RestoredStore: Equatable, Sendable {
     package var slot: Slot
     package var zxid: Zxid
@@ -16,14 +16,15 @@ package struct RestoredStore: Equatable, Sendable {
 }
 
 extension ZnodeStore {
-    /// Makes the store of a directory from a snapshot: a new file beside the old one, which it replaces at the end.
+    /// Builds a new store file from a snapshot, and then replaces the directory's old file with it.
     ///
-    /// Whole and durable on return. A crash, or an error, before the last step leaves the old store as it was.
+    /// The store is complete and durable on return. A crash or an error before the last step leaves the old store
+    /// unchanged.
     ///
     /// - Parameters:
-    ///   - keepsOld: the old file is set aside instead of replaced, once the new one is whole.
-    ///   - afterStep: called after some megabytes with the bytes loaded; may wait. False gives up.
-    /// - Throws: `.inUse` while the store is open; `.damagedSnapshot` when the rows are not one whole state.
+    ///   - keepsOld: whether to set the old file aside instead of replacing it, once the new one is complete.
+    ///   - afterStep: called every few megabytes with the bytes loaded; may block. Returning false cancels the restore.
+    /// - Throws: `.inUse` while the store is open; `.damagedSnapshot` if the rows are not a complete, consistent state.
     @discardableResult
     package static func restore(
         in directory: FilePath, from reader: SnapshotReader, keepsOld: Bool = false,
@@ -38,8 +39,8 @@ extension ZnodeStore {
         return restored
     }
 
-    /// Makes a new file from a snapshot, under a temporary name, whether the store of the directory is open or not. Whole
-    /// and durable on return, and removed by the next open that was not preceded by `switchToPrepared`.
+    /// Builds a new store file from a snapshot under a temporary name, even while the store is open. The file is
+    /// complete and durable on return. The next open removes it, unless `switchToPrepared` was called first.
     package static func prepare(
         in directory: FilePath, from reader: SnapshotReader, afterStep: ((_ byteCount: Int) -> Bool)? = nil
     ) throws(StoreError) -> RestoredStore {
@@ -51,7 +52,7 @@ extension ZnodeStore {
             nanoseconds: MonotonicClock.nanoseconds - start)
     }
 
-    /// Gives the prepared file the name of the store's. Durable on return.
+    /// Renames the prepared file to the store's data file. Durable on return.
     ///
     /// - Throws: `.inUse` while the store is open.
     package static func switchToPrepared(in directory: FilePath) throws(StoreError) {
@@ -65,9 +66,9 @@ extension ZnodeStore {
         guard !isOpen else { throw StoreError(.inUse, data.string, purpose) }
     }
 
-    /// Takes the store of a directory, which is not open, out of the way; a new one can then be made in its place.
+    /// Renames the data file of a store that is not open, so that a new one can take its place.
     ///
-    /// - Returns: where the file is now; nil if there was none.
+    /// - Returns: the file's new path; nil if there was no file.
     package static func setAside(in directory: FilePath) throws(StoreError) -> FilePath? {
         let fileSystem = RealFileSystem()
         let data = StoreFiles.data(in: directory)

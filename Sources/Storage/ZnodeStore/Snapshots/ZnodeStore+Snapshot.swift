@@ -6,12 +6,12 @@ package import SystemPackage
 internal import ZnodeTree
 
 extension ZnodeStore {
-    /// Writes the last checkpoint to a snapshot at `path`. Durable and whole on return, or not there.
+    /// Writes the last checkpoint to a snapshot at `path`. The result is a complete, durable file or no file.
     ///
-    /// Every row and all large data is verified on the way. Runs beside checkpoints and readers, from one read
-    /// transaction: a snapshot is one state, so that transaction cannot be renewed. Meanwhile no page is reused, and the
-    /// file grows by what checkpoints replace: at most (bytes of a checkpoint) x (checkpoints meanwhile).
-    /// `StoreStatus.oldestReaderNanoseconds` shows how long it lasts.
+    /// Verifies every row and all large data. Runs concurrently with checkpoints and readers, from one read transaction
+    /// that cannot be renewed, because a snapshot is a single state. Meanwhile no page is reused, so the file grows by
+    /// at most the size of a checkpoint times the number of checkpoints. `StoreStatus.oldestReaderNanoseconds` shows
+    /// the elapsed time.
     package func writeSnapshot(
         to path: FilePath, origin: SnapshotOrigin, fileSystem: any FileSystem, pace: SnapshotPace = .init()
     ) throws(StoreError) -> WrittenSnapshot {
@@ -20,7 +20,7 @@ extension ZnodeStore {
         defer { readers.leave(number) }
         let view = try StoreError.ofLMDB { () throws(LMDBError) in try StoreView(environment, databases) }
         guard let meta = try meta(view) else {
-            throw StoreError(.notAStore, self.path, "snapshot: there was no checkpoint yet")
+            throw StoreError(.notAStore, self.path, "snapshot: the store has no checkpoint yet")
         }
         let header = SnapshotHeader(
             cluster: origin.cluster, incarnation: origin.incarnation, slot: meta.appliedSlot, zxid: meta.lastZxid,
@@ -35,10 +35,10 @@ extension ZnodeStore {
             rowByteCount: footer.rowByteCount, nanoseconds: MonotonicClock.nanoseconds - start)
     }
 
-    /// Makes the same store in another directory, which has none. Nobody writes to this one meanwhile. Not durable: for work
-    /// that is thrown away.
+    /// Copies the store to a directory that has none. The caller must prevent concurrent writes. The copy is not
+    /// synced, so it is suitable only for temporary work.
     package func copy(to directory: FilePath) throws(StoreError) {
-        // Read and not mapped, so that it takes no memory.
+        // Use reads instead of the map, so that the copy adds no resident memory.
         try StoreError.ofFiles { () throws(FileError) in
             let source = try fileSystem.open(FilePath(path), [])
             let target = try fileSystem.open(StoreFiles.data(in: directory), [.write, .create])
@@ -77,7 +77,7 @@ extension ZnodeStore {
         }
     }
 
-    /// A pace that also keeps the resident pages in bounds: a snapshot touches every page.
+    /// Wraps a pace so that it also limits resident pages, because a snapshot touches every page.
     private func releasing(_ pace: SnapshotPace) -> SnapshotPace {
         var pace = pace
         let afterBlock = pace.afterBlock

@@ -1,18 +1,18 @@
 internal import CoreTypes
 internal import ZnodeTree
 
-/// Finds the parents whose children are not the ones they name, once `FamilySums` has shown that there are some.
+/// Finds the parents whose rows do not match their actual children, once `FamilySums` has detected a mismatch.
 ///
-/// Goes through all rows twice for every million of parents, so that memory stays bounded.
+/// Scans the rows twice per million parents, so that memory stays bounded.
 struct FamilySearch {
-    /// Families of consecutive parents, ascending, and whether a row claims them.
+    /// The child totals of consecutive parents in ascending order, and whether each parent's row was found.
     private var families: [(family: FamilySums.Family, isClaimed: Bool)] = []
     private let path: String
     private let buffer = ZnodeBuffer()
 
     private static let familyCountMax = 1_000_000
 
-    /// What is wrong, one finding for each parent.
+    /// Returns one finding for each inconsistent parent.
     static func run(_ view: borrowing StoreView) throws(StorageFault) -> [StorageFault] {
         var findings: [StorageFault] = []
         var start: NodeID? = .root
@@ -27,7 +27,7 @@ struct FamilySearch {
 
     private init(path: String) { self.path = path }
 
-    /// Counts the families of the next parents; returns the first parent that was left for later.
+    /// Totals the children of the next batch of parents. Returns the first parent of the following batch.
     private mutating func collect(
         _ view: borrowing StoreView, from first: NodeID
     ) throws(StorageFault) -> NodeID? {
@@ -65,7 +65,7 @@ struct FamilySearch {
         }
     }
 
-    /// Compares what rows say with the families of parents from `first` up to `end`.
+    /// Compares the rows of the parents from `first` up to `end` with their child totals.
     private mutating func compare(
         _ view: borrowing StoreView, from first: NodeID, to end: NodeID?
     ) throws(StorageFault) -> [StorageFault] {
@@ -78,17 +78,17 @@ struct FamilySearch {
             let found = index.map { families[$0].family } ?? FamilySums.Family(parent: node.id)
             if let index { families[index].isClaimed = true }
             if found.count != UInt64(node.childCount) {
-                let what = "the znode has \(found.count) children where its row counts \(node.childCount)"
+                let what = "the znode has \(found.count) children, but its row counts \(node.childCount)"
                 findings.append(StorageFault(what, path, "nodes", key: key))
             } else if found.namesDigest != node.childNamesDigest {
                 findings.append(
-                    StorageFault("the names of the znode's children are not those it had", path, "nodes", key: key))
+                    StorageFault("the names of the znode's children do not match its digest", path, "nodes", key: key))
             }
             return findings.count < 100
         }
         for entry in families where !entry.isClaimed {
             let what =
-                "\(entry.family.count) znodes have a parent, number \(entry.family.parent.rawValue), that is not there"
+                "\(entry.family.count) znodes have a missing parent (node ID \(entry.family.parent.rawValue))"
             findings.append(StorageFault(what, at: "\(path), nodes", remedy: StoreError.rebuildRemedy))
         }
         return findings
@@ -105,11 +105,11 @@ struct FamilySearch {
     }
 }
 
-/// Compares what parents say of their children with the children that there are, in constant memory.
+/// Checks in constant memory that every parent's row matches its actual children.
 ///
-/// A parent's row and those of its children lie apart, so both sides are added up: over all rows with children the
-/// mixture of (id, count, digest of names), and over all runs of siblings the same of what was seen. Equal sums mean,
-/// but for one chance in 2^64, that every parent has exactly the children it names.
+/// A parent's row is stored apart from its children's rows, so the check compares two sums. One adds a hash of (ID,
+/// child count, name digest) over all rows with children. The other adds the same hash over all runs of siblings found.
+/// Equal sums mean that every parent has exactly the recorded children, with an error probability of 2^-64.
 struct FamilySums {
     private var claimed: UInt64 = 0
     private var found: UInt64 = 0
@@ -121,7 +121,7 @@ struct FamilySums {
         var count: UInt64 = 0
         var namesDigest: UInt64 = 0
 
-        /// Spreads every bit over the whole number; source: the finaliser of SplitMix64.
+        /// A hash of the three fields, using the SplitMix64 finalizer.
         var mixture: UInt64 {
             var mixed = parent.rawValue &* 0x9E37_79B9_7F4A_7C15 ^ count &* 0xD1B5_4A32_D192_ED03 &+ namesDigest
             mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
@@ -130,9 +130,9 @@ struct FamilySums {
         }
     }
 
-    /// Takes the next row in key order: a child of `parent`, which may itself have children.
+    /// Adds the next row in key order: a child of `parent`, which may itself have children.
     ///
-    /// - Returns: the family that ended with the row before, if one did.
+    /// - Returns: the run of siblings that ended with the previous row, if any.
     mutating func add(_ node: Znode, parent: NodeID, nameHash: UInt64) -> Family? {
         if node.childCount > 0 {
             let family = Family(
@@ -149,15 +149,15 @@ struct FamilySums {
         return ended
     }
 
-    /// Ends the last family.
+    /// Ends the current run of siblings.
     ///
-    /// - Returns: it, unless it is the root alone, which is nobody's child.
+    /// - Returns: that run, or nil if it holds only the root, which has no parent.
     mutating func end() -> Family? {
         guard current.parent != .none, current.count > 0 else { return nil }
         found &+= current.mixture
         return current
     }
 
-    /// Whether both sides agree; after `end`.
+    /// Whether the two sums are equal. Valid after `end`.
     var agree: Bool { claimed == found }
 }

@@ -2,7 +2,7 @@ internal import CoreTypes
 internal import LMDB
 internal import ZnodeTree
 
-/// Reads every row of one state of a store, and checks it against itself and against all others.
+/// Reads every row of one state of a store, and checks each row's integrity and its consistency with the others.
 final class RowVerifier {
     private let path: String
     private let pace: VerifyPace
@@ -17,14 +17,14 @@ final class RowVerifier {
     private var membershipCount: UInt64 = 0
     private var ephemeralCount: UInt64 = 0
     private var reapableCount: UInt64 = 0
-    /// Ids of znodes whose data lies in pieces.
+    /// The IDs of the znodes whose data is stored in chunks.
     private var largeNodes: [UInt64] = []
     private var rowsUntilCall = RowVerifier.rowsPerCall
     private var isCancelled = false
 
     private static let rowsPerCall = 1_024
 
-    /// - Parameter report: what the walk of the pages has found.
+    /// - Parameter report: the results of the page audit.
     init(path: String, pace: VerifyPace, report: VerifyReport) {
         self.path = path
         self.pace = pace
@@ -32,7 +32,7 @@ final class RowVerifier {
         progress.pageCount = report.usedPageCount
     }
 
-    /// Checks everything; what is damaged is in the report then.
+    /// Checks all rows, and adds any corruption to `report`.
     ///
     /// - Throws: `.cancelled`.
     func run(_ view: borrowing StoreView) throws(StoreError) {
@@ -48,7 +48,7 @@ final class RowVerifier {
             checkNode(key, value, view)
         }
         _ = families.end()
-        // What follows from a damaged row is not reported a second time.
+        // Skip the remaining checks after a finding, because they would only report its consequences.
         if report.isWhole { try checkChunks(view) }
         if report.isWhole { checkTotals() }
         if report.isWhole, !families.agree {
@@ -60,7 +60,7 @@ final class RowVerifier {
         }
     }
 
-    /// Calls `body` with every row of a database; a failure of LMDB ends the scan and is a finding.
+    /// Calls `body` with every row of a database. An LMDB error ends the scan and becomes a finding.
     private func scan(
         _ view: borrowing StoreView, _ database: Database, _ name: String,
         _ body: (_ key: RawSpan, _ value: RawSpan) -> Void
@@ -78,7 +78,7 @@ final class RowVerifier {
         if isCancelled { throw StoreError(.cancelled, path, "verification") }
     }
 
-    /// Whether to go on.
+    /// Reports progress periodically, and returns whether to continue.
     private func step() -> Bool {
         rowsUntilCall -= 1
         if rowsUntilCall == 0 {
@@ -98,7 +98,7 @@ final class RowVerifier {
     }
 }
 
-/// Rows one by one.
+/// Checks of single rows.
 extension RowVerifier {
     private func checkSystemRow(_ key: RawSpan, _ value: RawSpan) {
         guard let payload = SystemRow.payload(key: key, value: value) else {
@@ -123,7 +123,9 @@ extension RowVerifier {
         } catch {
             return add(error.description, "nodes", key)
         }
-        guard let parent = ZnodeKey.parent(of: key) else { return add("the key is none of a znode", "nodes", key) }
+        guard let parent = ZnodeKey.parent(of: key) else {
+            return add("the key is not a valid znode key", "nodes", key)
+        }
         digest.znodes &+= buffer.rowChecksum
         let keyName = key.extracting(8..<key.byteCount)
         let buffer = buffer
@@ -135,12 +137,12 @@ extension RowVerifier {
             }
             let scratch = scratch
             guard scratch.bytes.equals(keyName) else {
-                return add("the long name is not the one that the key was made of", "nodes", key)
+                return add("the long name does not match the hash in the key", "nodes", key)
             }
         }
         _ = families.add(
             buffer.node, parent: parent, nameHash: hash64(longName.byteCount > 0 ? longName : keyName))
-        if let meta, buffer.node.id >= meta.nextNodeID { add("the id was not given out yet", "nodes", key) }
+        if let meta, buffer.node.id >= meta.nextNodeID { add("the node ID has not been assigned yet", "nodes", key) }
         if buffer.isDataLeftOut { checkLargeData(key, view) }
     }
 
@@ -156,20 +158,20 @@ extension RowVerifier {
     }
 }
 
-/// What only all rows together show.
+/// Checks across all rows.
 extension RowVerifier {
-    /// Finds pieces that no row refers to.
+    /// Finds chunks that no znode refers to.
     private func checkChunks(_ view: borrowing StoreView) throws(StoreError) {
         largeNodes.sort()
         var last: UInt64 = 0
         try scan(view, view.databases.chunks, "chunks") { key, _ in
             report.chunkCount += 1
             guard let node = ChunkKey.parse(key)?.node.rawValue else {
-                return add("the key is none of a piece of data", "chunks", key)
+                return add("the key is not a valid chunk key", "chunks", key)
             }
             if node != last {
                 last = node
-                if !contains(node) { add("no znode has this piece of data", "chunks", key) }
+                if !contains(node) { add("the chunk belongs to no znode", "chunks", key) }
             }
         }
     }
@@ -186,21 +188,21 @@ extension RowVerifier {
 
     private func checkTotals() {
         guard let meta else {
-            if report.rowCount > 0 { addTotal("there are znodes, but no row that says what they are a checkpoint of") }
+            if report.rowCount > 0 { addTotal("the store has znodes but no meta row") }
             return
         }
         compare("znodes", report.rowCount, meta.nodeCount)
         compare("sessions", sessionCount, meta.sessionCount)
-        compare("rows of the membership", membershipCount, meta.hasMembership ? 1 : 0)
+        compare("membership rows", membershipCount, meta.hasMembership ? 1 : 0)
         compare("ephemerals", ephemeralCount, meta.ephemeralCount)
-        compare("containers and znodes with a time to live", reapableCount, meta.reapableCount)
+        compare("container and TTL znodes", reapableCount, meta.reapableCount)
         guard report.isWhole else { return }
         compare("digest of the znodes", digest.znodes, meta.digest.znodes)
         compare("digest of the sessions", digest.sessions, meta.digest.sessions)
     }
 
     private func compare(_ name: String, _ found: UInt64, _ claimed: UInt64) {
-        if found != claimed { addTotal("\(name): the rows give \(found), the checkpoint says \(claimed)") }
+        if found != claimed { addTotal("\(name): the rows total \(found), but the checkpoint records \(claimed)") }
     }
 
     private func addTotal(_ what: String) {

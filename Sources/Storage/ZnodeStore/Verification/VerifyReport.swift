@@ -1,8 +1,8 @@
 package import CoreTypes
 
-/// What a verification saw and what it found.
+/// The totals and findings of a verification.
 package struct VerifyReport: Equatable, Sendable {
-    /// Of the checkpoint that was verified; 0 for a store that never had one.
+    /// The slot of the verified checkpoint; 0 if the store has no checkpoint.
     package var slot = Slot.none
     package var rowCount: UInt64 = 0
     package var chunkCount: UInt64 = 0
@@ -12,30 +12,30 @@ package struct VerifyReport: Equatable, Sendable {
     package var usedPageCount = 0
     package var freePageCount = 0
     package var nanoseconds: UInt64 = 0
-    /// What is damaged, with file, key and remedy; the first hundred.
+    /// The corruption found, with file, key and remedy. By default limited to the first 100 findings.
     package var findings: [StoreError] = []
 
     package init() {}
 
-    /// Everything is as it was written.
+    /// Whether no corruption was found.
     package var isWhole: Bool { findings.isEmpty }
 }
 
-/// How a verification gives way to other work, and tells how far it is.
+/// Throttles a verification and reports its progress.
 package struct VerifyPace: Sendable {
-    /// Findings after which it ends.
+    /// The number of findings at which the verification stops.
     package var findingCountMax = 100
-    /// Called now and then; may wait, so as to keep to a rate. False gives up.
+    /// Called periodically. May block to limit the rate. Returning false cancels the verification.
     package var afterStep: (@Sendable (VerifyProgress) -> Bool)?
 
     package init() {}
 }
 
-/// How far a verification is.
+/// The progress of a verification.
 package struct VerifyProgress: Equatable, Sendable {
     package var pageCount = 0
     package var rowCount: UInt64 = 0
-    /// Rows of znodes that there should be.
+    /// The expected number of znode rows.
     package var rowCountTotal: UInt64 = 0
     /// Bytes of rows and large data since the last call.
     package var byteCount = 0
