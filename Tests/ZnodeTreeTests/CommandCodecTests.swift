@@ -41,7 +41,7 @@ struct CommandCodecTests {
         }
     }
 
-    @Test("a part of a proposal whose header is not stamped yet is read from where the part before it ended")
+    @Test("a proposal whose header is not filled in yet can be read in consecutive parts")
     func parts() throws {
         let whole = proposal(5)
         let commands = try read([UInt8](copying: whole.bytes))
@@ -72,7 +72,7 @@ struct CommandCodecTests {
         #expect(bytes == expected)
     }
 
-    @Test("a proposal cut anywhere, or with bytes behind it, is refused")
+    @Test("a truncated proposal or one with trailing bytes is rejected")
     func cut() {
         let bytes = [UInt8](copying: proposal(3).bytes)
         for count in 0..<bytes.count {
@@ -81,7 +81,7 @@ struct CommandCodecTests {
         #expect(throws: CommandError.self) { try read(bytes + [0]) }
     }
 
-    @Test("no bytes at all make the reader trap", arguments: [UInt64](1...4))
+    @Test("corrupt input never traps the reader", arguments: [UInt64](1...4))
     func fuzz(seed: UInt64) {
         var generator = SplitMix64(seed: seed)
         let whole = [UInt8](copying: proposal(4).bytes)
@@ -103,7 +103,7 @@ struct CommandCodecTests {
         #expect(refused > 0)
     }
 
-    @Test("session bodies come back as they were written, and are refused when cut")
+    @Test("session bodies round-trip, and are rejected if truncated")
     func sessionBodies() throws {
         let open = OpenSessionBody(
             replica: ReplicaID(rawValue: 3), timeoutMilliseconds: 30_000,

@@ -22,7 +22,7 @@ struct DeltaTableTests {
             parent: NodeID(rawValue: key.parent), keyName: key.name.span.bytes, nameHash: hash64(key.name.span.bytes))
     }
 
-    @Test("a table of the capacity that it tells holds as much without growing")
+    @Test("a table created with the reported capacity holds as many entries without growing")
     func capacity() {
         for count in [0, 1, 1_023, 1_024, 1_025, 5_000] {
             var table = DeltaTable()
@@ -44,7 +44,7 @@ struct DeltaTableTests {
         }
     }
 
-    /// What so many entries take beside the slots of the table.
+    /// The memory that `count` entries use, excluding the table's slots.
     private func filledByteCount(_ count: Int) -> Int {
         var table = DeltaTable(capacity: 65_536)
         let emptyByteCount = table.byteCount
@@ -52,7 +52,7 @@ struct DeltaTableTests {
         return table.byteCount - emptyByteCount
     }
 
-    @Test("it holds what a dictionary holds, over random changes", arguments: [11, 12, 13])
+    @Test("the table agrees with a dictionary over random changes", arguments: [11, 12, 13])
     func againstDictionary(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var table = DeltaTable(capacity: 64)
@@ -125,7 +125,7 @@ struct DeltaTableTests {
         return names.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
-    @Test("data that fits is written over the old, unless the old must survive")
+    @Test("data that fits is overwritten in place, unless the old data must survive")
     func inPlace() {
         var table = DeltaTable()
         let name: [UInt8] = [97]

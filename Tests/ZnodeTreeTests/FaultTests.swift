@@ -6,7 +6,7 @@ import ZooKeeperWire
 
 @Suite("A base that cannot be read")
 struct FaultTests {
-    /// What is done to a tree whose znodes all lie in the base.
+    /// The commands to run on a tree whose znodes are all in the base.
     private static let commands: [(String, ModelCommand?)] = [
         ("create", .create(.init(operation: .create2, path: "/a/b/new", data: [1]))),
         ("create sequential", .create(.init(operation: .create, path: "/a/b/s-", data: [1], flags: 2))),
@@ -95,7 +95,7 @@ struct FaultTests {
         Issue.record("\(name) never succeeded")
     }
 
-    @Test("a row that is lost is noticed by the list of its parent")
+    @Test("listing a parent's children detects a missing row")
     func lostRow() throws {
         let base = try makeBase()
         let index = try #require(base.rows.firstIndex { $0.key.last == UInt8(ascii: "c") && $0.key.count == 9 })
@@ -107,7 +107,7 @@ struct FaultTests {
         }
     }
 
-    @Test("an ephemeral that is lost stops the end of its session, with nothing done")
+    @Test("a missing ephemeral makes closing its session fail without any change")
     func lostEphemeral() throws {
         let base = try makeBase()
         let index = try #require(base.rows.firstIndex { $0.key.last == UInt8(ascii: "e") })

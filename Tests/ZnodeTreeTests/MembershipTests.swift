@@ -21,7 +21,7 @@ struct MembershipTests {
         try driver.tree.dropFrozen()
     }
 
-    @Test("a change is in force after its delay, takes no zxid, and none is made while another is ahead")
+    @Test("a change takes effect after its delay, takes no zxid, and is ignored while another is pending")
     func changes() throws {
         let driver = try TreeDriver()
         try driver.open()
@@ -32,7 +32,7 @@ struct MembershipTests {
             previousFirstSlot: Slot(rawValue: 1), previous: [1], firstSlot: Slot(rawValue: 6), newest: [2, 2])
         #expect(driver.tree.membership == first)
         #expect(driver.tree.lastZxid == zxid && driver.output.results.isEmpty)
-        // Slots 3 and 4: the first for what is not the newest any more, the second too early.
+        // Slot 3 expects a membership that is no longer the newest, and slot 4 is too early.
         try change(driver, expecting: 0, [1], [3])
         try change(driver, expecting: 6, [2, 2], [3])
         #expect(driver.tree.membership == first)
@@ -46,7 +46,7 @@ struct MembershipTests {
     }
 
     @Test(
-        "a list of servers is taken once, makes void a change that was made for the one before, and is no part of a new life"
+        "a server list applies once, invalidates membership changes planned for the old list, and can be cleared"
     )
     func servers() throws {
         let driver = try TreeDriver()
@@ -64,7 +64,7 @@ struct MembershipTests {
         #expect(forgotten == nil)
     }
 
-    @Test("a body that is cut, too long or empty of a membership is void")
+    @Test("a body that is truncated, too long or has an empty membership has no effect")
     func malformed() throws {
         let driver = try TreeDriver()
         let body = ByteBuilder()
@@ -85,7 +85,7 @@ struct MembershipTests {
         #expect(driver.tree.membership?.newest.count == Limits.membershipByteCountMax)
     }
 
-    @Test("it is part of checkpoint and digest, and a base from which its row is gone is refused")
+    @Test("the membership is part of the checkpoint and the digest, and a base that lost its row is rejected")
     func persistence() throws {
         let driver = try TreeDriver()
         try driver.open()
@@ -100,7 +100,7 @@ struct MembershipTests {
         #expect(again.tree.membership == driver.tree.membership)
         #expect(again.tree.digest() == after)
         #expect(try TreeDriver(base: old).tree.membership == nil)
-        // A second change replaces the row, and the first one's part of the digest.
+        // A second change replaces the row and its contribution to the digest.
         for other in [driver, again] {
             while other.tree.appliedSlot < other.tree.membershipFirstSlot {
                 try other.apply(CommandHeader(.noOp), body: ByteBuilder())
@@ -115,8 +115,8 @@ struct MembershipTests {
         #expect(throws: StorageFault.self) { try TreeDriver(base: driver.base) }
     }
 
-    @Test("a tree that begins anew has none, and the digest of one that never had, under other zxids")
-    func newLife() throws {
+    @Test("a tree reset for a new cluster skips zxids and loses its membership, including in the digest")
+    func resetTree() throws {
         let (driver, other) = (try TreeDriver(), try TreeDriver())
         for each in [driver, other] { try each.open() }
         try change(driver, expecting: 0, [1], [2])
@@ -136,7 +136,7 @@ struct MembershipTests {
         #expect(again.tree.lastZxid == driver.tree.lastZxid)
     }
 
-    @Test("its row has these bytes")
+    @Test("the membership row matches the golden file")
     func golden() throws {
         let row = MembershipRow(
             previousFirstSlot: Slot(rawValue: 1), previous: [7, 8], firstSlot: Slot(rawValue: 258), newest: [9])

@@ -1,7 +1,7 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// A write of a client, as the model takes it and as it is encoded for the tree.
+/// A client write that the model can execute and that can be encoded for the tree.
 indirect enum ModelCommand {
     struct Create {
         var operation: OpCode
@@ -30,7 +30,7 @@ indirect enum ModelCommand {
         }
     }
 
-    /// In the result of a multi.
+    /// The operation that the result has inside a multi.
     var resultOperation: OpCode {
         operation == .createTTL || operation == .createContainer ? .create2 : operation
     }
@@ -58,9 +58,9 @@ indirect enum ModelCommand {
         }
     }
 
-    // MARK: Drawing one
+    // MARK: Random generation
 
-    /// Few names, so that commands meet; now and then a path that is none.
+    /// A random path. Few names are used so that commands collide, and some paths are invalid.
     static func path(using random: inout SplitMix64) -> String {
         if Int.random(in: 0..<25, using: &random) == 0 {
             let odd = [

@@ -4,7 +4,7 @@ import ZooKeeperWire
 
 @testable import ZnodeTree
 
-/// Drives tree and model with the same random commands and says where they first differ.
+/// Runs the same random commands on the tree and the model, and reports their first difference.
 final class ModelComparison {
     struct Difference: Error, CustomStringConvertible {
         var description: String
@@ -14,16 +14,16 @@ final class ModelComparison {
     private(set) var model = ModelTree()
     private let base: ModelZnodeBase
     private var random: SplitMix64
-    /// Its own, so that the same commands come with and without.
+    /// A separate generator, so that prefetching does not change the sequence of commands.
     private var prefetchRandom: SplitMix64
     private let output = ApplyOutput()
     private var nextSession: UInt64 = 0x0100_0000_0000_0001
     private var nextAttachment: UInt64 = 1
-    /// What happened so often.
+    /// How often each kind of event occurred.
     private(set) var tallies: [String: Int] = [:]
     /// All proposals, to be replayed.
     private(set) var proposals: [[UInt8]] = []
-    /// The base as of the last checkpoint, and how many proposals it holds.
+    /// The number of proposals that the last checkpoint includes.
     private(set) var checkpointCount = 0
 
     private let identitySets: [[AccessEntry]] = [
@@ -64,12 +64,12 @@ final class ModelComparison {
         try stepCheckpoint()
     }
 
-    /// Looks ahead: at this proposal, or at one that was applied long ago, or not at all. Nothing may come of it.
+    /// Randomly prefetches this proposal, an old one, or nothing. Prefetching must have no observable effect.
     private func prefetch() {
         guard Bool.random(using: &prefetchRandom), let newest = proposals.last else { return }
         let other = proposals[Int.random(in: proposals.indices, using: &prefetchRandom)]
         let proposal = Int.random(in: 0..<3, using: &prefetchRandom) == 0 ? other : newest
-        // In one go or in parts, and perhaps not to the end.
+        // Prefetch in one call or two, and possibly only part of the proposal.
         let count = Int.random(in: 1...8, using: &prefetchRandom)
         let next = tree.prefetch(proposal.span.bytes, count: count).next
         if Bool.random(using: &prefetchRandom) { tree.prefetch(proposal.span.bytes, from: next) }
@@ -246,7 +246,7 @@ final class ModelComparison {
         }
     }
 
-    /// Freezes, writes, drops, or opens the tree anew, at moments that do not depend on the commands.
+    /// Randomly freezes, writes or drops a delta, or reopens the tree, independently of the commands.
     private func stepCheckpoint() throws {
         if tree.frozen == nil {
             guard chance(20) else { return }
@@ -263,7 +263,7 @@ final class ModelComparison {
         let isUpToDate = delta.meta.appliedSlot == tree.appliedSlot
         checkpointCount = Int(delta.meta.appliedSlot.rawValue)
         if chance(3) {
-            // A restart: what came after the checkpoint is applied again.
+            // Simulate a restart by replaying the proposals after the checkpoint.
             let digest = tree.digest()
             tree = try ZnodeTree.open(base)
             for proposal in proposals[checkpointCount...] {
@@ -278,7 +278,7 @@ final class ModelComparison {
         }
     }
 
-    /// Everything that can be read of the tree.
+    /// Compares all readable state of the tree with the model.
     func compareState() throws {
         guard tree.nodeCount == UInt64(model.nodes.count), tree.lastZxid.wireValue == model.zxid,
             tree.sessionCount == model.sessions.count
@@ -319,7 +319,7 @@ final class ModelComparison {
             node.stat.encode(into: $0)
         }
         guard [UInt8](copying: read.bytes) == expectedAccess else {
-            throw Difference(description: "\(path): access list")
+            throw Difference(description: "\(path): ACL")
         }
         try compareChildren(path, node, root)
     }
@@ -334,7 +334,7 @@ final class ModelComparison {
             names.insert(String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self))
         }
         guard names == node.children else { throw Difference(description: "\(path): children \(names)") }
-        // In pages, in order: every child once, each behind the one before it.
+        // A paged listing must return every child once, in order.
         var after: [UInt8] = []
         var paged: [String] = []
         while true {
@@ -353,7 +353,7 @@ final class ModelComparison {
         }
     }
 
-    /// The sums over all rows, made from nothing.
+    /// Recomputes the digest from scratch over all rows.
     func recomputedDigest() throws -> TreeDigest {
         let copy = ModelZnodeBase()
         var fresh = try ZnodeTree.open(copy)

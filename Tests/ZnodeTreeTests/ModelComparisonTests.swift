@@ -6,7 +6,7 @@ import Testing
 @Suite("The tree against a dictionary")
 struct ModelComparisonTests {
     @Test(
-        "results, events and state are the model's over random commands, with checkpoints and restarts at random moments",
+        "results, events and state match the model over random commands, checkpoints and restarts",
         arguments: 1...5 as ClosedRange<UInt64>)
     func agree(seed: UInt64) throws {
         let comparison = try ModelComparison(seed: seed)
@@ -22,7 +22,7 @@ struct ModelComparisonTests {
         #expect(comparison.tree.digest() == (try comparison.recomputedDigest()), "seed \(seed)")
     }
 
-    @Test("the random commands reach everything")
+    @Test("the random commands cover every operation and outcome")
     func coverage() throws {
         var tallies: [String: Int] = [:]
         for seed in 100..<103 as Range<UInt64> {

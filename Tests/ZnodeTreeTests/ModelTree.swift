@@ -1,14 +1,15 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// ZooKeeper's tree as slowly and obviously as it can be written: a dictionary from path to znode, multis by copying it.
+/// A deliberately simple model of ZooKeeper's tree: a dictionary from path to znode. A multi rolls back by restoring a
+/// copy.
 ///
 /// Written from ZooKeeper's source (`PrepRequestProcessor`, `DataTree`), not from the code under test.
 struct ModelTree {
     struct Node: Equatable {
         var id: UInt64
         var data: [UInt8]?
-        /// Empty: anybody may do everything.
+        /// Empty for the open ACL.
         var access: [AccessEntry] = []
         var owner: UInt64 = 0
         var czxid: Int64 = 0
@@ -207,14 +208,14 @@ struct ModelTree {
         }
     }
 
-    /// Ends a session: its ephemerals go in the order of their creation.
+    /// Ends a session and deletes its ephemerals in creation order.
     mutating func end(_ session: UInt64) {
         sessions[session] = nil
         let owned = nodes.filter { $0.value.owner == session }.sorted { $0.value.id < $1.value.id }
         for (path, _) in owned { remove(path) }
     }
 
-    /// What a reaper may do to a znode.
+    /// Deletes an eligible container or TTL znode, and returns whether it did.
     mutating func reap(_ path: String, id: UInt64) -> Bool {
         guard let node = nodes[path], node.id == id, node.children.isEmpty else { return false }
         let isContainer = node.owner == 1 << 63 && node.creates > 0

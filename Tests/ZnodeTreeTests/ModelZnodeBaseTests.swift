@@ -47,7 +47,7 @@ struct ModelZnodeBaseTests {
         return isThere ? buffer : nil
     }
 
-    @Test("what was checkpointed is what is read, over several deltas", arguments: [21, 22])
+    @Test("reads return the checkpointed rows, over several deltas", arguments: [21, 22])
     func againstDictionary(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let base = ModelZnodeBase()
@@ -102,7 +102,7 @@ struct ModelZnodeBaseTests {
         #expect(base.rows == once && once.count == delta.count)
     }
 
-    @Test("names that begin alike come in key order, wherever they begin to differ")
+    @Test("names with a common prefix are in key order, wherever they first differ")
     func orderOfSiblings() {
         var random = SplitMix64(seed: 24)
         var table = DeltaTable()
@@ -126,7 +126,7 @@ struct ModelZnodeBaseTests {
         for (left, right) in zip(keys, keys.dropFirst()) { #expect(left.lexicographicallyPrecedes(right)) }
     }
 
-    @Test("large data stays with its znode, and goes with it")
+    @Test("large data is kept and deleted together with its znode")
     func largeData() throws {
         let base = ModelZnodeBase()
         let data = [UInt8](repeating: 7, count: 3_000)
@@ -150,7 +150,7 @@ struct ModelZnodeBaseTests {
         #expect([UInt8](copying: buffer.data) == data && buffer.node.version == 1)
         #expect(try #require(try read(base.makeReader(), whole, largeData: false)).isDataLeftOut)
 
-        // Another znode of that name, with other large data: the old data goes.
+        // Another znode with the same name and different large data replaces the old data.
         node.id = NodeID(rawValue: 9)
         var third = DeltaTable()
         put(WholeZnode(node: node, name: [97], data: data.reversed()), into: &third)
@@ -164,7 +164,7 @@ struct ModelZnodeBaseTests {
         #expect(try #require(try read(former, whole)).node.version == 0, "a reader keeps its state")
     }
 
-    @Test("children come in order, from behind a name on, until no more are wanted")
+    @Test("children are listed in order, starting after a name, until the caller stops")
     func children() throws {
         let base = ModelZnodeBase()
         var table = DeltaTable()
@@ -189,7 +189,7 @@ struct ModelZnodeBaseTests {
         #expect(try list(after: "", limit: 2) == "ab")
     }
 
-    @Test("damage and injected faults are faults, never answers")
+    @Test("corruption and injected faults throw, and never yield a result")
     func faults() throws {
         let base = ModelZnodeBase()
         let whole = WholeZnode(node: .empty, name: [97], data: nil)
@@ -205,7 +205,7 @@ struct ModelZnodeBaseTests {
         #expect(throws: StorageFault.self) { try read(base.makeReader(), whole) }
     }
 
-    @Test("the last change of a system row counts, and they come in key order")
+    @Test("the last change of a system row wins, and rows are in key order")
     func systemRows() {
         let base = ModelZnodeBase()
         var table = DeltaTable()

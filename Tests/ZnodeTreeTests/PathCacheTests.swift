@@ -3,9 +3,9 @@ import Testing
 
 @testable import ZnodeTree
 
-@Suite("the cache of paths")
+@Suite("Path cache")
 struct PathCacheTests {
-    @Test("it learns most of ten thousand directories, and never tells of a deleted one")
+    @Test("the cache holds most of ten thousand parents and never returns a deleted one")
     func manyDirectories() {
         var cache = PathCache()
         let paths = (0..<10_000).map { Array("/directory-\($0)".utf8) }
@@ -21,7 +21,7 @@ struct PathCacheTests {
                 }
             }
         }
-        // In turn, the worst order: three that share a pair are all lost each time.
+        // Round robin is the worst case: three paths that share a pair of slots always evict each other.
         #expect(known > 8_500)
         for path in paths {
             cache.remove(path.span.bytes)

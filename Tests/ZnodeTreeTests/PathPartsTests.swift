@@ -3,12 +3,13 @@ import Testing
 
 @testable import ZnodeTree
 
-@Suite("A path cut at its last slash")
+@Suite("Splitting a path at its last slash")
 struct PathPartsTests {
-    /// Beside the slash, what a search in words could take for one: its neighbours, and itself with the high bit.
+    /// The slash, and bytes that a word-at-a-time search could mistake for it: its neighbours, and a slash with the
+    /// high bit set.
     private static let bytes: [UInt8] = [0x2F, 0x2E, 0x30, 0xAF, 0x00, 0xFF, 0x61, 0x2E, 0xAF]
 
-    @Test("the cut is where a search byte by byte finds it, whatever the length")
+    @Test("the split matches a byte-by-byte search, for every length")
     func asOneByOne() {
         var random = SplitMix64(seed: 20)
         for round in 0..<5_000 {

@@ -4,9 +4,9 @@ import ZooKeeperWire
 
 @testable import ZnodeTree
 
-@Suite("Proposals of any bytes")
+@Suite("Proposal fuzzing")
 struct ProposalFuzzTests {
-    /// Proposals with some of their bytes changed, cut off or doubled.
+    /// Corrupts a proposal by changing, removing or duplicating some of its bytes.
     private func damaged(_ proposal: [UInt8], using random: inout SplitMix64) -> [UInt8] {
         var bytes = proposal
         for _ in 0..<Int.random(in: 0...3, using: &random) where bytes.count > 16 {
@@ -24,7 +24,7 @@ struct ProposalFuzzTests {
     }
 
     @Test(
-        "no proposal makes apply trap, nor prefetch, and two trees agree on whatever it does", arguments: [31, 32, 33])
+        "no proposal makes apply or prefetch trap, and two trees give the same results", arguments: [31, 32, 33])
     func fuzz(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let source = try ModelComparison(seed: seed)
@@ -37,7 +37,7 @@ struct ProposalFuzzTests {
             let bytes = damaged(proposal, using: &random)
             let next = tree.prefetch(bytes.span.bytes, count: 2).next
             tree.prefetch(bytes.span.bytes, from: next)
-            // Wherever one is told to begin.
+            // Prefetching from an arbitrary offset must be safe too.
             tree.prefetch(bytes.span.bytes, from: Int.random(in: 0...bytes.count + 9, using: &random))
             for output in outputs { output.removeAll() }
             try tree.apply(slot: tree.appliedSlot.next, proposal: bytes.span.bytes, into: outputs[0])
@@ -75,7 +75,7 @@ struct ProposalFuzzTests {
         }
     }
 
-    @Test("a proposal that is no proposal is applied as nothing")
+    @Test("a malformed proposal changes nothing")
     func empty() throws {
         var tree = try ZnodeTree.open(ModelZnodeBase())
         let before = tree.digest()

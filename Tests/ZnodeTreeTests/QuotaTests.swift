@@ -10,7 +10,7 @@ struct QuotaTests {
         String(decoding: try driver.data("/zookeeper/quota\(path)/zookeeper_stats"), as: UTF8.self)
     }
 
-    /// As ZooKeeper's own client sets one.
+    /// Sets a quota in the same way as ZooKeeper's own client.
     private func setQuota(_ driver: TreeDriver, _ path: String, _ limits: String) throws {
         var parent = "/zookeeper/quota"
         for name in path.split(separator: "/") {
@@ -28,7 +28,7 @@ struct QuotaTests {
         return driver
     }
 
-    @Test("every change below a path counts, for each quota over it")
+    @Test("every change counts towards each quota that covers its path")
     func counting() throws {
         let driver = try makeDriver()
         _ = try driver.create("/a", data: [1, 2, 3])
@@ -50,14 +50,14 @@ struct QuotaTests {
             MultiHeader.end.encode(into: body)
         }
         #expect(try text(driver, "/a") == "count=3,bytes=8")
-        // The end of a session takes its ephemerals along.
+        // Ending a session deletes its ephemerals.
         try driver.apply(
             CommandHeader(.expireSession, session: driver.session, attachment: driver.attachment), body: ByteBuilder())
         #expect(try text(driver, "/a") == "count=2,bytes=8")
         #expect(try text(driver, "/a/b") == "count=1,bytes=5")
     }
 
-    @Test("a hard limit holds if the leader wants that; a soft one is told of")
+    @Test("a hard limit applies if the leader enforces quotas, and a soft limit is only reported")
     func limits() throws {
         let driver = try makeDriver()
         _ = try driver.create("/a", data: [])
@@ -77,12 +77,12 @@ struct QuotaTests {
         driver.enforcesQuotas = false
         #expect(try driver.create("/a/3", data: [1, 2, 3, 4])?.error == .ok)
         driver.enforcesQuotas = true
-        // Still too much, but less of it.
+        // Usage is still above the limit, but this write reduces it.
         #expect(try set(8) == .ok)
         #expect(try text(driver, "/a") == "count=4,bytes=13")
     }
 
-    @Test("what was set before quotas were counted begins to count with the version that counts them")
+    @Test("quotas set before command version 2 are counted once that version is active")
     func versions() throws {
         let driver = try TreeDriver()
         try driver.open()
@@ -95,7 +95,7 @@ struct QuotaTests {
         #expect(try text(driver, "/a/b") == "count=2,bytes=3")
     }
 
-    @Test("a multi that fails leaves the quotas in force that it would have deleted")
+    @Test("a failed multi keeps the quotas that it would have deleted")
     func undone() throws {
         let driver = try makeDriver()
         _ = try driver.create("/a", data: [])
@@ -115,7 +115,7 @@ struct QuotaTests {
         #expect(try text(driver, "/a") == "count=2,bytes=1")
     }
 
-    @Test("a request may count the tree a few times over, and not without end")
+    @Test("one request may count the tree a few times, but not without bound")
     func effort() throws {
         let driver = try makeDriver()
         _ = try driver.create("/a", data: [])
@@ -145,7 +145,7 @@ struct QuotaTests {
         #expect(try codes(60).contains(ErrorCode.badArguments.rawValue))
     }
 
-    @Test("a subtree that is removed may have so many znodes in all")
+    @Test("a recursive delete respects the client's limit on the number of znodes")
     func removal() throws {
         let driver = try makeDriver()
         _ = try driver.create("/a", data: [])
@@ -177,7 +177,7 @@ struct QuotaTests {
         #expect(try text(driver, parent) == "count=1,bytes=0")
     }
 
-    @Test("a session may own a quota together with what it is for")
+    @Test("a session may own both a quota and the znode that it applies to")
     func quotaOfASession() throws {
         let driver = try makeDriver()
         _ = try driver.create("/zookeeper/quota/a", data: [])

@@ -28,7 +28,7 @@ struct WholeZnode: Equatable {
         return hash64(whole.span.bytes)
     }
 
-    /// Its row.
+    /// The encoded value of the znode's row.
     var value: [UInt8] {
         let longName = ZnodeKey.isHashed(nameByteCount: name.count) ? name : []
         let inlineData = isLarge ? [] : data ?? []
@@ -39,7 +39,7 @@ struct WholeZnode: Equatable {
         return [UInt8](copying: scratch.bytes)
     }
 
-    /// A znode of which every field may be anything.
+    /// A znode with a random value in every field.
     static func random(using random: inout SplitMix64) -> WholeZnode {
         func number(_ random: inout SplitMix64) -> UInt64 { random.next() >> UInt64.random(in: 0...63, using: &random) }
         func same(_ random: inout SplitMix64) -> Bool { Bool.random(using: &random) }
@@ -80,14 +80,14 @@ extension [UInt8] {
     var hexadecimal: String { map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined() }
 }
 
-/// What a builder holds, as an array.
+/// The bytes that `body` writes to a builder.
 func bytes(_ body: (ByteBuilder) -> Void) -> [UInt8] {
     let builder = ByteBuilder()
     body(builder)
     return [UInt8](copying: builder.bytes)
 }
 
-/// Lines `name: hexadecimal` of a file in the folder Golden beside this file.
+/// Reads the `name: hexadecimal` lines of a file in the Golden directory next to this file.
 func goldenRecords(_ file: String, from source: String = #filePath) throws -> [String: String] {
     let folder = source.split(separator: "/", omittingEmptySubsequences: false).dropLast().joined(separator: "/")
     let path = folder + "/Golden/" + file
@@ -104,7 +104,7 @@ func goldenRecords(_ file: String, from source: String = #filePath) throws -> [S
     return records
 }
 
-// Spans cannot be captured by the macros of Swift Testing: what is compared is asked for with arrays.
+// Swift Testing's macros cannot capture spans, so these helpers take and return arrays.
 
 func verifies(key: [UInt8], value: [UInt8]) -> Bool {
     ZnodeRow.verify(key: key.span.bytes, value: value.span.bytes)

@@ -23,7 +23,7 @@ struct SystemRowTests {
         return meta
     }
 
-    @Test("the meta row comes back as it was written, and no shorter or longer bytes are one")
+    @Test("the meta row round-trips, and a shorter or longer payload is rejected")
     func metaRow() throws {
         let payload = bytes { meta.encode(into: $0) }
         #expect(try MetaRow(payload: payload.span.bytes) == meta)
@@ -41,7 +41,7 @@ struct SystemRowTests {
         #expect(throws: RowError(.layout(2))) { try MetaRow(payload: newer.span.bytes) }
     }
 
-    @Test("a payload comes back under its key only, and not when a bit of it flipped")
+    @Test("a payload verifies only under its own key, and not after a bit flip")
     func checksums() {
         let key: [UInt8] = [115, 1, 2, 3]
         let payload: [UInt8] = [9, 8, 7]
@@ -62,7 +62,7 @@ struct SystemRowTests {
         }
     }
 
-    @Test("the highest session of each replica is kept, whatever the order of openings")
+    @Test("the highest session ID of each replica is kept, in whatever order sessions are opened")
     func highestSessions() {
         var highest = HighestSessions()
         let opened: [UInt64] = [

@@ -23,7 +23,7 @@ struct WatchTableTests {
         return table.remove(AttachmentID(rawValue: watcher), type, path: bytes.span.bytes)
     }
 
-    /// Which events a watch on "/a" hears of, by the path they happen at. From ZooKeeper's rules.
+    /// Whether an event at a path triggers a watch on "/a", according to ZooKeeper's rules.
     struct Row: Sendable {
         var kind: WatchKind
         var type: WatchEventType
@@ -55,7 +55,8 @@ struct WatchTableTests {
         Row(kind: .persistentRecursive, type: .nodeDataChanged, path: "/", isHeard: false),
     ]
 
-    @Test("each kind of watch hears of what ZooKeeper's does, and one-shot watches do so once", arguments: rows)
+    @Test(
+        "each kind of watch fires on the same events as in ZooKeeper, and one-shot watches fire once", arguments: rows)
     func rules(row: Row) {
         var table = WatchTable()
         add(&table, 7, row.kind, "/a")
@@ -68,7 +69,7 @@ struct WatchTableTests {
         #expect(fire(&table, row.type, row.path) == (row.isHeard && !isOneShot ? [7] : []))
     }
 
-    @Test("who watches a path in several ways hears of an event once, and watchers come in order")
+    @Test("a client with several watches on a path is notified once, and watchers are sorted")
     func once() {
         var table = WatchTable()
         for kind in WatchKind.allCases { add(&table, 9, kind, "/a") }
@@ -91,7 +92,7 @@ struct WatchTableTests {
         #expect(table.isEmpty)
     }
 
-    @Test("watches are removed by type, and removing none says so")
+    @Test("watches are removed by type, and removing an absent watch returns false")
     func removal() {
         var table = WatchTable()
         for kind in WatchKind.allCases { add(&table, 1, kind, "/a") }
@@ -116,7 +117,7 @@ struct WatchTableTests {
         var table = WatchTable()
         var expected: Set<Watch> = []
         let paths = ["/", "/a", "/a/b", "/a/b/c", "/ab", "/c"]
-        // Whoever is gone does not come back: another takes the place.
+        // Attachment IDs are never reused, so a new watcher replaces a removed one.
         var names = Array(0...5).map(UInt64.init)
         for step in 0..<3_000 {
             let path = paths.randomElement(using: &generator) ?? "/"
@@ -150,7 +151,7 @@ struct WatchTableTests {
                 names[place] += 10
             }
             #expect(table.count == expected.count, "seed \(seed) step \(step)")
-            // For a while what others have left is still there.
+            // Delay the cleanup for some steps, so that removed watchers are still in the table.
             if step % 50 > 25 {
                 table.clear(pathCount: 1)
             } else if step % 50 == 25 {
@@ -161,7 +162,7 @@ struct WatchTableTests {
         }
     }
 
-    @Test("what a watcher leaves is cleared away in pieces, and nobody hears by it meanwhile")
+    @Test("a removed watcher is cleaned up incrementally, and its watches do not fire meanwhile")
     func clearing() {
         var table = WatchTable()
         for number in 0..<100 { add(&table, 1, .persistent, "/\(number)") }
@@ -171,7 +172,7 @@ struct WatchTableTests {
         #expect((table.count, table.watcherCount) == (1, 1))
         #expect(fire(&table, .nodeDataChanged, "/99") == [2])
         table.clear(pathCount: 41)
-        // Somebody else watches one of them.
+        // Another watcher still watches one of the paths.
         #expect(table.pathCount == 61)
         #expect(fire(&table, .nodeDataChanged, "/3") == [])
         table.clear(pathCount: 1_000)
@@ -179,7 +180,7 @@ struct WatchTableTests {
         #expect(fire(&table, .nodeDataChanged, "/99") == [2])
     }
 
-    @Test("a watch set again after an absence fires if it missed something")
+    @Test("a watch restored after a reconnect fires if it missed a change")
     func rearming() {
         #expect(WatchRearming.data(mzxid: nil, relativeZxid: 5) == .fire(.nodeDeleted))
         #expect(WatchRearming.data(mzxid: 6, relativeZxid: 5) == .fire(.nodeDataChanged))

@@ -24,7 +24,7 @@ struct ZnodeKeyTests {
         for (left, right) in zip(keys, keys.dropFirst()) { #expect(left.lexicographicallyPrecedes(right)) }
     }
 
-    @Test("a name of 503 bytes stands in the key, one of 504 takes the hashed form, and both keys end at 511 bytes")
+    @Test("a name of 503 bytes is stored inline, one of 504 is hashed, and both keys have 511 bytes")
     func longNames() {
         let inline = [UInt8](repeating: UInt8(ascii: "n"), count: 503)
         #expect(keyName(inline) == inline)
@@ -52,7 +52,7 @@ struct ZnodeKeyTests {
         for (left, right) in zip(forms, forms.dropFirst()) { #expect(left != right) }
     }
 
-    @Test("what is no key has no parent")
+    @Test("a key of invalid length has no parent")
     func noKeys() {
         for count in [0, 7, 512] {
             #expect(parentOfKey([UInt8](repeating: 1, count: count)) == nil)

@@ -54,7 +54,7 @@ struct ZnodeRowTests {
         }
     }
 
-    @Test("no bytes make the decoder trap", arguments: [5, 6])
+    @Test("corrupt input never traps the decoder", arguments: [5, 6])
     func fuzz(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var refused = 0
@@ -77,7 +77,7 @@ struct ZnodeRowTests {
         #expect(refused > 1_000)
     }
 
-    @Test("a row of a newer layout is refused by number")
+    @Test("a row with a newer layout is rejected with its layout number")
     func newerLayout() {
         let whole = WholeZnode(node: .empty, name: [97], data: nil)
         var value = whole.value
@@ -85,7 +85,7 @@ struct ZnodeRowTests {
         #expect(throws: RowError(.layout(2))) { try decode(whole, value, verifying: false) }
     }
 
-    @Test("a plain znode's row takes few bytes beside its data")
+    @Test("a plain znode's row has little overhead beyond its data")
     func size() {
         let time = WallClockTime(rawValue: 1_750_000_000_000)
         let node = Znode(

@@ -34,7 +34,7 @@ struct ZnodeTests {
         #expect(stat.version == 0 && stat.cversion == 0 && stat.aversion == 0)
     }
 
-    @Test("an owner is a session, a container or a time to live, and only a session is told")
+    @Test("an owner is a session, a container or a TTL, and only a session appears in the Stat")
     func owners() {
         struct Row {
             var raw: UInt64
@@ -64,7 +64,7 @@ struct ZnodeTests {
         }
     }
 
-    @Test("a time to live is 1 to 2^40 - 1 milliseconds")
+    @Test("a TTL is 1 to 2^40 - 1 milliseconds")
     func timesToLive() {
         for wrong in [0, -1, Int64.min, .max, 1_099_511_627_776] {
             #expect(ZnodeOwner(ttlMilliseconds: wrong) == nil, "\(wrong)")

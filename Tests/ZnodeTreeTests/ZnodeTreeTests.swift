@@ -4,7 +4,7 @@ import ZooKeeperWire
 
 @testable import ZnodeTree
 
-/// A tree with one session, driven by whole commands as the engine would.
+/// A tree with one session, driven by complete commands in the same way as by the engine.
 final class TreeDriver {
     let base: ModelZnodeBase
     var tree: ZnodeTree
@@ -97,7 +97,7 @@ final class TreeDriver {
 
 @Suite("Znode tree")
 struct ZnodeTreeTests {
-    @Test("a fresh tree is that of a fresh ZooKeeper")
+    @Test("a new tree matches that of a new ZooKeeper server")
     func fresh() throws {
         let driver = try TreeDriver()
         #expect(try driver.stat("/").cversion == -1)
@@ -106,7 +106,7 @@ struct ZnodeTreeTests {
         #expect(try driver.children("/zookeeper") == ["config", "quota"])
     }
 
-    @Test("a set takes the second version if it is whole and of a quota, and else the first")
+    @Test("setData needs command version 2 only if it is well formed and targets a quota")
     func versionOfSets() {
         for (path, wanted) in [
             ("/zookeeper/quota/a", 2), ("/zookeeper/quota/", 1), ("/zookeeper/quotas/a", 1), ("/", 1),
@@ -121,7 +121,7 @@ struct ZnodeTreeTests {
     }
 
     @Test(
-        "lists name logins from the fourth version on, and ask for it wherever they stand",
+        "the x509, sasl and user ACL schemes require command version 4, also inside a multi",
         arguments: ["x509", "sasl", "user"])
     func loginSchemes(scheme: String) throws {
         let (driver, list) = (try TreeDriver(), AccessList([AccessEntry(permissions: .all, scheme: scheme, id: "a")]))
@@ -140,7 +140,7 @@ struct ZnodeTreeTests {
         #expect(needed == CommandVersion.fourth)
     }
 
-    @Test("a long access list is copied once, however many events carry it")
+    @Test("a long ACL is copied once, however many events carry it")
     func longAccessLists() throws {
         let driver = try TreeDriver()
         try driver.open()
@@ -160,7 +160,7 @@ struct ZnodeTreeTests {
         let output = driver.output
         #expect(output.events.count == 1_000 && output.bytes.count < 1_000_000)
         for event in output.events where output.accessList(of: event).byteCount < 500_000 {
-            Issue.record("an event without its access list")
+            Issue.record("an event without its ACL")
         }
     }
 
@@ -181,7 +181,7 @@ struct ZnodeTreeTests {
         #expect(try driver.data("/a") == [7, 8])
     }
 
-    @Test("an event has the access list that its znode had at that moment; without watchers there is none")
+    @Test("an event carries its znode's ACL at the time of the change, and no events are kept without watchers")
     func accessListsOfEvents() throws {
         let driver = try TreeDriver()
         try driver.open()
@@ -245,7 +245,7 @@ struct ZnodeTreeTests {
         #expect(try driver.children("/s") == ["n-0000000000", "n-0000000001", "n-0000000003"])
     }
 
-    @Test("a multi takes effect wholly or not at all")
+    @Test("a multi is atomic")
     func multi() throws {
         let driver = try TreeDriver()
         try driver.open()
@@ -278,7 +278,7 @@ struct ZnodeTreeTests {
         #expect(try driver.data("/a") == [9])
     }
 
-    @Test("ephemerals go with their session, under one zxid")
+    @Test("ephemerals are deleted with their session, under one zxid")
     func ephemerals() throws {
         let driver = try TreeDriver()
         try driver.open()

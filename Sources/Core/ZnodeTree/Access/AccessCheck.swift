@@ -1,15 +1,15 @@
 internal import CoreTypes
 package import ZooKeeperWire
 
-/// Who may do what: a znode's access list against the identities of a connection. Lists are not inherited.
+/// Checks a znode's ACL against the identities of a connection. ACLs are not inherited.
 ///
-/// Source: `ZooKeeperServer.checkACL`. Fails closed: a list or identities that cannot be read allow nothing.
+/// Source: `ZooKeeperServer.checkACL`. The check fails closed: a malformed ACL or malformed identities grant nothing.
 package enum AccessCheck {
-    /// Whether a connection may do something to a znode.
+    /// Whether an ACL grants `permission` to a connection.
     ///
     /// - Parameters:
-    ///   - list: the encoded `vector<ACL>`; empty for "anybody may do everything".
-    ///   - identities: encoded as `Identities` says.
+    ///   - list: the encoded `vector<ACL>`, or empty for the open ACL.
+    ///   - identities: the connection's identities, in the encoding of `Identities`.
     ///   - honorsSASLSuper: the SASL user `super` matches every `sasl` entry, and gets that entry's permissions.
     package static func allows(
         _ permission: Permissions, _ list: RawSpan, _ identities: RawSpan, honorsSASLSuper: Bool = true
@@ -29,8 +29,8 @@ package enum AccessCheck {
         return false
     }
 
-    /// Whether a list gives every permission to somebody by name: what anybody may do is not asked, nor what may be done from
-    /// an address.
+    /// Whether the connection is the superuser, or the ACL grants all permissions to its authenticated identities.
+    /// Entries of the schemes `world` and `ip` do not count.
     package static func isOwner(_ list: RawSpan, _ identities: RawSpan) -> Bool {
         if isSuper(identities) { return true }
         guard list.byteCount > 0 else { return false }
@@ -49,7 +49,7 @@ package enum AccessCheck {
         return granted.isSuperset(of: .all)
     }
 
-    /// Whether the connection has proven the identity that may do everything.
+    /// Whether the connection has authenticated as the superuser.
     static func isSuper(_ identities: RawSpan) -> Bool {
         do {
             var reader = try Identities.Reader(identities)

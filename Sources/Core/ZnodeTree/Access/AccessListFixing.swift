@@ -1,13 +1,13 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Makes the list that a client sent into the one that is stored. Source: `PrepRequestProcessor.fixupACL`.
+/// Converts the ACL that a client sent into the ACL to store. Source: `PrepRequestProcessor.fixupACL`.
 enum AccessListFixing {
-    /// Leaves each entry once, checks it, and replaces `auth` by the identities of the connection.
+    /// Removes duplicate entries, validates the rest, and replaces `auth` with the connection's identities.
     ///
-    /// - Returns: the encoded list; empty for "anybody may do everything".
-    /// - Throws: INVALIDACL for a list that is null or empty, an unknown scheme, an id that is not one of its scheme,
-    ///   or `auth` from a connection that has proven nothing.
+    /// - Returns: the encoded ACL, or an empty array for the open ACL.
+    /// - Throws: INVALIDACL for a null or empty ACL, an unknown scheme, an ID that is invalid for its scheme, or `auth`
+    ///   from an unauthenticated connection.
     static func fixed(_ list: RawSpan, identities: RawSpan, version: UInt16) throws(TreeFailure) -> [UInt8] {
         if isOpen(list) { return [] }
         do {
@@ -26,7 +26,7 @@ enum AccessListFixing {
         }
     }
 
-    /// The list that almost all znodes have, compared as bytes.
+    /// Whether `list` is the encoded open ACL, which almost all znodes have.
     private static func isOpen(_ list: RawSpan) -> Bool {
         let open: StaticString =
             "\u{0}\u{0}\u{0}\u{1}\u{0}\u{0}\u{0}\u{1F}\u{0}\u{0}\u{0}\u{5}world\u{0}\u{0}\u{0}\u{6}anyone"
@@ -56,7 +56,8 @@ enum AccessListFixing {
         return entries
     }
 
-    /// What `auth` stands for: all that was proven but `super`, which no list names, and the address, which is no proof.
+    /// The identities that `auth` expands to. This excludes `super`, which never appears in an ACL, and `ip`, which is
+    /// not authenticated.
     private static func provenIdentities(_ identities: RawSpan) throws -> [([UInt8], [UInt8])] {
         var proven: [([UInt8], [UInt8])] = []
         var reader = try Identities.Reader(identities)
@@ -77,7 +78,7 @@ enum AccessListFixing {
         }
     }
 
-    /// User and hash, as Java's `split(":")` finds two parts: it drops empty ones at the end.
+    /// Whether `id` has the form `user:hash`. Like Java's `split(":")`, this ignores empty trailing parts.
     private static func isDigest(_ id: [UInt8]) -> Bool {
         var parts = id.split(separator: UInt8(ascii: ":"), omittingEmptySubsequences: false)
         while let last = parts.last, last.isEmpty { parts.removeLast() }

@@ -1,12 +1,12 @@
 internal import CoreTypes
 
-/// The addresses that an ACL of scheme `ip` names: an address, or an address and the count of its bits that matter.
+/// The address range of an ACL entry with the scheme `ip`: an address with an optional prefix length.
 struct AddressRange: Equatable {
     /// 4 or 16 bytes, in network order.
     let address: [UInt8]
     let bitCount: Int
 
-    /// Reads `127.0.0.1`, `10.0.0.0/8`, `::1`, `fe80::/10`; nil for anything else.
+    /// Parses forms such as `127.0.0.1`, `10.0.0.0/8`, `::1` and `fe80::/10`. Returns nil for invalid text.
     init?(_ text: RawSpan) {
         guard text.byteCount <= 64 else { return nil }
         let string = unsafe text.withUnsafeBytes { unsafe String(decoding: $0, as: UTF8.self) }
@@ -21,7 +21,7 @@ struct AddressRange: Equatable {
         bitCount = bits
     }
 
-    /// Whether an address, 4 or 16 bytes, is one of them.
+    /// Whether the range contains an address of 4 or 16 bytes.
     func contains(_ other: RawSpan) -> Bool {
         guard other.byteCount == address.count else { return false }
         for bit in 0..<bitCount {
@@ -53,7 +53,7 @@ struct AddressRange: Equatable {
         return head + [UInt8](repeating: 0, count: 16 - head.count - tail.count) + tail
     }
 
-    /// `a:b:c` as bytes; nothing for nothing.
+    /// Parses IPv6 groups such as `a:b:c` into bytes. Empty text gives no bytes.
     private static func groups(_ text: String) -> [UInt8]? {
         if text.isEmpty { return [] }
         var bytes: [UInt8] = []

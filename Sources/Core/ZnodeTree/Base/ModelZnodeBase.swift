@@ -1,12 +1,12 @@
 import CoreTypes
 import ZooKeeperWire
 
-/// The contract of the store without a disk: rows in sorted arrays. For tests and simulation.
+/// An in-memory model of the store that keeps rows in sorted arrays, for tests and simulation.
 ///
-/// A checkpoint makes a new state from the old one and the delta, so readers keep theirs until they are renewed.
-// One thread at a time uses it and its readers: that of the test, or of the simulator.
+/// A checkpoint builds a new state from the old state and the delta, so a reader keeps its state until it is renewed.
+// Only one thread at a time, that of the test or the simulator, uses the base and its readers.
 package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
-    /// Rows sorted by key, never changed.
+    /// An immutable set of rows, sorted by key.
     final class State {
         let rows: [Row]
         let systemRows: [Row]
@@ -19,7 +19,7 @@ package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
             self.largeData = largeData
         }
 
-        /// The place of the first row whose key is not below `key`.
+        /// The index of the first row whose key is not less than `key`.
         func lowerBound(_ rows: [Row], _ key: [UInt8]) -> Int {
             var low = 0
             var high = rows.count
@@ -44,10 +44,11 @@ package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
 
     private(set) var state = State(rows: [], systemRows: [], largeData: [])
 
-    /// Reads left before the next one throws a fault; nil for never. For tests of what a fault leaves.
+    /// The number of reads that succeed before reads throw a fault, or nil for no faults. Tests use it to inject
+    /// faults.
     package var readsBeforeFault: Int?
 
-    /// Checkpoints into this base fail, until its rows are replaced.
+    /// If true, checkpoints into this base fail until its rows are replaced.
     package var isCorrupt = false
 
     package init() {}
@@ -60,10 +61,10 @@ package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
         state = State(rows: rows, systemRows: systemRows, largeData: largeData)
     }
 
-    /// Takes the rows of another base in place of its own; readers keep what they have until they are renewed.
+    /// Replaces all rows with those of `other`. Existing readers keep the old rows until they are renewed.
     package func replace(with other: ModelZnodeBase) { (state, isCorrupt) = (other.state, false) }
 
-    /// A base with the same rows, which goes its own way from here on.
+    /// Returns an independent copy of this base.
     package func copy() -> ModelZnodeBase {
         let base = ModelZnodeBase()
         base.state = state
@@ -78,33 +79,33 @@ package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
     /// All system rows in key order.
     package var systemRows: [Row] { state.systemRows }
 
-    /// Data outside of the rows, by node.
+    /// The data that is stored outside the rows, by node ID.
     package var largeData: [(node: NodeID, bytes: [UInt8])] { state.largeData }
 
     /// How many znodes have data outside of their row.
     package var largeDataCount: Int { state.largeData.count }
 
-    /// Replaces the value of a row by other bytes, to see that damage is noticed.
+    /// Flips a bit in a row's value, to test that corruption is detected.
     package func damage(rowAt index: Int, flippingBitOf offset: Int) {
         var rows = state.rows
         rows[index].value[offset] ^= 1
         state = State(rows: rows, systemRows: state.systemRows, largeData: state.largeData)
     }
 
-    /// Takes a row away, to see that a list notices it.
+    /// Removes a row, to test that a listing of children detects the loss.
     package func removeRow(at index: Int) {
         var rows = state.rows
         rows.remove(at: index)
         state = State(rows: rows, systemRows: state.systemRows, largeData: state.largeData)
     }
 
-    /// Takes a system row away, to see that it is missed.
+    /// Removes a system row, to test that the loss is detected.
     package func removeSystemRow(_ key: [UInt8]) {
         state = State(
             rows: state.rows, systemRows: state.systemRows.filter { $0.key != key }, largeData: state.largeData)
     }
 
-    /// Moves a frozen delta into the base, whole.
+    /// Writes a frozen delta to the base atomically.
     package func writeCheckpoint(_ delta: Delta) {
         var changes: [(key: [UInt8], value: [UInt8]?)] = []
         var largeData = state.largeData
@@ -142,7 +143,7 @@ package final class ModelZnodeBase: ZnodeBase, @unchecked Sendable {
         largeData.removeAll { $0.node == old.id }
     }
 
-    /// Rows and changes, both sorted, become rows.
+    /// Merges sorted changes into sorted rows.
     private static func merge(_ rows: [Row], _ changes: [(key: [UInt8], value: [UInt8]?)]) -> [Row] {
         var merged: [Row] = []
         merged.reserveCapacity(rows.count + changes.count)

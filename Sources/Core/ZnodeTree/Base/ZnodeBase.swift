@@ -1,26 +1,26 @@
 internal import CoreTypes
 
-/// What lies below the deltas: the znodes as of the last checkpoint.
+/// The layer below the deltas: the znodes as of the last checkpoint.
 ///
-/// Implemented by the store on LMDB, and by `ModelZnodeBase` for tests and simulation.
+/// The LMDB store implements this protocol. `ModelZnodeBase` implements it for tests and simulation.
 package protocol ZnodeBase: AnyObject, Sendable {
     /// A reader of the newest committed state.
     func makeReader() throws(StorageFault) -> any ZnodeBaseReader
 }
 
-/// One consistent state of the base. Used by one thread at a time.
+/// A consistent view of the base, used by one thread at a time.
 ///
-/// Names are given in the form that they have in keys (`ZnodeKey`): the reader need not know about long names.
-/// Whatever is read is verified by the checksum of its row before it is used; damage is a `StorageFault`.
+/// Callers pass names in their key form (`ZnodeKey`), so the reader needs no special handling of long names. Each row's
+/// checksum is verified before the row is used, and corruption throws `StorageFault`.
 package protocol ZnodeBaseReader: AnyObject {
     /// Reads one znode.
     ///
     /// - Parameters:
-    ///   - keyName: the name as it stands in the key, at most `Limits.inlineNameByteCountMax` bytes.
-    ///   - includingLargeData: whether data beyond `Limits.inlineDataByteCountMax` is read too, and verified by its
-    ///     hash; else `isDataLeftOut` is set for it.
-    ///   - buffer: takes the znode; its former contents are gone, also when there is none.
-    /// - Returns: whether there is one.
+    ///   - keyName: the name in its key form, at most `Limits.inlineNameByteCountMax` bytes.
+    ///   - includingLargeData: whether to read data larger than `Limits.inlineDataByteCountMax` and verify its hash.
+    ///     Otherwise the buffer's `isDataLeftOut` is set for such data.
+    ///   - buffer: receives the znode. It is cleared even if the znode does not exist.
+    /// - Returns: whether the znode exists.
     func read(
         parent: NodeID, keyName: RawSpan, includingLargeData: Bool, into buffer: ZnodeBuffer
     ) throws(StorageFault) -> Bool
@@ -28,9 +28,10 @@ package protocol ZnodeBaseReader: AnyObject {
     /// Calls `body` with the rows of all children of a znode in key order, until it returns false.
     ///
     /// - Parameters:
-    ///   - keyName: begins behind this name; empty for the first child. It need not exist.
-    ///   - body: gets the name as it stands in the key, and the row's value, its checksum not yet verified
-    ///     (`ZnodeRow.decode` does that); both are valid during the call only.
+    ///   - keyName: iteration starts after this name, which need not exist. Pass an empty name to start at the first
+    ///     child.
+    ///   - body: receives the name in its key form and the row's unverified value (`ZnodeRow.decode` verifies the
+    ///     checksum). Both are valid only during the call.
     func forEachChild(
         of parent: NodeID, after keyName: RawSpan,
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
@@ -46,7 +47,7 @@ package protocol ZnodeBaseReader: AnyObject {
     func renew() throws(StorageFault)
 }
 
-/// The reader of a tree that was closed: whatever is asked of it is a fault.
+/// The reader of a closed tree. Every operation throws a fault.
 final class EndedReader: ZnodeBaseReader {
     private var fault: StorageFault {
         StorageFault("the store is closed", at: "this process", remedy: "open it again")
@@ -74,16 +75,16 @@ final class EndedReader: ZnodeBaseReader {
     func renew() throws(StorageFault) { throw fault }
 }
 
-/// The store could not be read, or what it holds is damaged. Never an answer about a znode.
+/// The store could not be read or is corrupt. A fault is never the result of an operation on a znode.
 ///
-/// When apply throws it, nothing of the command in question was changed, and the engine stops applying for good: a
-/// fault must not be taken for "there is no such znode".
+/// If apply throws a fault, the current command has changed nothing, and the engine permanently stops applying
+/// commands. Callers must not treat a fault as "no such znode".
 package struct StorageFault: Error, Equatable, Sendable, CustomStringConvertible {
-    /// What was found, for example `row checksum does not match`.
+    /// The failure, for example `row checksum does not match`.
     package var what: String
-    /// Where: file and key.
+    /// The affected file and key.
     package var location: String
-    /// What to do about it.
+    /// The action that the operator should take.
     package var remedy: String
 
     package init(_ what: String, at location: String, remedy: String) {

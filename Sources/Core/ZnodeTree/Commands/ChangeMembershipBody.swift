@@ -1,10 +1,10 @@
 package import CoreTypes
 internal import ZooKeeperWire
 
-/// The body of a `changeMembership` command. What a membership is, the tree does not know: it keeps the bytes.
+/// The body of a `changeMembership` command. The tree stores memberships as opaque bytes.
 ///
 /// ```
-/// 0  u64 first slot of the newest membership that the leader knew; 0 for the founding one
+/// 0  u64 first slot of the newest membership known to the leader; 0 for the initial membership
 /// 8  u32 delay                   slots from the command's to the first one of the new membership
 /// 12 u32 bytes of the present membership
 /// 16 u32 bytes of the new membership
@@ -32,7 +32,7 @@ package struct ChangeMembershipBody: Equatable, Sendable {
         unsafe bytes.append(changed.span.bytes)
     }
 
-    /// - Throws: also for a membership of no bytes, or of more than `Limits.membershipByteCountMax`.
+    /// - Throws: if the body is malformed, or a membership is empty or exceeds `Limits.membershipByteCountMax`.
     package init(_ body: RawSpan) throws(CommandError) {
         var reader = ByteReader(body)
         do throws(ByteReader.EndOfBytes) {

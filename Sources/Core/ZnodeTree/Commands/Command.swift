@@ -1,16 +1,16 @@
 package import CoreTypes
 
-/// What is said of a command besides what it does.
+/// The fixed-size header of a command.
 package struct CommandHeader: Equatable, Sendable {
-    /// Bytes of a command without its identities and its body.
+    /// The encoded size of a command without its identities and body.
     package static let encodedByteCount = 34
 
     /// ZooKeeper's op code, or that of an `InternalCommand`.
     package var kind: Int32
     package var session: SessionID
-    /// The attachment that submitted it; for an expiry the one that was seen.
+    /// The attachment that submitted the command. For an expiry, the attachment that was seen to time out.
     package var attachment: AttachmentID
-    /// 1 for the first command of an attachment, then one more each; 0 for internal commands.
+    /// Counts the commands of an attachment, starting at 1. 0 for internal commands.
     package var sequence: UInt64
 
     package init(kind: Int32, session: SessionID, attachment: AttachmentID, sequence: UInt64) {
@@ -25,26 +25,27 @@ package struct CommandHeader: Equatable, Sendable {
     }
 }
 
-/// The commands that no client sends as such: numbers clear of ZooKeeper's op codes.
+/// Commands that servers generate. Their numbers do not overlap with ZooKeeper's op codes.
 package enum InternalCommand: Int32, Sendable {
     /// Opens the session of the header; body `OpenSessionBody`.
     case openSession = -1_001
-    /// Gives the session of the header to the attachment of the header; body `AttachSessionBody`.
+    /// Binds the header's session to the header's attachment. The body is `AttachSessionBody`.
     case attachSession = -1_002
-    /// Ends the session of the header if the attachment of the header still holds it: it was not heard of in time.
+    /// Expires the header's session after a timeout, provided that the header's attachment still holds it.
     case expireSession = -1_003
-    /// Deletes a container or a znode whose time to live is over, if that is still so; body `ReapBody`.
+    /// Deletes an empty container or an expired TTL znode, if it is still eligible. The body is `ReapBody`.
     case reap = -1_004
     /// Does nothing and takes no zxid.
     case noOp = -1_005
-    /// Schedules another membership, if the one that it was made for still stands; body `ChangeMembershipBody`. Takes no
-    /// zxid.
+    /// Schedules a new membership, provided that the membership it replaces is still the newest. The body is
+    /// `ChangeMembershipBody`. The command takes no zxid.
     case changeMembership = -1_006
-    /// `reconfig` without a session, from whoever owns a replica; body `SetServersBody`. Takes a zxid unless it is void.
+    /// A `reconfig` without a session, issued by the owner of a replica. The body is `SetServersBody`. The command
+    /// takes a zxid unless it has no effect.
     case setServers = -1_007
 }
 
-/// Why the bytes of a proposal or command are not those of one.
+/// An error in decoding a proposal or a command.
 package struct CommandError: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Reason: Equatable, Sendable {
         case proposalTooShort
@@ -57,7 +58,7 @@ package struct CommandError: Error, Equatable, Sendable, CustomStringConvertible
     }
 
     package var reason: Reason
-    /// Bytes from the start of the proposal.
+    /// The byte offset of the error in the proposal.
     package var offset: Int
 
     package init(_ reason: Reason, offset: Int) {
@@ -68,11 +69,11 @@ package struct CommandError: Error, Equatable, Sendable, CustomStringConvertible
     package var description: String {
         let what =
             switch reason {
-            case .proposalTooShort: "the proposal ends before its header does"
-            case .unknownVersion(let version): "there is no version \(version) of commands"
-            case .commandTooShort: "a command ends before its header does"
-            case .commandTooLong(let count): "a command of \(count) bytes reaches beyond the proposal"
-            case .bytesAfterCommands: "bytes follow the last command"
+            case .proposalTooShort: "the proposal header is truncated"
+            case .unknownVersion(let version): "unknown command version \(version)"
+            case .commandTooShort: "a command header is truncated"
+            case .commandTooLong(let count): "a command of \(count) bytes extends past the end of the proposal"
+            case .bytesAfterCommands: "unexpected bytes after the last command"
             case .identities: "the identities of a command are malformed"
             case .body: "the body of a command is malformed"
             }
@@ -80,9 +81,9 @@ package struct CommandError: Error, Equatable, Sendable, CustomStringConvertible
     }
 }
 
-/// Goes through the commands of a proposal, front to back, without copying.
+/// Iterates over the commands of a proposal without copying.
 ///
-/// Any bytes are safe: what does not fit throws.
+/// Any input is safe: malformed bytes throw an error.
 package struct CommandReader: ~Escapable {
     private var reader: ByteReader
     /// The proposal's header.
@@ -102,9 +103,10 @@ package struct CommandReader: ~Escapable {
         }
     }
 
-    /// Goes through commands from one on that begins at `start`.
+    /// Starts at the command at byte offset `start`.
     ///
-    /// - Parameter count: of the commands from there on; the proposal's header, which may not be stamped yet, is not asked.
+    /// - Parameter count: the number of commands from `start` onwards. The proposal's header is not read, because it
+    ///   may not be filled in yet.
     @_lifetime(copy proposal)
     init(_ proposal: RawSpan, from start: Int, count: UInt32) throws(CommandError) {
         header = ProposalHeader(commandCount: count, time: .zero)
@@ -117,15 +119,15 @@ package struct CommandReader: ~Escapable {
         }
     }
 
-    /// Where the next command begins.
+    /// The offset of the next command.
     var offset: Int { reader.offset }
 
-    /// One command, where it stands in the proposal.
+    /// A command's header and the positions of its parts in the proposal.
     package struct Command: Sendable {
         package var header: CommandHeader
-        /// Of the proposal's bytes.
+        /// The byte range of the identities in the proposal.
         package var identities: Range<Int>
-        /// Of the proposal's bytes.
+        /// The byte range of the body in the proposal.
         package var body: Range<Int>
     }
 
@@ -174,14 +176,14 @@ package struct CommandReader: ~Escapable {
 /// 24 u64 sequence
 /// 32 u16 byte count of the identities
 /// 34 identities                  see `Identities`; empty: none
-///    body                        a client's request as it came, without its header
+///    body                        the client's request, unchanged but without its header
 /// ```
 package enum CommandWriter {
     /// Appends one command.
     ///
     /// - Parameters:
     ///   - identities: at most 65 535 bytes.
-    ///   - body: copied; together with the rest at most `Limits.proposalByteCountMax`.
+    ///  - body: is copied. The whole command must not exceed `Limits.proposalByteCountMax`.
     @inlinable
     package static func append(
         _ header: CommandHeader, identities: RawSpan, body: RawSpan, to bytes: ByteBuilder

@@ -1,14 +1,14 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Which version of the commands a request takes. A store that stands alone changes over when it must: until then a former
-/// program can open it.
+/// Determines the command version that a request needs. A standalone store raises its version only when a request needs
+/// it, so older releases can open the store until then.
 package enum CommandVersion {
-    /// Quotas are counted, and there are ClickHouse Keeper's operations.
+    /// Adds quota accounting and the ClickHouse Keeper operations.
     package static let second: UInt16 = 2
-    /// The list of servers is replicated state.
+    /// Makes the server list part of the replicated state.
     package static let third: UInt16 = 3
-    /// Access lists may name the schemes `x509`, `sasl` and `user`.
+    /// Allows the schemes `x509`, `sasl` and `user` in ACLs.
     package static let fourth: UInt16 = 4
     /// ACL checks can be skipped, and the SASL user `super` matches every `sasl` entry.
     package static let fifth: UInt16 = 5
@@ -27,11 +27,12 @@ package enum CommandVersion {
         return false
     }
 
-    /// - Parameter kind: an op code of ZooKeeper's.
+    /// - Parameter kind: a ZooKeeper op code.
     package static func needed(by kind: Int32, _ body: RawSpan) -> UInt16 {
         var reader = JuteReader(body)
         let operation = OpCode(rawValue: kind)
-        // The most frequent write is read only if it may be of a quota: its path follows four bytes of length.
+        // setData is the most frequent write, so decode it only if it may target a quota. Its path follows a four-byte
+        // length.
         if operation == .setData, !body.extracting(droppingFirst: 4).isOfQuota { return 1 }
         guard operation == .multi else { return needed(by: operation, &reader) ?? 1 }
         var highest: UInt16 = 1
@@ -43,7 +44,7 @@ package enum CommandVersion {
         return highest
     }
 
-    /// Goes past the request; nil if it cannot be read.
+    /// Advances `reader` past the request and returns its version, or nil if the request is malformed.
     @_lifetime(reader: copy reader)
     private static func needed(by operation: OpCode, _ reader: inout JuteReader) -> UInt16? {
         do throws(JuteError) {

@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// Who a connection has proven to be, and where it comes from, as a command carries it:
+/// The address and the authenticated identities of a connection, as encoded in a command:
 ///
 /// ```
 /// u8  bytes of the address       0 (unknown, or embedded), 4 or 16
@@ -13,15 +13,16 @@ package import CoreTypes
 ///       id                       "user:base64(sha1(user:password))", ...
 /// ```
 ///
-/// No bytes at all stand for no address and no identity.
+/// An empty encoding means no address and no identities.
 package enum Identities {
-    /// Identities of one connection; a further one is refused.
+    /// The maximum number of identities per connection. Further identities are rejected.
     package static let countMax = 64
 
-    /// Of who owns the directory, and whom access lists do not bind: an embedding program, an offline tool.
+    /// The superuser identity of the data directory's owner, such as an embedding program or an offline tool. ACLs do
+    /// not apply to it.
     package static let owner: [UInt8] = [0, 1, 5] + Array("super".utf8) + [0, 0]
 
-    /// Begins with an address: 4 or 16 bytes, or none.
+    /// Starts a new encoding with an address of 0, 4 or 16 bytes and no identities.
     package static func begin(address: [UInt8], into bytes: ByteBuilder) {
         invariant(address.isEmpty || address.count == 4 || address.count == 16, "an address of \(address.count) bytes")
         bytes.removeAll()
@@ -32,8 +33,8 @@ package enum Identities {
 
     /// Adds an identity.
     ///
-    /// - Parameter countOffset: where the count stands: one byte behind the address.
-    /// - Returns: false if there is no room for it: too many, or too long.
+    /// - Parameter addressByteCount: the size of the address that was passed to `begin`.
+    /// - Returns: false if there would be too many identities, or the encoding would be too long.
     package static func add(scheme: [UInt8], id: [UInt8], addressByteCount: Int, to bytes: ByteBuilder) -> Bool {
         let countOffset = 1 + addressByteCount
         let count = bytes.bytes.byte(at: countOffset)
@@ -49,7 +50,7 @@ package enum Identities {
         return true
     }
 
-    /// Goes through the identities, front to back; any bytes are safe.
+    /// Iterates over encoded identities. Any input is safe.
     package struct Reader: ~Escapable {
         private var reader: ByteReader
         /// 4 or 16 bytes, or none.

@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// The beginning of a proposal, 16 bytes:
+/// The 16-byte header of a proposal:
 ///
 /// ```
 /// 0  u16 state machine version   which semantics the commands are executed by
@@ -18,7 +18,7 @@ package struct ProposalHeader: Equatable, Sendable {
     package var version: UInt16
     package var commandCount: UInt32
     package var time: WallClockTime
-    /// The leader's setting: so all decide alike.
+    /// The leader's setting. The proposal carries it so that all replicas make the same decision.
     package var enforcesQuotas: Bool
     /// The leader's setting, from version 5 on. Nil leaves the tree's `ACLState` as it is.
     package var aclSetting: ACLSetting?
@@ -36,7 +36,6 @@ package struct ProposalHeader: Equatable, Sendable {
 
     private var flags: UInt16 { (enforcesQuotas ? 1 : 0) | (aclSetting?.rawValue ?? 0) << 1 }
 
-    /// Appends it.
     package func append(to bytes: ByteBuilder) {
         bytes.append(littleEndian: version)
         bytes.append(littleEndian: flags)
@@ -44,7 +43,7 @@ package struct ProposalHeader: Equatable, Sendable {
         bytes.append(littleEndian: time.rawValue)
     }
 
-    /// Writes it over the one that a proposal begins with.
+    /// Overwrites the header at the start of a proposal.
     package func overwrite(_ bytes: ByteBuilder) {
         bytes.overwrite(at: 0, littleEndian: version)
         bytes.overwrite(at: 2, littleEndian: flags)
@@ -52,7 +51,7 @@ package struct ProposalHeader: Equatable, Sendable {
         bytes.overwrite(at: 8, littleEndian: time.rawValue)
     }
 
-    /// Reads it, of whatever version: the engine asks for that before it has commands executed.
+    /// Decodes the header of any version. The engine checks the version before it executes the commands.
     package init(_ proposal: RawSpan) throws(CommandError) {
         var reader = ByteReader(proposal)
         do throws(ByteReader.EndOfBytes) {

@@ -43,10 +43,10 @@ package struct OpenSessionBody: Equatable, Sendable {
 }
 
 extension ByteReader {
-    /// 16 bytes of a password, in the order in which they stand.
+    /// Reads a 16-byte password in wire order.
     @_lifetime(self: copy self)
     mutating func password() throws(EndOfBytes) -> SessionPassword {
-        // The reader takes the first byte for the lowest.
+        // `ByteReader` is little-endian, but the password's halves are big-endian.
         let high = try integer(UInt64.self).byteSwapped
         let low = try integer(UInt64.self).byteSwapped
         return SessionPassword(high: high, low: low)
@@ -89,7 +89,7 @@ package struct AttachSessionBody: Equatable, Sendable {
     }
 }
 
-/// The body of a `reap` command: u64 id of the znode that was seen, then its path.
+/// The body of a `reap` command: the u64 ID of the candidate znode, then its path.
 package enum ReapBody {
     package static func append(node: NodeID, path: RawSpan, to bytes: ByteBuilder) {
         bytes.append(littleEndian: node.rawValue)

@@ -1,11 +1,11 @@
 package import CoreTypes
 
-/// The body of a `reconfig` command: the whole list of the cluster's servers, made by the server that was asked. What a list says,
-/// the tree does not know.
+/// The body of a `reconfig` command: the complete new server list, built by the server that received the request. The
+/// tree stores the list as opaque bytes.
 ///
 /// ```
 /// 0  i64 version that the client wants to change; -1 for any
-/// 8  u64 version of the list that the new one was made of; 0 for that of the configuration
+/// 8  u64 version of the list from which the new one was derived; 0 for the configured list
 /// 16 the new list, without its version
 /// ```
 package struct SetServersBody: Equatable, Sendable {
@@ -25,7 +25,7 @@ package struct SetServersBody: Equatable, Sendable {
         unsafe bytes.append(text.span.bytes)
     }
 
-    /// - Throws: also for an empty list, or one of more than `Limits.serverListByteCountMax`.
+    /// - Throws: if the body is malformed, or the list is empty or exceeds `Limits.serverListByteCountMax`.
     package init(_ body: RawSpan) throws(CommandError) {
         var reader = ByteReader(body)
         do throws(ByteReader.EndOfBytes) {

@@ -1,15 +1,15 @@
 internal import CoreTypes
 
-/// Memory for bytes that live as long as their owner: taken run by run, given back all at once.
+/// A bump allocator. All its memory is freed at once when the arena is destroyed.
 ///
-/// Blocks are never moved, so that a run stays where it is; large runs have a block of their own.
+/// Blocks never move, so allocated bytes keep their address. A large allocation gets a block of its own.
 @safe
 struct ByteArena: ~Copyable {
     private var blocks: [UnsafeMutableRawPointer]
     private var cursor: UnsafeMutableRawPointer?
     private var left = 0
 
-    /// Bytes that were taken, with what rounding adds.
+    /// The number of bytes allocated, including alignment padding.
     private(set) var byteCount = 0
 
     private static let blockByteCount = 256 * 1_024
@@ -21,10 +21,10 @@ struct ByteArena: ~Copyable {
         unsafe blocks.forEach { block in unsafe block.deallocate() }
     }
 
-    /// Rounds a size up to what `allocate` would give anyway.
+    /// Rounds a size up to the size that `allocate` reserves for it.
     static func rounded(_ count: Int) -> Int { (count + (alignment - 1)) & ~(alignment - 1) }
 
-    /// Takes `count` bytes, not initialised; `count` is at least 1.
+    /// Allocates `count` uninitialised bytes. `count` must be at least 1.
     mutating func allocate(_ count: Int) -> UnsafeMutableRawPointer {
         let wanted = ByteArena.rounded(count)
         byteCount += wanted
@@ -49,7 +49,7 @@ struct ByteArena: ~Copyable {
         return unsafe block
     }
 
-    /// Takes a copy of a span.
+    /// Copies a span into the arena.
     mutating func copy(_ span: RawSpan) -> ByteRun {
         let count = span.byteCount
         if count == 0 { return .empty }
@@ -61,8 +61,8 @@ struct ByteArena: ~Copyable {
     }
 }
 
-/// Bytes that lie in an arena: where, and how many. Valid as long as the arena is; whoever stores one lives in the same
-/// object as the arena, or for less long.
+/// A pointer and a length that refer to bytes in an arena. A run is valid only as long as its arena, so its holder must
+/// be part of the same object as the arena or have a shorter lifetime.
 @safe
 struct ByteRun {
     var start: UnsafeMutableRawPointer?
@@ -70,10 +70,10 @@ struct ByteRun {
 
     static var empty: ByteRun { unsafe ByteRun(start: nil, count: 0) }
 
-    /// A run that ends earlier.
+    /// The first `count` bytes.
     func prefix(_ count: Int) -> ByteRun { unsafe ByteRun(start: start, count: count) }
 
-    /// A run that begins later.
+    /// The run without its first `dropped` bytes.
     func dropping(_ dropped: Int) -> ByteRun {
         unsafe ByteRun(start: start.map { unsafe $0 + dropped }, count: count - dropped)
     }
@@ -95,7 +95,7 @@ extension RawSpan {
         self = unsafe _overrideLifetime(span, borrowing: ())
     }
 
-    /// An address for spans of no bytes.
+    /// A non-null address for empty spans.
     @unsafe
     private static var placeholder: UnsafeMutableRawPointer {
         unsafe UnsafeMutableRawPointer(bitPattern: 16).unsafelyUnwrapped

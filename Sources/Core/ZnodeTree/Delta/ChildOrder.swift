@@ -1,8 +1,8 @@
 import CoreTypes
 
-/// The entries that a delta has of one parent, in the order of their keys: the first of very many is found at once.
+/// A delta's entries for one parent, sorted by key, so that the first of many children is found quickly.
 ///
-/// They lie in runs of a bounded length, so that one entry more or less moves few others.
+/// The entries are stored in runs of bounded length, so an insertion or removal moves only a few of them.
 struct ChildOrder {
     private var runs: [[DeltaIndex]]
 
@@ -14,16 +14,16 @@ struct ChildOrder {
         runs = stride(from: 0, to: sorted.count, by: count).map { Array(sorted[$0...].prefix(count)) }
     }
 
-    /// Worth to be remembered.
+    /// Whether the order is large enough to be worth caching.
     var isLong: Bool { runs.count > 1 }
 
-    /// Where an entry is, or would be; behind the last one `run` is the count of runs.
+    /// The position of an entry, or its insertion point. Past the last entry, `run` equals the number of runs.
     private struct Place {
         var run: Int
         var offset: Int
     }
 
-    /// The first entry that does not come before a key.
+    /// The position of the first entry whose key is not less than `keyName`.
     private func place(of keyName: RawSpan, in table: borrowing DeltaTable) -> Place {
         let run = runs.partition { unsafe RawSpan(table[$0[$0.count - 1]].keyName).precedes(keyName) }
         guard run < runs.count else { return Place(run: run, offset: 0) }
@@ -44,7 +44,7 @@ struct ChildOrder {
         runs[place.run].removeSubrange(half...)
     }
 
-    /// Takes out an entry, which still has its key.
+    /// Removes an entry. The entry must still have its key in `table`.
     mutating func remove(_ index: DeltaIndex, in table: borrowing DeltaTable) {
         let place = unsafe place(of: RawSpan(table[index].keyName), in: table)
         invariant(
@@ -53,12 +53,12 @@ struct ChildOrder {
         if runs[place.run].isEmpty { runs.remove(at: place.run) }
     }
 
-    /// Goes through the entries.
+    /// Iterates over the entries in key order.
     struct Cursor {
         private let order: ChildOrder
         private var place: Place
 
-        /// Begins behind a key, which need not be there; with the first entry if it is empty.
+        /// Starts after `keyName`, which need not exist. An empty key starts at the first entry.
         init(_ order: ChildOrder, behind keyName: RawSpan, in table: borrowing DeltaTable) {
             self.order = order
             guard keyName.byteCount > 0 else {
@@ -69,7 +69,7 @@ struct ChildOrder {
             if let index = current, unsafe RawSpan(table[index].keyName).equals(keyName) { advance() }
         }
 
-        /// Nil behind the last one.
+        /// The current entry, or nil after the last one.
         var current: DeltaIndex? { place.run < order.runs.count ? order.runs[place.run][place.offset] : nil }
 
         mutating func advance() {
@@ -81,7 +81,7 @@ struct ChildOrder {
 }
 
 extension Array {
-    /// How many elements at the beginning fulfil a condition that no later one does.
+    /// Binary search: returns the number of leading elements that satisfy `isBefore`. No later element may satisfy it.
     fileprivate func partition(_ isBefore: (Element) -> Bool) -> Int {
         var (low, high) = (0, count)
         while low < high {
@@ -92,14 +92,14 @@ extension Array {
     }
 }
 
-/// A value for each of a few parents, sorted by their ids.
+/// A small map from parent ID to value, stored as a sorted array.
 struct ByParent<Value> {
     private var entries: [(parent: UInt64, value: Value)] = []
 
     var count: Int { entries.count }
     var isEmpty: Bool { entries.isEmpty }
 
-    /// Where a parent is; nil if it has no value. Good until the next one gets or loses its value.
+    /// The index of a parent's value, or nil. The index is valid until the next insertion or removal.
     func index(of parent: NodeID) -> Int? {
         let index = entries.partition { $0.parent < parent.rawValue }
         return index < entries.count && entries[index].parent == parent.rawValue ? index : nil
@@ -121,13 +121,14 @@ struct ByParent<Value> {
     }
 }
 
-/// Where the children of a znode begin: many deleted ones may lie before the first that is there, as in a queue.
+/// Caches the first live child of a parent. In a queue, many deleted children may precede it, and a listing would
+/// otherwise skip them one by one.
 struct ChildHeads {
-    /// No child that is there has a key before this one.
+    /// For each parent, a key that no live child precedes.
     private var keyNames = ByParent<[UInt8]>()
 
     private static let countMax = 4_096
-    /// Fewer deleted ones are passed each time.
+    /// The number of skipped deletions from which a head is cached. Fewer deletions are simply skipped on each listing.
     static let passedCountMin = 16
 
     func head(of parent: NodeID) -> [UInt8]? { keyNames[parent] }
@@ -137,7 +138,7 @@ struct ChildHeads {
         keyNames[parent] = keyName
     }
 
-    /// A child is there now that was not.
+    /// Called when a child is created. Drops the cached head if the new child precedes it.
     @inline(__always)
     mutating func childAppeared(_ keyName: RawSpan, of parent: NodeID) {
         guard !keyNames.isEmpty, let head = keyNames[parent] else { return }

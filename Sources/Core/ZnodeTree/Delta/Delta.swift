@@ -1,13 +1,13 @@
 import CoreTypes
 
-/// A frozen delta: the znodes and system rows changed between two checkpoints, never to be changed again.
+/// A frozen delta: an immutable set of the znodes and system rows that changed between two checkpoints.
 ///
-/// All values are absolute, so that writing a delta twice is the same as writing it once.
-// Nothing of it changes after `init`, so any number of threads may read it.
+/// All values are absolute, so writing a delta is idempotent.
+// A delta is immutable after `init`, so any number of threads may read it.
 package final class Delta: @unchecked Sendable {
     let table: DeltaTable
 
-    /// What the checkpoint stands for: everything up to this slot is in the base once this delta is.
+    /// The checkpoint's metadata. Once this delta is written, the base contains every slot up to its applied slot.
     package let meta: MetaRow
 
     init(_ table: consuming DeltaTable, meta: MetaRow) {
@@ -15,10 +15,10 @@ package final class Delta: @unchecked Sendable {
         self.meta = meta
     }
 
-    /// Znodes and deletions.
+    /// The number of znodes and deletions.
     package var count: Int { table.count }
 
-    /// Memory, about.
+    /// The approximate memory use.
     package var byteCount: Int { table.byteCount }
 
     /// The bytes of a run of this delta's arena.
@@ -78,7 +78,7 @@ package final class Delta: @unchecked Sendable {
         }
     }
 
-    /// In key order each entry lies somewhere else in memory: what is needed soon is asked for before.
+    /// Prefetches upcoming entries, because key order visits memory randomly.
     @inline(__always)
     private func approach(_ order: [DeltaIndex], _ position: Int) {
         let (far, near) = (position + 16, position + 8)
@@ -86,7 +86,7 @@ package final class Delta: @unchecked Sendable {
         if near < order.count { table.approachBytes(of: order[near]) }
     }
 
-    /// What entries are sorted by: parent, then name, of which this has as much as most names differ in.
+    /// An entry's sort key: its parent, then the first 16 bytes of its name, which distinguish most names.
     private struct SortKey {
         var parent: UInt64
         var prefix: UInt64
@@ -118,7 +118,7 @@ package final class Delta: @unchecked Sendable {
 }
 
 extension RawSpan {
-    /// The first eight bytes as a number that sorts as they do; missing ones count as 0.
+    /// The first eight bytes, padded with zeros, as an integer with the same sort order.
     fileprivate var sortingWord: UInt64 {
         if byteCount >= 8 { return integer(bigEndianAt: 0) }
         var prefix: UInt64 = 0

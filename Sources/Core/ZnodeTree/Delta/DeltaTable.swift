@@ -3,21 +3,21 @@ import CoreTypes
 
 /// The changes since the last checkpoint: a hash table from (parent, name) to an entry, the entries, and their bytes.
 ///
-/// Open addressing with linear probing over 8-byte slots (a tag and the number of the entry); entries lie in blocks
-/// that never move. Entries of one parent are linked, so that its children can be enumerated. Deterministic: nothing
-/// depends on addresses.
+/// The table uses open addressing with linear probing over 8-byte slots, each a hash tag and an entry index. Entries
+/// are stored in blocks that never move. The entries of one parent are linked so that its children can be enumerated.
+/// The table is deterministic, because nothing depends on memory addresses.
 @safe
 struct DeltaTable: ~Copyable {
-    /// High half: upper bits of the hash. Low half: number of the entry + 1; 0 is an unused slot.
+    /// A slot's high half holds the upper bits of the hash, and its low half the entry index + 1. An unused slot is 0.
     private var slots: UnsafeMutablePointer<UInt64>
     private var mask: UInt64
     private var blocks: [UnsafeMutablePointer<DeltaEntry>]
     private var parents = ParentTable()
     private var firstFree = DeltaIndex.none
-    /// Of parents whose children were asked for in order, and that have many here.
+    /// Cached key orders, for parents that were listed in order and have many entries in this table.
     private var orders = ByParent<ChildOrder>()
 
-    /// Entries ever begun; those that were given back are below it too.
+    /// One more than the highest entry index ever allocated. Freed entries also have indexes below it.
     private(set) var entryLimit: UInt32 = 0
 
     /// Entries in use: znodes and deletions.
@@ -29,7 +29,7 @@ struct DeltaTable: ~Copyable {
     private static let blockShift: UInt32 = 8
     private static let blockCapacity = 1 << Int(blockShift)
 
-    /// Memory, about: what counts against the limit of a delta.
+    /// The approximate memory use, which counts against the size limit of a delta.
     var byteCount: Int {
         arena.byteCount + Int(entryLimit) * MemoryLayout<DeltaEntry>.stride + (Int(mask) + 1) * 8
             + parents.count * ParentTable.byteCountPerParent + systemRows.byteCount
@@ -44,7 +44,7 @@ struct DeltaTable: ~Copyable {
         return capacity
     }
 
-    /// - Parameter capacity: entries that it takes before the table grows; a power of two.
+    /// - Parameter capacity: the number of entries that fit before the table grows. Must be a power of two.
     init(capacity: Int = DeltaTable.capacityMin) {
         let slotCount = max(capacity, 64) * 2
         mask = UInt64(slotCount - 1)
@@ -79,7 +79,7 @@ struct DeltaTable: ~Copyable {
         unsafeMutableAddress { unsafe pointer(index) }
     }
 
-    /// Asks for the memory of an entry, which is to be looked at soon.
+    /// Prefetches an entry into the CPU cache.
     @inline(__always)
     func approach(_ index: DeltaIndex) {
         let start = unsafe UnsafeRawPointer(pointer(index))
@@ -88,7 +88,7 @@ struct DeltaTable: ~Copyable {
         }
     }
 
-    /// Asks for the first bytes of an entry's name and data.
+    /// Prefetches the first bytes of an entry's name and data into the CPU cache.
     @inline(__always)
     func approachBytes(of index: DeltaIndex) {
         let entry = unsafe pointer(index)
@@ -101,7 +101,7 @@ struct DeltaTable: ~Copyable {
 
     private static let lineByteCount = 64
 
-    /// Where a key belongs.
+    /// The table hash of a key.
     @inline(__always)
     static func hash(parent: NodeID, nameHash: UInt64) -> UInt64 {
         let mixed = (nameHash ^ (parent.rawValue &* 0x9E37_79B9_7F4A_7C15)) &* 0xD1B5_4A32_D192_ED03
@@ -129,9 +129,9 @@ struct DeltaTable: ~Copyable {
         }
     }
 
-    /// Adds an entry whose key is not there yet. Its access list and data are empty.
+    /// Adds an entry with an empty ACL and empty data. The key must not be in the table.
     ///
-    /// - Parameter longName: the name in full if the key is of the hashed form, else empty.
+    /// - Parameter longName: the full name if the key has the hashed form, otherwise empty.
     mutating func insert(
         _ node: Znode, parent: NodeID, keyName: RawSpan, nameHash: UInt64, longName: RawSpan, flags: DeltaEntry.Flags
     ) -> DeltaIndex {
@@ -153,7 +153,7 @@ struct DeltaTable: ~Copyable {
         return index
     }
 
-    /// Takes an entry out, as if it had never been there.
+    /// Removes an entry without leaving a tombstone.
     mutating func remove(_ index: DeltaIndex) {
         let entry = self[index]
         changeOrder(of: entry.parent) { order, table in order.remove(index, in: table) }
@@ -184,7 +184,8 @@ struct DeltaTable: ~Copyable {
         return DeltaIndex(rawValue: entryLimit - 1)
     }
 
-    /// Gives the entry of a deletion the name of another znode with the same key: a long one with equal hashes.
+    /// Renames a tombstone that is reused for another znode with the same key, that is, a long name with the same
+    /// hashes.
     mutating func setName(_ index: DeltaIndex, keyName: RawSpan, longName: RawSpan) {
         self[index].name = copyName(keyName, longName)
     }
@@ -205,7 +206,7 @@ struct DeltaTable: ~Copyable {
         unsafe slots[Int(slot)] = (hash >> 32) << 32 | UInt64(index.rawValue + 1)
     }
 
-    /// Empties a slot and moves later ones of the same run up, so that no mark is left behind.
+    /// Empties a slot and shifts later slots of the probe sequence back, so that the table needs no deletion markers.
     private func unplace(_ hash: UInt64, _ index: DeltaIndex) {
         var hole = hash & mask
         while unsafe UInt32(truncatingIfNeeded: slots[Int(hole)]) != index.rawValue + 1 { hole = (hole + 1) & mask }
@@ -240,10 +241,10 @@ struct DeltaTable: ~Copyable {
 
     // MARK: Children and bytes
 
-    /// The entries of a parent: the first, from which `next` leads on, and how many.
+    /// The linked list of a parent's entries: its first entry and its length. Follow `next` for the rest.
     func children(of parent: NodeID) -> ParentTable.List { parents.list(of: parent) }
 
-    /// The entries of a parent in key order. If they are many this is remembered, and kept up to date.
+    /// The entries of a parent in key order. The order of a parent with many entries is cached and kept up to date.
     mutating func order(of parent: NodeID) -> ChildOrder {
         if let order = orders[parent] { return order }
         let order = makeOrder(of: parent)
@@ -261,13 +262,13 @@ struct DeltaTable: ~Copyable {
             indexes.append(index)
             index = self[index].next
         }
-        // The newest is the first, and often the last in order.
+        // The list starts with the newest entry, which often sorts last.
         indexes.reverse()
         indexes.sort { left, right in unsafe RawSpan(self[left].keyName).precedes(RawSpan(self[right].keyName)) }
         return ChildOrder(indexes)
     }
 
-    /// Hands over what is remembered.
+    /// Returns the cached orders and clears the cache.
     mutating func takeOrders() -> ByParent<ChildOrder> {
         defer { orders = ByParent() }
         return orders
@@ -278,7 +279,7 @@ struct DeltaTable: ~Copyable {
         of parent: NodeID, _ change: (inout ChildOrder, borrowing DeltaTable) -> Void
     ) {
         guard !orders.isEmpty, let place = orders.index(of: parent) else { return }
-        // Taken out, so that it is changed and not copied.
+        // Move the order out of the cache, so that the change does not trigger a copy-on-write.
         var order = ChildOrder([])
         swap(&order, &orders[place])
         change(&order, self)
@@ -291,12 +292,12 @@ struct DeltaTable: ~Copyable {
     @_lifetime(borrow self)
     func bytes(_ run: ByteRun) -> RawSpan { unsafe _overrideLifetime(RawSpan(run), borrowing: self) }
 
-    /// Replaces the access list of an entry.
+    /// Replaces the ACL of an entry.
     mutating func setAccessList(_ index: DeltaIndex, _ list: RawSpan) { self[index].accessList = arena.copy(list) }
 
-    /// Replaces the data of an entry; its count in `node` is the caller's business.
+    /// Replaces the data of an entry. The caller must update the data size in `node`.
     ///
-    /// - Parameter isInPlaceAllowed: false while the old bytes must survive, for a multi that may be undone.
+    /// - Parameter isInPlaceAllowed: false if the old bytes must survive because a multi may be rolled back.
     mutating func setData(_ index: DeltaIndex, _ data: RawSpan, isInPlaceAllowed: Bool) {
         let count = data.byteCount
         let entry = self[index]

@@ -1,9 +1,10 @@
-/// From the id of a parent to the list of its children in a delta. Open addressing, linear probing; nothing is removed.
+/// Maps a parent ID to the list of its children in a delta. Uses open addressing with linear probing, and never removes
+/// a key.
 @safe
 struct ParentTable: ~Copyable {
     /// The children of one parent.
     struct List {
-        /// 0 in an unused slot: no znode has that id but the place above the root, whose id is stored as `UInt64.max`.
+        /// 0 in an unused slot. The root's parent also has ID 0, so it is stored as `UInt64.max`.
         var parent: UInt64
         var first: DeltaIndex
         var count: UInt32
@@ -13,7 +14,7 @@ struct ParentTable: ~Copyable {
     private var mask: Int
     private var used = 0
 
-    /// Bytes of memory for each parent, about.
+    /// The approximate memory use per parent.
     static let byteCountPerParent = MemoryLayout<List>.stride * 2
 
     var count: Int { used }

@@ -1,8 +1,9 @@
 import CoreTypes
 
-/// The system rows that a delta writes or removes: small keys to small values.
+/// The system rows that a delta writes or removes. Keys and values are small.
 ///
-/// A hash table like the one of the znodes, without removal: a later change of a key replaces the earlier one.
+/// This is a hash table like `DeltaTable`, but it never removes entries: a later change of a key replaces the earlier
+/// one.
 @safe
 struct SystemRowTable: ~Copyable {
     /// One change.
@@ -25,7 +26,7 @@ struct SystemRowTable: ~Copyable {
     mutating func put(_ key: RawSpan, _ value: RawSpan) {
         let index = entry(for: key)
         entries[index].isRemoved = false
-        // Rows of sessions are written again and again, and keep their length.
+        // Session rows are rewritten often and keep their length, so overwrite them in place.
         if entries[index].value.count == value.byteCount, let start = unsafe entries[index].value.start {
             unsafe value.withUnsafeBytes { source in
                 if let base = source.baseAddress { unsafe start.copyMemory(from: base, byteCount: source.count) }
@@ -35,7 +36,7 @@ struct SystemRowTable: ~Copyable {
         }
     }
 
-    /// Removes a row, which need not be there.
+    /// Records the removal of a row, which need not exist.
     mutating func remove(_ key: RawSpan) {
         let index = entry(for: key)
         entries[index].value = .empty

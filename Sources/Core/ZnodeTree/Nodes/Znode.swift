@@ -1,33 +1,33 @@
 package import CoreTypes
 package import ZooKeeperWire
 
-/// The fixed part of a znode: everything but its name, access list and data. Trivial, 88 bytes.
+/// The fixed-size part of a znode: everything except its name, ACL and data. A trivial type of 88 bytes.
 ///
-/// Counters wrap as ZooKeeper's signed 32-bit ones do.
+/// Counters wrap around like ZooKeeper's signed 32-bit counters.
 package struct Znode: Equatable, Sendable {
     package var id: NodeID
-    /// The command that created it; `zero` for the znodes of a fresh tree.
+    /// The zxid of the command that created the znode. `zero` for the initial znodes of a new tree.
     package var czxid: Zxid
-    /// The command that last set its data.
+    /// The zxid of the command that last set the data.
     package var mzxid: Zxid
-    /// The command that last created or deleted a child.
+    /// The zxid of the command that last created or deleted a child.
     package var pzxid: Zxid
     package var ctime: WallClockTime
     package var mtime: WallClockTime
     package var owner: ZnodeOwner
-    /// Wrapping sum of `hash64(name)` over the children, so that a list that misses a row is noticed.
+    /// The wrapping sum of `hash64(name)` over the children. A listing uses it to detect a missing row.
     package var childNamesDigest: UInt64
     /// How often the data was set.
     package var version: Int32
     /// How many children were ever created: ZooKeeper's *stored* cversion, and the next sequence suffix.
     package var createCount: Int32
-    /// How often the access list was set.
+    /// How often the ACL was set.
     package var aversion: Int32
     package var childCount: UInt32
-    /// Bytes of data; -1 for null, which is kept apart from empty.
+    /// The size of the data, or -1 for null, which is distinct from empty data.
     package var dataByteCount: Int32
 
-    /// A znode as a create leaves it.
+    /// A newly created znode.
     package init(
         id: NodeID, zxid: Zxid, time: WallClockTime, owner: ZnodeOwner = .none, dataByteCount: Int32
     ) {
@@ -46,10 +46,11 @@ package struct Znode: Equatable, Sendable {
         self.dataByteCount = dataByteCount
     }
 
-    /// Names nothing; to be filled in.
+    /// A placeholder for the caller to fill in.
     package static var empty: Znode { Znode(id: .none, zxid: .zero, time: .zero, dataByteCount: -1) }
 
-    /// What a client sees of it. On the wire cversion counts creates and deletes of children: 2 x creates - children.
+    /// The metadata that clients see. On the wire, cversion counts child creations and deletions: 2 x creates -
+    /// children.
     @inline(__always)
     package var stat: Stat {
         var stat = Stat()
@@ -68,17 +69,17 @@ package struct Znode: Equatable, Sendable {
     }
 }
 
-/// The number of a znode for ever: given at apply from a counter that is part of the state, and never reused.
+/// The permanent ID of a znode. It is assigned at apply time from a replicated counter and is never reused.
 ///
-/// A znode that is deleted and created again has another id, so that (id, name) read at any moment speaks of one
-/// directory of the tree only.
+/// A znode that is deleted and created again gets a new ID, so a key (parent ID, name) always refers to the same
+/// parent.
 package struct NodeID: RawRepresentable, Hashable, Comparable, Sendable {
     package var rawValue: UInt64
 
     @inlinable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// No znode: what stands for the parent of the root.
+    /// No znode. This is the parent ID of the root.
     @inlinable
     package static var none: NodeID { NodeID(rawValue: 0) }
 

@@ -1,8 +1,8 @@
 import CoreTypes
 
-/// One znode read from the base, with copies of its bytes; made to be read into again and again.
+/// A reusable buffer for one znode read from the base. It holds copies of the znode's bytes.
 ///
-/// Not safe across threads: whoever holds it owns it.
+/// The buffer is not thread-safe and must have a single owner.
 package final class ZnodeBuffer {
     private struct Fields {
         var node = Znode.empty
@@ -14,7 +14,7 @@ package final class ZnodeBuffer {
         var dataRange = 0..<0
     }
 
-    // Whoever holds a buffer owns it: checking each access at run time for overlaps only costs (6 % of a read).
+    // A buffer has a single owner, so run-time exclusivity checks would only slow down reads.
     @safe @exclusivity(unchecked) private var fields = Fields()
     private let bytes = ByteBuilder(capacity: 2_048)
 
@@ -23,7 +23,7 @@ package final class ZnodeBuffer {
         _modify { yield &fields.node }
     }
 
-    /// The checksum of the row that was read: its summand in the tree's digest.
+    /// The checksum of the row that was read, which is the row's contribution to the tree digest.
     package var rowChecksum: UInt64 {
         get { fields.rowChecksum }
         set { fields.rowChecksum = newValue }
@@ -35,7 +35,7 @@ package final class ZnodeBuffer {
         set { fields.dataHash = newValue }
     }
 
-    /// Whether the data is large and was not read along: `data` is empty then.
+    /// Whether the data is large and was not read. `data` is then empty.
     package var isDataLeftOut: Bool {
         get { fields.isDataLeftOut }
         set { fields.isDataLeftOut = newValue }
@@ -43,25 +43,25 @@ package final class ZnodeBuffer {
 
     package init() {}
 
-    /// The name in full if it is too long for a key, else empty.
+    /// The full name if it is too long for a key, otherwise empty.
     package var longName: RawSpan {
         @_lifetime(borrow self)
         get { bytes.bytes(fields.longNameRange, ownedBy: self) }
     }
 
-    /// The encoded `vector<ACL>`; empty for "anybody may do everything".
+    /// The encoded `vector<ACL>`, or empty for the open ACL.
     package var accessList: RawSpan {
         @_lifetime(borrow self)
         get { bytes.bytes(fields.accessListRange, ownedBy: self) }
     }
 
-    /// The data; empty too when it is null (`node.dataByteCount` is -1) or was left out.
+    /// The data. It is also empty if it is null (`node.dataByteCount` is -1) or was not read.
     package var data: RawSpan {
         @_lifetime(borrow self)
         get { bytes.bytes(fields.dataRange, ownedBy: self) }
     }
 
-    /// Makes it an empty buffer again; keeps the memory.
+    /// Empties the buffer and keeps its memory.
     package func removeAll() {
         bytes.removeAll()
         fields = Fields()
@@ -71,16 +71,16 @@ package final class ZnodeBuffer {
 
     package func setAccessList(_ list: RawSpan) { fields.accessListRange = copy(list) }
 
-    /// Takes the whole data, and forgets that it was left out.
+    /// Sets the complete data and clears `isDataLeftOut`.
     package func setData(_ data: RawSpan) {
         fields.dataRange = copy(data)
         isDataLeftOut = false
     }
 
-    /// Begins large data that comes in pieces, each given to `appendData`.
+    /// Starts large data, whose chunks the caller then passes to `appendData`.
     package func beginData() { fields.dataRange = bytes.count..<bytes.count }
 
-    /// Takes the next piece of large data; nothing else may be set in between.
+    /// Appends the next chunk of large data. No other field may be set between chunks.
     package func appendData(_ piece: RawSpan) {
         bytes.append(piece)
         fields.dataRange = fields.dataRange.lowerBound..<bytes.count

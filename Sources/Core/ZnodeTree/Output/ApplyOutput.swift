@@ -1,42 +1,42 @@
 package import CoreTypes
 package import ZooKeeperWire
 
-/// What the apply of a proposal yields; made to be cleared and used again.
+/// A reusable collector for the output of applying a proposal.
 ///
-/// The three lists are each in the order of the commands. What a connection sees must leave in this order: for each
-/// command its events, then its result, then what happened to sessions.
+/// The three lists are each in command order. For each command, a connection must receive its watch events first, then
+/// its result, then its session events.
 package final class ApplyOutput {
-    // Whoever holds an output owns it: checking each access at run time for overlaps only costs.
+    // An output has a single owner, so run-time exclusivity checks would only cost time.
 
-    /// One for each command of a client; internal commands have none.
+    /// One result per client command. Internal commands have none.
     @safe @exclusivity(unchecked) package var results: [CommandResult] = []
 
     /// In firing order.
     @safe @exclusivity(unchecked) package var events: [TreeEvent] = []
 
     @safe @exclusivity(unchecked) package var sessionEvents: [SessionEvent] = []
-    /// The last limit of a quota that a command went beyond, or would have.
+    /// The most recent quota violation, whether or not the command was rejected.
     @safe @exclusivity(unchecked) package var exceededQuota: QuotaExcess?
-    /// False while nobody watches anything: then there are no events.
+    /// Set to false while no watches exist, so that no events are recorded.
     @safe @exclusivity(unchecked) package var keepsEvents = true
-    /// Bodies, and the paths and access lists of events.
+    /// The reply bodies, and the paths and ACLs of the events.
     package let bytes = ByteBuilder(capacity: 64 * 1_024)
 
-    /// Called now and then while something takes long: the end of a session with very many ephemerals.
+    /// Called periodically during a long operation, such as ending a session with very many ephemerals.
     package var onLongWork: () -> Void = {}
 
-    /// Where the body of the command under way begins.
+    /// The offset at which the current command's reply body starts.
     @safe @exclusivity(unchecked) var bodyOffset = 0
 
-    /// Commands that took a zxid.
+    /// The number of commands that took a zxid.
     @safe @exclusivity(unchecked) package var executedCount = 0
 
     package init() {}
 
-    /// Forgets everything and keeps the memory.
+    /// Clears the output and keeps its memory.
     package func removeAll() {
         results.removeAll(keepingCapacity: true)
-        // Asking first is cheaper: an array that never held anything is made anew each time.
+        // Checking first is cheaper, because `removeAll` reallocates an array that has never held an element.
         if !events.isEmpty { events.removeAll(keepingCapacity: true) }
         if !sessionEvents.isEmpty { sessionEvents.removeAll(keepingCapacity: true) }
         bytes.removeAll()
@@ -45,27 +45,27 @@ package final class ApplyOutput {
         exceededQuota = nil
     }
 
-    /// What follows the reply header of a result.
+    /// The reply body of a result, without the reply header.
     @_lifetime(borrow self)
     package func body(of result: CommandResult) -> RawSpan {
         bytes.bytes(result.bodyOffset..<(result.bodyOffset + result.bodyByteCount), ownedBy: self)
     }
 
-    /// Where an event happened.
+    /// The path of an event.
     @_lifetime(borrow self)
     package func path(of event: TreeEvent) -> RawSpan {
         bytes.bytes(event.pathOffset..<(event.pathOffset + Int(event.pathByteCount)), ownedBy: self)
     }
 
-    /// Who might do what to the znode when the event happened.
+    /// The znode's ACL at the time of an event.
     @_lifetime(borrow self)
     package func accessList(of event: TreeEvent) -> RawSpan {
         let offset = event.accessListOffset
         return bytes.bytes(offset..<(offset + Int(event.accessListByteCount)), ownedBy: self)
     }
 
-    /// Where the copies of long access lists lie, by the addresses that they have in the delta for as long as a slot is
-    /// applied. One command may change a znode ten thousand times, and its list may have a megabyte.
+    /// Deduplicates the copies of long ACLs. The key is the ACL's address in the delta, which is stable while a slot is
+    /// applied. One command may change a znode ten thousand times, and the znode's ACL may be a megabyte long.
     @safe @exclusivity(unchecked) private var longLists = HashTable<UInt, LongList>()
     private static let longListByteCount = 256
 
@@ -74,7 +74,7 @@ package final class ApplyOutput {
         var offset: Int
     }
 
-    /// - Returns: where the copy lies.
+    /// - Returns: the offset of the copy in `bytes`.
     private func copy(_ accessList: RawSpan) -> Int {
         let (byteCount, offset) = (accessList.byteCount, bytes.count)
         if byteCount >= Self.longListByteCount {
@@ -90,13 +90,13 @@ package final class ApplyOutput {
         return offset
     }
 
-    /// Forgets what was appended behind a place: the events that named it are gone.
+    /// Discards the bytes after `byteCount`. The caller has already removed the events that referred to them.
     func truncate(to byteCount: Int) {
         bytes.truncate(to: byteCount)
         longLists = HashTable()
     }
 
-    /// Adds an event at a path. Path and access list are copied.
+    /// Adds an event, copying its path and ACL.
     func addEvent(_ type: WatchEventType, path: RawSpan, accessList: RawSpan, zxid: Zxid, commandIndex: Int32) {
         let offset = bytes.count
         bytes.append(path)
@@ -108,40 +108,40 @@ package final class ApplyOutput {
                 accessListByteCount: Int32(accessList.byteCount)))
     }
 
-    /// What is appended from here on is the body of the command under way.
+    /// Marks the start of the current command's reply body.
     func beginBody() { bodyOffset = bytes.count }
 
-    /// Moves the body to other bytes: an operation of a multi is done.
+    /// Moves the current reply body to `target`. Called after each operation of a multi.
     func moveBody(to target: ByteBuilder) {
         target.append(bytes.bytes(bodyOffset..<bytes.count, ownedBy: self))
         bytes.truncate(to: bodyOffset)
     }
 }
 
-/// More than a quota allows.
+/// A quota violation.
 package struct QuotaExcess: Equatable, Sendable {
-    /// What the quota is for.
+    /// The path that the quota applies to.
     package var path: [UInt8]
-    /// Znodes and bytes of data there, with those of the command.
+    /// The number of znodes and data bytes under the path, including the command's change.
     package var nodeCount: Int64
     package var byteCount: Int64
-    /// As they stand in `zookeeper_limits`.
+    /// The contents of `zookeeper_limits`.
     package var limits: [UInt8]
-    /// The command was refused: the limit is a hard one.
+    /// Whether the command was rejected because it exceeded a hard limit.
     package var isRefused: Bool
 }
 
-/// Something that a watch may wait for. Trivial; path and access list lie in the `ApplyOutput`.
+/// A change that may trigger watches. It is a trivial type whose path and ACL are stored in the `ApplyOutput`.
 package struct TreeEvent: Sendable {
-    /// The place in its proposal, from 0, of the command that caused it.
+    /// The zero-based index, in its proposal, of the command that caused the event.
     package var commandIndex: Int32
     package var type: WatchEventType
     package var zxid: Zxid
     package var pathOffset: Int
     package var pathByteCount: Int32
-    /// Where the znode's access list lies, as it was at the moment of the change; several events may share one.
+    /// The offset of the znode's ACL as of the change. Several events may share one copy.
     package var accessListOffset: Int
-    /// 0 for "anybody may do everything".
+    /// 0 for the open ACL.
     package var accessListByteCount: Int32
 
     package init(
@@ -158,36 +158,36 @@ package struct TreeEvent: Sendable {
     }
 }
 
-/// What became of a command.
+/// Whether a command was executed, and if not, why.
 package enum CommandOutcome: UInt8, Sendable {
-    /// It was executed; its error, if any, is its result, and it took a zxid.
+    /// The command was executed and took a zxid. Its result may still be an error.
     case executed
-    /// It was executed before: skipped, with no zxid.
+    /// The command is a duplicate. It was skipped and took no zxid.
     case repeated
-    /// An earlier command of its attachment is missing: refused, with no zxid.
+    /// An earlier command of the same attachment is missing. The command was rejected and took no zxid.
     case gap
-    /// Its attachment does not hold the session any more: refused, with no zxid.
+    /// The attachment no longer holds the session. The command was rejected and took no zxid.
     case moved
-    /// There is no such session: refused, with no zxid.
+    /// The session does not exist. The command was rejected and took no zxid.
     case unknownSession
-    /// Its bytes are not those of a command: refused, with no zxid.
+    /// The command could not be decoded. It was rejected and took no zxid.
     case malformed
 }
 
-/// The result of one command of a client. Trivial; the reply's body lies in the `ApplyOutput`.
+/// The result of one client command. It is a trivial type whose reply body is stored in the `ApplyOutput`.
 package struct CommandResult: Sendable {
-    /// The command's place in its proposal, from 0.
+    /// The zero-based index of the command in its proposal.
     package var commandIndex: Int32
     package var kind: Int32
     package var session: SessionID
     package var attachment: AttachmentID
     package var sequence: UInt64
-    /// The command's zxid; the last one given out before it if it took none.
+    /// The command's zxid, or the last assigned zxid if the command took none.
     package var zxid: Zxid
     package var outcome: CommandOutcome
     /// For the reply header. A multi that failed has `ok` here, as in ZooKeeper, and its errors in the body.
     package var error: ErrorCode
-    /// Where the body lies in the output's bytes.
+    /// The offset of the reply body in the output's bytes.
     package var bodyOffset: Int
     package var bodyByteCount: Int
 

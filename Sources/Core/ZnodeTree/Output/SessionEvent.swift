@@ -1,24 +1,24 @@
 package import CoreTypes
 package import ZooKeeperWire
 
-/// Something that happened to a session, told to the attachment that it concerns.
+/// A change in a session's state, which is reported to the affected attachment.
 package struct SessionEvent: Equatable, Sendable {
     package enum Kind: UInt8, Sendable {
         /// The attachment asked for a new session and holds it.
         case opened
         /// The attachment asked for a session that exists and holds it now.
         case attached
-        /// The attachment asked for a session that does not exist, or with the wrong password, or there are too many.
+        /// The request was rejected: the session does not exist, the password is wrong, or there are too many sessions.
         case refused
-        /// The session ended as its client asked.
+        /// The client closed the session.
         case closed
-        /// The session ended because it was not heard of.
+        /// The session timed out.
         case expired
-        /// Another attachment holds the session now: the connection of this one is to be closed.
+        /// Another attachment now holds the session, so this attachment's connection must be closed.
         case moved
     }
 
-    /// The place in its proposal, from 0, of the command that caused it.
+    /// The zero-based index, in its proposal, of the command that caused the event.
     package var commandIndex: Int32
     package var kind: Kind
     package var session: SessionID
@@ -27,7 +27,7 @@ package struct SessionEvent: Equatable, Sendable {
     package var password: SessionPassword
     package var isHidden: Bool
     package var zxid: Zxid
-    /// Of a refusal, the sequence of the command: it tells which of an attachment's attempts it was.
+    /// For `refused`, the command's sequence number, which identifies the attachment's failed attempt.
     package var sequence: UInt64
 
     package init(

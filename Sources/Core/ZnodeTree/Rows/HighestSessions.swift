@@ -1,9 +1,9 @@
 package import CoreTypes
 
-/// The highest session id that was ever opened, for each top byte, which is the replica that gave the id out.
+/// The highest session ID ever opened per replica. The top byte of a session ID is the replica that assigned it.
 ///
-/// A session id is used once, for ever: an open command that turns up a second time, after its session was closed, must
-/// not open it again. So ids of one replica must rise.
+/// A session ID is never reused: a duplicate open command that arrives after its session was closed must not reopen the
+/// session. Each replica's session IDs must therefore increase.
 package struct HighestSessions: Equatable, Sendable {
     private var ids: [UInt64] = []
 
@@ -15,12 +15,12 @@ package struct HighestSessions: Equatable, Sendable {
         return .none
     }
 
-    /// Whether a session of this id could not have been opened before.
+    /// Whether `session` is higher than every ID that its replica has opened, and is therefore new.
     package func allows(_ session: SessionID) -> Bool {
         session > self[UInt8(truncatingIfNeeded: session.rawValue >> 56)]
     }
 
-    /// Notes that a session was opened; ids stay sorted.
+    /// Records that a session was opened, keeping the IDs sorted.
     mutating func note(_ session: SessionID) {
         let replica = session.rawValue >> 56
         for index in ids.indices {

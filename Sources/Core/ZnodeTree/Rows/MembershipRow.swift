@@ -1,14 +1,14 @@
 package import CoreTypes
 internal import ZooKeeperWire
 
-/// The newest membership and the one before it, each with the first slot that it governs: replicated state, of which the
-/// tree knows the slots only. There is no row before the first change.
+/// The newest membership and its predecessor, each with the first slot that it governs. The row is replicated state.
+/// The tree interprets only the slots, not the memberships. The row does not exist before the first membership change.
 ///
 /// Invariant: `previousFirstSlot` is below `firstSlot`.
 package struct MembershipRow: Equatable, Sendable {
     package var previousFirstSlot: Slot
     package var previous: [UInt8]
-    /// The slot from which `newest` is in force; it may lie ahead of what is applied.
+    /// The slot at which `newest` takes effect. It may be later than the applied slot.
     package var firstSlot: Slot
     package var newest: [UInt8]
 
@@ -29,7 +29,7 @@ package struct MembershipRow: Equatable, Sendable {
         unsafe builder.append(newest.span.bytes)
     }
 
-    /// Reads the payload of a row; nil unless it is one.
+    /// Decodes the payload of a row. Returns nil if it is malformed.
     init?(payload: RawSpan) {
         var reader = ByteReader(payload)
         do throws(ByteReader.EndOfBytes) {

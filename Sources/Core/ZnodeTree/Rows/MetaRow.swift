@@ -1,16 +1,16 @@
 package import CoreTypes
 
-/// What a checkpoint stands for: written in the same transaction as the rows.
+/// The metadata of a checkpoint, written in the same transaction as its rows.
 package struct MetaRow: Equatable, Sendable {
-    /// Every slot up to this one is in the rows, and none after it.
+    /// The rows include every slot up to this one, and no later slot.
     package var appliedSlot = Slot.none
-    /// The zxid that was given out last.
+    /// The last assigned zxid.
     package var lastZxid = Zxid.zero
-    /// The highest stamp of any proposal applied.
+    /// The highest timestamp of any applied proposal.
     package var lastTime = WallClockTime.zero
-    /// The id that the next znode takes.
+    /// The ID of the next znode to be created.
     package var nextNodeID = NodeID(rawValue: 1)
-    /// Znodes, the root included.
+    /// The number of znodes, including the root.
     package var nodeCount: UInt64 = 0
     /// Bytes of all paths and data, as ZooKeeper's approximate_data_size counts them.
     package var approximateByteCount: UInt64 = 0
@@ -24,9 +24,9 @@ package struct MetaRow: Equatable, Sendable {
     /// The version of the state machine's formats that this row belongs to.
     package static let formatVersion: UInt32 = 1
 
-    /// Whether there is a row of the membership.
+    /// Whether the membership row exists.
     package var hasMembership = false
-    /// The highest version of the state machine that any proposal named. It is in force: 1 or more.
+    /// The active command version: the highest state machine version of any applied proposal, at least 1.
     package var commandVersion: UInt16 = 1
     package var aclState = ACLState()
 
@@ -51,7 +51,7 @@ package struct MetaRow: Equatable, Sendable {
         highestSessions.encode(into: builder)
     }
 
-    /// - Throws: `RowError`, whatever the bytes.
+    /// - Throws: `RowError` if the payload is malformed. No input traps.
     package init(payload: RawSpan) throws(RowError) {
         do {
             var reader = ByteReader(payload)
@@ -87,9 +87,9 @@ package struct MetaRow: Equatable, Sendable {
         }
     }
 
-    /// The payload of the meta row of a base, decoded; nil if the base is empty.
+    /// Reads and decodes the meta row of a base. Returns nil if the base is empty.
     ///
-    /// - Throws: `StorageFault` when the row is damaged or from a newer version.
+    /// - Throws: `StorageFault` if the row is corrupt or was written by a newer version.
     package static func read(from reader: any ZnodeBaseReader) throws(StorageFault) -> MetaRow? {
         var found: MetaRow?
         try reader.forEachSystemRow(prefix: SystemKey.meta) { key, value throws(StorageFault) in
@@ -107,7 +107,7 @@ package struct MetaRow: Equatable, Sendable {
 }
 
 extension StorageFault {
-    /// A damaged system row.
+    /// The fault for a corrupt system row.
     static func systemRow(_ what: String, key: RawSpan) -> StorageFault {
         var digits = ""
         for offset in 0..<key.byteCount {
@@ -120,15 +120,16 @@ extension StorageFault {
     }
 }
 
-/// What two replicas compare at equal slots: wrapping sums of row checksums.
+/// Wrapping sums of row checksums, which replicas compare at the same slot to detect divergence.
 ///
-/// A sum does not depend on the order of changes, so it is kept by subtracting the old row and adding the new one; it
-/// can be recomputed from the rows alone. It shows differences that happen, not those that somebody makes on purpose.
+/// A sum does not depend on the order of changes. The tree updates it by subtracting the old row's checksum and adding
+/// the new one, and it can be recomputed from the rows alone. It detects accidental differences, but not deliberate
+/// ones.
 package struct TreeDigest: Hashable, Sendable {
-    /// Over the rows of all znodes.
+    /// The sum over all znode rows.
     package var znodes: UInt64 = 0
 
-    /// Over the rows of all sessions, and that of the membership.
+    /// The sum over all session rows and the membership row.
     package var sessions: UInt64 = 0
 
     package init() {}

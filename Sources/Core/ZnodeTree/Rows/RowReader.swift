@@ -1,4 +1,4 @@
-/// Reads the fields of a row; throws where they do not fit, whatever the bytes.
+/// Reads the fields of a row. Malformed input throws and never traps.
 struct RowReader: ~Escapable {
     private let span: RawSpan
     private(set) var offset: Int
@@ -69,20 +69,20 @@ struct RowReader: ~Escapable {
     }
 }
 
-/// Why bytes are not a row of the store.
+/// An error in decoding a row of the store.
 package struct RowError: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Reason: Equatable, Sendable {
         /// The checksum over key and value does not match.
         case checksum
-        /// The bytes end within a field, or go on after the last one.
+        /// The row ends within a field, or has bytes after its last field.
         case byteCount
-        /// A field holds what the format does not allow.
+        /// A field has an invalid value.
         case field(StaticName)
         /// The row was written by a newer version.
         case layout(UInt8)
     }
 
-    /// The name of a field, kept comparable.
+    /// A field name that is `Equatable`, unlike `StaticString`.
     package struct StaticName: Equatable, Sendable, CustomStringConvertible {
         package let description: String
 
@@ -96,9 +96,9 @@ package struct RowError: Error, Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch reason {
         case .checksum: "the checksum of the row does not match its key and value"
-        case .byteCount: "the row ends too early or too late"
-        case .field(let name): "field \(name) of the row holds what the format does not allow"
-        case .layout(let layout): "the row has layout \(layout), which this version does not know"
+        case .byteCount: "the row is truncated or has trailing bytes"
+        case .field(let name): "field \(name) of the row has an invalid value"
+        case .layout(let layout): "the row has layout \(layout), which this version does not support"
         }
     }
 }

@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// Memory in which one row after another is encoded: reserved once for a row, then written without further checks.
+/// A reusable buffer for encoding rows. Capacity is reserved once per row, and the writes are then unchecked.
 @safe
 struct RowScratch: ~Copyable {
     private var start: UnsafeMutableRawPointer
@@ -14,7 +14,7 @@ struct RowScratch: ~Copyable {
 
     deinit { unsafe start.deallocate() }
 
-    /// What was written since the last `begin`.
+    /// The bytes written since the last `begin`.
     var bytes: RawSpan {
         @_lifetime(borrow self)
         get { unsafe _overrideLifetime(RawSpan(_unsafeStart: start, byteCount: count), borrowing: self) }
@@ -42,7 +42,7 @@ struct RowScratch: ~Copyable {
         count += 8
     }
 
-    /// Seven bits a byte, low ones first, the top bit says that more follow.
+    /// Writes seven bits per byte, lowest bits first. The top bit of a byte is set if more bytes follow.
     mutating func put(varint value: UInt64) {
         var rest = value
         while rest >= 0x80 {
@@ -52,7 +52,7 @@ struct RowScratch: ~Copyable {
         put(byte: UInt8(truncatingIfNeeded: rest))
     }
 
-    /// A signed number, small ones of either sign short.
+    /// Writes a signed integer in zigzag encoding, which keeps small values of either sign short.
     mutating func put(zigzag value: Int64) { put(varint: UInt64(bitPattern: (value << 1) ^ (value >> 63))) }
 
     mutating func put(_ span: RawSpan) {

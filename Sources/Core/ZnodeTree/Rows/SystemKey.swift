@@ -1,26 +1,26 @@
 package import CoreTypes
 
-/// The keys of system rows: what the state holds beside the znodes.
+/// The keys of system rows, which hold all state other than znodes.
 ///
-/// One byte says which kind; numbers follow big-endian, so that rows sort by them. Kinds from "a" to "z" belong to the
-/// tree; the engine's and the store's own begin with an upper-case letter.
+/// The first byte is the kind of row. Integers follow in big-endian order, so that rows sort by them. The kinds "a" to
+/// "z" belong to the tree. The engine and the store use upper-case letters.
 package enum SystemKey {
-    /// The one row that says what a checkpoint stands for.
+    /// The key of the checkpoint's metadata row.
     package static let meta: [UInt8] = [UInt8(ascii: "m")]
 
-    /// The one row that says who the replicas are, once that was changed.
+    /// The key of the membership row, which exists after the first membership change.
     package static let membership: [UInt8] = [UInt8(ascii: "c")]
 
-    /// Before the session id: a session.
+    /// The prefix of a session row. The session ID follows.
     package static let sessionPrefix: [UInt8] = [UInt8(ascii: "s")]
 
-    /// Before the session id and the node id: the path of an ephemeral.
+    /// The prefix of a row that holds an ephemeral's path. The session ID and the node ID follow.
     package static let ephemeralPrefix: [UInt8] = [UInt8(ascii: "e")]
 
-    /// Before the node id: the path of a container or of a znode with a time to live.
+    /// The prefix of a row that holds the path of a container or TTL znode. The node ID follows.
     package static let reapablePrefix: [UInt8] = [UInt8(ascii: "r")]
 
-    /// Whether the row of a key is a summand of `TreeDigest.sessions`.
+    /// Whether the row with this key contributes to `TreeDigest.sessions`.
     package static func isInDigest(_ key: RawSpan) -> Bool {
         guard key.byteCount > 0 else { return false }
         let kind = key.byte(at: 0)
@@ -43,14 +43,14 @@ package enum SystemKey {
         builder.append(bigEndian: node.rawValue)
     }
 
-    /// The number that stands at an offset of a key; nil if the key has another length than `byteCount`.
+    /// The integer at `offset` in a key, or nil if the key's length is not `byteCount`.
     static func number(in key: RawSpan, at offset: Int, byteCount: Int) -> UInt64? {
         guard key.byteCount == byteCount, offset + 8 <= byteCount else { return nil }
         return key.integer(bigEndianAt: offset, UInt64.self)
     }
 }
 
-/// The value of a system row: a checksum over key and payload, then the payload. `ZnodeRow.verify` holds for it too.
+/// The value of a system row: a checksum over key and payload, then the payload. `ZnodeRow.verify` also verifies it.
 package enum SystemRow {
     /// Bytes of the checksum.
     static let checksumByteCount = 8

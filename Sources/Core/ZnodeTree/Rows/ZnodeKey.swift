@@ -1,16 +1,17 @@
 package import CoreTypes
 
-/// The key of a znode's row: parent id, 8 bytes big-endian so that siblings are one range, then the name.
+/// The key of a znode's row: the parent ID, then the name. The ID is 8 bytes big-endian, so siblings form one key
+/// range.
 ///
-/// A name of more than `Limits.inlineNameByteCountMax` bytes takes the *hashed form*: its first 486 bytes, "/" (which
-/// no name contains), and 16 bytes of hash; the row then holds the name in full, and it is compared on every hit. Two
-/// long names with equal beginnings and equal hashes cannot be siblings: the second one is refused. The root's key is
-/// parent 0 and no name.
+/// A name longer than `Limits.inlineNameByteCountMax` bytes uses the *hashed form*: its first 486 bytes, "/" (which no
+/// name contains), and a 16-byte hash. The row then holds the full name, which is compared on every hit. Two long names
+/// with the same prefix and hash cannot be siblings, so creating the second one fails. The root's key is parent 0 with
+/// an empty name.
 package enum ZnodeKey {
-    /// Bytes of a name in the hashed form.
+    /// The size of a name in the hashed form.
     package static let hashedNameByteCount = Limits.inlineNameByteCountMax
 
-    /// Bytes of the name that the hashed form begins with.
+    /// The number of leading name bytes that the hashed form keeps.
     package static let hashedPrefixByteCount = hashedNameByteCount - 17
 
     /// The longest key.
@@ -22,7 +23,7 @@ package enum ZnodeKey {
     @inlinable
     package static func isHashed(nameByteCount: Int) -> Bool { nameByteCount > Limits.inlineNameByteCountMax }
 
-    /// Whether a name that stands in a key is of the hashed form.
+    /// Whether a name taken from a key is in the hashed form.
     package static func isHashedForm(_ keyName: RawSpan) -> Bool {
         keyName.byteCount == hashedNameByteCount
             && (keyName.byte(at: hashedPrefixByteCount)) == UInt8(ascii: "/")
@@ -36,7 +37,7 @@ package enum ZnodeKey {
         builder.append(bigEndian: hash64(name, seed: secondSeed))
     }
 
-    /// Appends the name as it stands in a key.
+    /// Appends a name in its key form: unchanged, or hashed if it is long.
     package static func appendKeyName(of name: RawSpan, to builder: ByteBuilder) {
         if isHashed(nameByteCount: name.byteCount) {
             appendHashedForm(of: name, to: builder)
@@ -51,7 +52,7 @@ package enum ZnodeKey {
         builder.append(keyName)
     }
 
-    /// The parent that a key names; nil unless it is a key.
+    /// The parent ID in a key, or nil if the key has an invalid length.
     package static func parent(of key: RawSpan) -> NodeID? {
         guard key.byteCount >= 8, key.byteCount <= byteCountMax else { return nil }
         return NodeID(rawValue: key.integer(bigEndianAt: 0, UInt64.self))

@@ -1,21 +1,22 @@
 import CoreTypes
 
-/// The value of one znode's row, as it stands in the store and in snapshots. The format is in the article *RowFormat*.
+/// The value of a znode's row in the store and in snapshots. The article *RowFormat* describes the format.
 ///
-/// It begins with a checksum over key and value. The same number is the row's summand in the tree's digest, so encoding
-/// is canonical: equal znodes give equal bytes on every replica and in every version that shares the layout.
+/// The value starts with a checksum over key and value, which is also the row's contribution to the tree digest. The
+/// encoding must therefore be canonical: equal znodes give equal bytes on every replica and in every version with the
+/// same layout.
 package enum ZnodeRow {
     /// Which optional fields follow.
     struct Flags: OptionSet {
         var rawValue: UInt8
 
-        /// The key is of the hashed form; the name in full follows.
+        /// The key has the hashed form, and the full name follows.
         static var longName: Flags { Flags(rawValue: 1 << 0) }
-        /// An access list follows; without it anybody may do everything.
+        /// An ACL follows. Without this flag, the znode has the open ACL.
         static var accessList: Flags { Flags(rawValue: 1 << 1) }
         /// The data is null.
         static var nullData: Flags { Flags(rawValue: 1 << 2) }
-        /// The data is not here: its count and hash are.
+        /// The data is stored outside the row. The row holds only its size and hash.
         static var largeData: Flags { Flags(rawValue: 1 << 3) }
         static var owner: Flags { Flags(rawValue: 1 << 4) }
         /// mzxid and mtime differ from czxid and ctime and follow.
@@ -29,19 +30,19 @@ package enum ZnodeRow {
     /// The layout that this version writes, in the byte after the checksum.
     package static let layout: UInt8 = 1
 
-    /// Bytes before the first optional field, at most, and of all fields that have no bytes of their own.
+    /// An upper bound on the size of a row without its long name, ACL and data.
     static let fieldsByteCountMax = 192
 
-    /// Whether data of so many bytes lies outside of the row.
+    /// Whether data of this size is stored outside the row.
     @inlinable
     package static func isLarge(dataByteCount: Int) -> Bool { dataByteCount > Limits.inlineDataByteCountMax }
 
-    /// The checksum of a row: over the key, then over the value behind the checksum itself.
+    /// The checksum of a row. It covers the key and the part of the value after the checksum field.
     package static func checksum(key: RawSpan, valueAfterChecksum: RawSpan) -> UInt64 {
         hash64(valueAfterChecksum, seed: hash64(key))
     }
 
-    /// Whether a row is as it was written. Cheaper than decoding it.
+    /// Whether a row's checksum matches. This is cheaper than decoding the row.
     package static func verify(key: RawSpan, value: RawSpan) -> Bool {
         guard value.byteCount > 8 else { return false }
         let stored = value.integer(at: 0, UInt64.self)
@@ -51,7 +52,7 @@ package enum ZnodeRow {
     /// Encodes a row.
     ///
     /// - Parameters:
-    ///   - longName: the name in full if the key is of the hashed form, else empty.
+    ///  - longName: the full name if the key has the hashed form, otherwise empty.
     ///   - data: the data unless it is null or large.
     ///   - dataHash: `hash64` of the data if it is large.
     /// - Returns: the checksum.
@@ -129,7 +130,7 @@ package enum ZnodeRow {
 }
 
 extension ZnodeRow {
-    /// What a row says of data that is not in it.
+    /// The size and hash of data that is stored outside the row.
     package struct LargeData: Equatable, Sendable {
         package var byteCount: Int
         /// `hash64` of the data.
@@ -139,7 +140,7 @@ extension ZnodeRow {
     /// Verifies and decodes a row. Large data is left out: the store reads it and compares `dataHash`.
     ///
     /// - Parameter verifying: false if the caller compared the checksum already.
-    /// - Throws: `RowError`; never traps, whatever the bytes. The buffer is then in no particular state.
+    /// - Throws: `RowError` if the row is malformed, leaving the buffer's contents unspecified. No input traps.
     package static func decode(
         key: RawSpan, value: RawSpan, into buffer: ZnodeBuffer, verifying: Bool = true
     ) throws(RowError) {
@@ -153,8 +154,8 @@ extension ZnodeRow {
             buffer.setLongName(try reader.bytes(count))
         }
         if flags.contains(.accessList) {
-            let count = try reader.count("access list", max: Int(Int32.max))
-            if count == 0 { throw RowError(.field(.init("access list"))) }
+            let count = try reader.count("ACL", max: Int(Int32.max))
+            if count == 0 { throw RowError(.field(.init("ACL"))) }
             buffer.setAccessList(try reader.bytes(count))
         }
         if flags.contains(.nullData) {
@@ -174,8 +175,8 @@ extension ZnodeRow {
         buffer.rowChecksum = checksum
     }
 
-    /// The id of the znode whose row this is, and what the row says of large data: what a store needs to know of the
-    /// row that it is about to replace. Does not verify the checksum.
+    /// Returns a row's node ID and its large data reference, which a store needs before it replaces the row. Does not
+    /// verify the checksum.
     package static func peek(value: RawSpan) throws(RowError) -> (id: NodeID, largeData: LargeData?) {
         var reader = RowReader(value)
         _ = try reader.fixed()
@@ -183,7 +184,7 @@ extension ZnodeRow {
         let flags = try decodeFields(from: &reader, into: &node)
         guard flags.contains(.largeData) else { return (node.id, nil) }
         if flags.contains(.longName) { _ = try reader.bytes(reader.count("name", max: Limits.pathByteCountMax)) }
-        if flags.contains(.accessList) { _ = try reader.bytes(reader.count("access list", max: Int(Int32.max))) }
+        if flags.contains(.accessList) { _ = try reader.bytes(reader.count("ACL", max: Int(Int32.max))) }
         let count = try reader.count("data", max: Int(Int32.max))
         return (node.id, LargeData(byteCount: count, hash: try reader.fixed()))
     }

@@ -1,22 +1,22 @@
 package import CoreTypes
 package import ZooKeeperWire
 
-/// One session as the replicated state has it.
+/// The replicated state of one session.
 package struct Session: Equatable, Sendable {
     package var id: SessionID
     package var password: SessionPassword
-    /// After so long without a word from its client a session may be expired. 0 for hidden ones.
+    /// The session may expire after this long without contact from its client. 0 for hidden sessions.
     package var timeoutMilliseconds: UInt32
-    /// Where the client is connected.
+    /// The replica to which the client is connected.
     package var replica: ReplicaID
-    /// Whether it belongs to an embedding process: it ends with the process, and is never expired by time.
+    /// Whether the session belongs to an embedding process. Such a session ends with the process and never times out.
     package var isHidden: Bool
-    /// The connection that holds it: only its commands are executed.
+    /// The attachment that holds the session. Only commands from this attachment are executed.
     package var attachment: AttachmentID
-    /// The number that the next command must have; 1 after attaching.
+    /// The sequence number that the next command must have. It is 1 after attaching.
     package var nextSequence: UInt64
 
-    /// Bytes of the payload of its row.
+    /// The payload size of a session row.
     static let rowByteCount = 40
 
     package init(
@@ -32,7 +32,7 @@ package struct Session: Equatable, Sendable {
         self.nextSequence = nextSequence
     }
 
-    /// Appends the payload of its row.
+    /// Appends the payload of the session's row.
     func encode(into builder: ByteBuilder) {
         builder.append(littleEndian: replica.rawValue)
         builder.append(littleEndian: UInt8(isHidden ? 1 : 0))
@@ -44,7 +44,7 @@ package struct Session: Equatable, Sendable {
         builder.append(littleEndian: nextSequence)
     }
 
-    /// Reads the payload of a row; nil unless it is one.
+    /// Decodes the payload of a row. Returns nil if it is malformed.
     init?(id: SessionID, payload: RawSpan) {
         guard payload.byteCount == Session.rowByteCount else { return nil }
         var reader = ByteReader(payload)

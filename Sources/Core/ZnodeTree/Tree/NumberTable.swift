@@ -1,8 +1,8 @@
 internal import CoreTypes
 
-/// From a number that is never 0 to another: open addressing, linear probing, backward-shift removal.
+/// A hash table from nonzero integers to integers, with open addressing, linear probing and backward-shift removal.
 ///
-/// Not generic, because a generic table of another module runs unspecialised here, many times slower.
+/// It is not generic, because a generic table from another module would run unspecialised and many times slower.
 struct NumberTable {
     private struct Slot {
         /// 0 in an unused slot.
@@ -15,7 +15,7 @@ struct NumberTable {
 
     private func home(_ key: UInt64) -> Int { Int(truncatingIfNeeded: mixedBits(key)) & (slots.count - 1) }
 
-    /// Where a key lies, or would.
+    /// The slot that holds `key`, or the slot where it would be inserted.
     private func slot(_ key: UInt64) -> Int {
         var index = home(key)
         while slots[index].key != key, slots[index].key != 0 { index = (index + 1) & (slots.count - 1) }
@@ -27,15 +27,15 @@ struct NumberTable {
         return slots[index].key == 0 ? nil : Int(slots[index].value)
     }
 
-    /// Adds a key that is not there.
+    /// Adds a key, which must not be in the table.
     mutating func insert(_ key: UInt64, _ value: Int) {
-        invariant(key != 0, "a key that is 0")
+        invariant(key != 0, "the key must not be 0")
         if (count + 1) * 4 > slots.count * 3 { grow() }
         slots[slot(key)] = Slot(key: key, value: UInt32(value))
         count += 1
     }
 
-    /// Takes a key out; nil if it is not there.
+    /// Removes a key and returns its value, or nil if the key is absent.
     mutating func remove(_ key: UInt64) -> Int? {
         var hole = slot(key)
         guard slots[hole].key != 0 else { return nil }

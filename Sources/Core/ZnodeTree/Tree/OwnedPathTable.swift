@@ -1,7 +1,7 @@
 internal import CoreTypes
 
-/// The paths of znodes that somebody may have to delete, by node: in lists, one for each owner, in the order of their
-/// creation, which is that of the node ids and so the order in which a checkpoint's rows are loaded.
+/// The paths of ephemeral, container or TTL znodes, by node ID, in one linked list per owner. Each list is in creation
+/// order. That is also node ID order, and thus the order in which a checkpoint's rows are loaded.
 struct OwnedPathTable {
     /// The znodes of one owner.
     struct List {
@@ -10,7 +10,7 @@ struct OwnedPathTable {
         fileprivate(set) var count = 0
     }
 
-    /// Where a znode stands, as long as it is there.
+    /// The position of a znode in the table. It is valid until the znode is removed.
     struct Place {
         fileprivate var index: Int
     }
@@ -45,7 +45,7 @@ struct OwnedPathTable {
         indexes.insert(node.rawValue, index)
     }
 
-    /// Takes a znode out of its owner's list.
+    /// Removes a znode from its owner's list.
     mutating func remove(_ node: NodeID, from list: inout List) {
         guard let index = indexes.remove(node.rawValue) else { return }
         let (next, previous) = (entries[index].next, entries[index].previous)
@@ -56,9 +56,9 @@ struct OwnedPathTable {
         free.append(index)
     }
 
-    /// Calls `body` with the znodes of all owners that lie at so many places from one on.
+    /// Calls `body` with the znodes of all owners in `placeCount` positions, starting at `place`.
     ///
-    /// A znode stays at its place. Returns the place behind them; nil at the end.
+    /// A znode never changes its position. Returns the next position, or nil at the end of the table.
     func forEach(from place: Int, placeCount: Int, _ body: (_ node: NodeID, _ path: [UInt8]) -> Void) -> Int? {
         let end = min(place + placeCount, entries.count)
         guard place < end else { return nil }
@@ -66,7 +66,7 @@ struct OwnedPathTable {
         return end < entries.count ? end : nil
     }
 
-    /// The znode of a list that stands behind a place, or its first; nil at the end.
+    /// Returns the znode after `place` in a list, or the first znode if `place` is nil. Returns nil at the end.
     func next(in list: List, behind place: Place?) -> (place: Place, path: [UInt8])? {
         let index = place.map { entries[$0.index].next } ?? list.first
         return index < 0 ? nil : (Place(index: index), entries[index].path)

@@ -1,12 +1,12 @@
 internal import CoreTypes
 
-/// From the path of a znode that has children to its id, so that a deep path costs one look-up and not one a component.
+/// Maps the path of a parent znode to its ID, so that a deep path costs one lookup instead of one per component.
 ///
-/// Lossy: each path has a pair of slots, and a third one takes the place of the older. The table grows while that happens often. An
-/// entry is right as long as it is there: ids are never reused, and whoever deletes a znode takes its path out.
+/// The cache is two-way set-associative: a third path in a pair of slots evicts the older entry. The table grows when
+/// evictions are frequent. An entry is never stale, because IDs are never reused and deleting a znode removes its path.
 @safe
 struct PathCache: ~Copyable {
-    /// Plain bytes, so that a look-up retains nothing. The cache owns the memory of the path.
+    /// Uses raw bytes so that a lookup needs no retain. The cache owns the path's memory.
     @unsafe
     private struct Entry {
         var hash: UInt64 = 0
@@ -14,12 +14,12 @@ struct PathCache: ~Copyable {
         var path = unsafe UnsafeMutableRawBufferPointer(start: nil, count: 0)
     }
 
-    /// With the longest path that is kept, this bounds the memory.
+    /// These two limits bound the cache's memory use.
     private static let slotCountMax = 32_768
     private static let pathByteCountMax = 512
 
     private var entries = unsafe PathCache.makeEntries(256)
-    /// Entries that had to make room since the table last grew.
+    /// The number of evictions since the table last grew.
     private var lostCount = 0
 
     deinit { unsafe Self.free(entries) }
@@ -42,7 +42,7 @@ struct PathCache: ~Copyable {
         return first..<(first &+ 2)
     }
 
-    /// The id of the znode at a path; nil if it is not known here.
+    /// The ID of the znode at a path, or nil if the path is not cached.
     @inline(__always)
     func node(at path: RawSpan, hash: UInt64) -> NodeID? {
         for slot in pair(hash) where unsafe entries[slot].hash == hash && entries[slot].node != .none {
@@ -55,7 +55,7 @@ struct PathCache: ~Copyable {
         guard path.byteCount <= Self.pathByteCountMax else { return }
         let count = unsafe entries.count
         if lostCount > count / 32, count < Self.slotCountMax {
-            // It fills again by itself.
+            // The entries are dropped instead of rehashed. Later lookups refill the cache.
             unsafe Self.free(entries)
             unsafe entries = Self.makeEntries(count * 2)
             lostCount = 0
@@ -69,7 +69,7 @@ struct PathCache: ~Copyable {
         unsafe entries[first] = Entry(hash: hash, node: node, path: copy)
     }
 
-    /// The znode at a path is deleted.
+    /// Called when the znode at `path` is deleted.
     mutating func remove(_ path: RawSpan) {
         let hash = hash64(path)
         for slot in pair(hash) where unsafe entries[slot].hash == hash { unsafe entries[slot].node = .none }

@@ -1,15 +1,15 @@
 internal import CoreTypes
 
-/// A path cut at its last slash, as ZooKeeper cuts it: by bytes, without checking it.
+/// A path split at its last slash. As in ZooKeeper, the split is by bytes and does not validate the path.
 struct PathParts: ~Escapable {
     /// The path of the parent; "/" for a znode right below the root.
     let parent: RawSpan
-    /// What follows the last slash.
+    /// The part after the last slash.
     let name: RawSpan
-    /// False for "//name": what precedes the last slash is the root's path, but no znode has this one.
+    /// False for "//name". Its parent part is the root's path, but no znode can have such a path.
     let isReachable: Bool
 
-    /// Nil without a slash.
+    /// Returns nil if the path has no slash.
     @_lifetime(copy path)
     @inline(__always)
     init?(_ path: RawSpan) {
@@ -21,14 +21,14 @@ struct PathParts: ~Escapable {
 }
 
 extension RawSpan {
-    /// Where the last slash stands; seen eight bytes at a time.
+    /// The offset of the last slash, found by scanning eight bytes at a time.
     @inline(__always)
     fileprivate var lastSlash: Int? {
         let lows: UInt64 = 0x7F7F_7F7F_7F7F_7F7F
         var end = byteCount
         while end >= 8 {
             let others = integer(at: end &- 8, UInt64.self) ^ 0x2F2F_2F2F_2F2F_2F2F
-            // The high bit of each byte that is 0. No carry crosses from byte to byte.
+            // Sets the high bit of each byte that is 0. No carry crosses from byte to byte.
             let slashes = ~(((others & lows) &+ lows) | others | lows)
             if slashes != 0 { return end &- 1 &- slashes.leadingZeroBitCount / 8 }
             end &-= 8
@@ -40,12 +40,12 @@ extension RawSpan {
         return nil
     }
 
-    /// Whether it is "/".
+    /// Whether the span is "/".
     var isRootPath: Bool {
         byteCount == 1 && (unsafe unsafeLoad(fromUncheckedByteOffset: 0, as: UInt8.self)) == UInt8(ascii: "/")
     }
 
-    /// Whether a byte is 0: ZooKeeper refuses such a path before it looks at anything else.
+    /// Whether the span contains a NUL byte. ZooKeeper rejects such a path before any other check.
     var containsZero: Bool {
         for index in 0..<byteCount where unsafe unsafeLoad(fromUncheckedByteOffset: index, as: UInt8.self) == 0 {
             return true

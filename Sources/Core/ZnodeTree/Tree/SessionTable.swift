@@ -1,12 +1,12 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// The sessions that are open, with what they own.
+/// The open sessions and their ephemeral znodes.
 struct SessionTable {
-    /// One session and what is known of its row.
+    /// A session and the state of its row.
     struct Record {
         var session: Session
-        /// Of the row that is part of the digest; 0 if none is.
+        /// The row checksum that the digest currently includes, or 0 if it includes none.
         var rowChecksum: UInt64 = 0
         /// The row is out of date and not part of the digest.
         var isDirty = true
@@ -28,17 +28,18 @@ struct SessionTable {
     var count: Int { indexes.count }
     var ephemeralCount: Int { ephemerals.count }
 
-    /// Where a session's record lies; nil if it is not open.
+    /// The index of a session's record, or nil if the session is not open.
     func index(of session: SessionID) -> Int? { indexes[session.rawValue] }
 
     func session(_ id: SessionID) -> Session? { index(of: id).map { records[$0].session } }
 
-    /// All that are open, in no particular order.
+    /// All open sessions, in no particular order.
     var open: [Session] { records.filter(\.isOpen).map(\.session) }
 
-    /// Those that are open among so many places from one on, and the place behind them; nil for it at the end.
+    /// Returns the open sessions in `placeCount` positions starting at `place`, and the next position, or nil at the
+    /// end.
     ///
-    /// A session stays at its place: whoever goes through all of them finds each one that is open all the while.
+    /// A session never changes its position, so a scan in several steps finds every session that stays open throughout.
     func open(from place: Int, placeCount: Int) -> (sessions: [Session], next: Int?) {
         let end = min(place + placeCount, records.count)
         guard place < end else { return ([], nil) }
@@ -63,7 +64,7 @@ struct SessionTable {
         indexes.insert(record.session.id.rawValue, index)
     }
 
-    /// Takes a session out that owns nothing any more.
+    /// Removes a session, which must no longer own any ephemerals.
     mutating func remove(_ session: SessionID) {
         guard let index = indexes.remove(session.rawValue) else { return }
         records[index].isOpen = false
@@ -75,7 +76,7 @@ struct SessionTable {
     /// How many znodes a session owns.
     func ephemeralCount(of session: SessionID) -> Int { index(of: session).map { records[$0].ephemerals.count } ?? 0 }
 
-    /// What a session owns, in the order of creation.
+    /// The ephemerals of a session, in creation order.
     func ephemerals(of session: SessionID) -> [(node: NodeID, path: [UInt8])] {
         guard let index = index(of: session) else { return [] }
         var list: [(node: NodeID, path: [UInt8])] = []
@@ -84,14 +85,14 @@ struct SessionTable {
         return list
     }
 
-    /// The ephemeral of a session behind a place, or its first; nil at the end.
+    /// Returns the session's ephemeral after `place`, or its first ephemeral if `place` is nil. Returns nil at the end.
     func ephemeral(
         of session: SessionID, behind place: OwnedPathTable.Place?
     ) -> (place: OwnedPathTable.Place, path: [UInt8])? {
         index(of: session).flatMap { ephemerals.next(in: records[$0].ephemerals, behind: place) }
     }
 
-    /// False if there is no such session.
+    /// Returns false if the session does not exist.
     mutating func addEphemeral(_ node: NodeID, path: [UInt8], of session: SessionID) -> Bool {
         guard let index = index(of: session) else { return false }
         ephemerals.append(node, path: path, to: &records[index].ephemerals)

@@ -1,11 +1,11 @@
 internal import CoreTypes
 
-/// What a multi must give back if one of its operations fails: entries as they were, newest first.
+/// The state that a multi restores if one of its operations fails. The steps are undone in reverse order.
 struct UndoLog {
     enum Step {
         /// The entry was added by the multi.
         case inserted(DeltaIndex)
-        /// The entry was this before.
+        /// The entry's previous value.
         case changed(DeltaIndex, DeltaEntry)
     }
 
@@ -13,7 +13,7 @@ struct UndoLog {
     var meta: MetaRow
     var eventCount: Int
     var byteCount: Int
-    /// Deleted entries that lie nowhere below: taken out of the delta when the multi succeeded.
+    /// Tombstones that no lower layer needs. They are removed from the delta when the multi succeeds.
     var removed: [DeltaIndex] = []
 }
 
@@ -21,7 +21,7 @@ struct UndoLog {
 struct OwnerChange {
     var node: NodeID
     var owner: ZnodeOwner
-    /// Of one that was created; else empty.
+    /// The path of a created znode. Empty for a deleted znode.
     var path: [UInt8]
     var isAdded: Bool
 }

@@ -2,18 +2,17 @@ package import CoreTypes
 package import ZooKeeperWire
 
 extension ZnodeTree {
-    /// Executes the proposal of a slot: every command in order, each with its result, its events and what it did to
-    /// sessions.
+    /// Executes the commands of a slot's proposal in order, and records their results, watch events and session events.
     ///
-    /// Total: any bytes give results. Those that are not commands are refused, and those that follow them in the
-    /// proposal are not executed, equally on every replica.
+    /// Any input is safe and gives the same result on every replica. Execution of a proposal stops at its first
+    /// malformed command.
     ///
     /// - Parameters:
-    ///   - slot: the one after `appliedSlot`.
-    ///   - proposal: of a version that the caller has found to be known.
-    ///   - output: takes what comes of it; what it held stays.
-    /// - Throws: when the store could not be read. The slot then counts as not applied and the tree must not be used
-    ///   any more: commands before the one that met the fault have taken effect.
+    ///   - slot: the slot after `appliedSlot`.
+    ///   - proposal: a proposal whose version the caller has verified to be supported.
+    ///   - output: receives the results after its existing contents.
+    /// - Throws: if the store could not be read. The slot then counts as not applied, but its earlier commands have
+    ///   taken effect, so the tree must not be used again.
     package mutating func apply(slot: Slot, proposal: RawSpan, into output: ApplyOutput) throws(StorageFault) {
         invariant(slot == meta.appliedSlot.next, "slot \(slot.rawValue) after \(meta.appliedSlot.rawValue)")
         try applyCommands(proposal, output)
@@ -22,15 +21,15 @@ extension ZnodeTree {
         if dirtySessions.count >= Self.dirtySessionCountMax { refreshSessions() }
     }
 
-    /// Rows whose checksums may be out of date after a slot: beyond it they are brought up to date, so that freezing and
-    /// asking for the digest never take long.
+    /// The number of out-of-date row checksums at which they are recomputed after a slot. This bounds the time needed
+    /// to freeze the delta or compute the digest.
     private static let staleEntryCountMax = 1_024
-    /// The same of sessions. More, since each session that writes is out of date again at once: so many can write between
-    /// two checkpoints without that.
+    /// The corresponding limit for session rows. It is higher because every write makes its session's row dirty again.
+    /// This many sessions can write between two checkpoints without a recomputation.
     private static let dirtySessionCountMax = 16_384
 
     private mutating func applyCommands(_ proposal: RawSpan, _ output: ApplyOutput) throws(StorageFault) {
-        // A no-op that filled a hole has no bytes.
+        // A no-op that filled a gap in the log is an empty proposal.
         guard proposal.byteCount > 0 else { return }
         guard var reader = try? CommandReader(proposal) else { return }
         meta.lastTime = max(meta.lastTime, reader.header.time)
@@ -59,7 +58,8 @@ extension ZnodeTree {
         case .reap: try reap(body, commandIndex, output)
         case .noOp: break
         case .changeMembership:
-            // It names the version of the list that it was made for: else servers that were told to go could be needed again.
+            // The sequence field holds the server list version that the change was planned for. A change planned for an
+            // older list could make the cluster depend again on servers that were removed.
             if try header.sequence == servers()?.version ?? 0 { changeMembership(body) }
         case .setServers: try setServers(body, commandIndex, output)
         case nil:
@@ -67,8 +67,9 @@ extension ZnodeTree {
         }
     }
 
-    /// A command of a session is executed if it is the next one of the attachment that holds the session: so each takes
-    /// effect exactly once, and in order, however often it was proposed and whatever was lost (article *Replication*).
+    /// Executes a session's command if it is the next in sequence from the attachment that holds the session. Each
+    /// command thus takes effect exactly once and in order, even if proposals are duplicated or lost (article
+    /// *Replication*).
     private mutating func applyClient(
         _ header: CommandHeader, identities: RawSpan, body: RawSpan, _ commandIndex: Int32, _ enforcesQuotas: Bool,
         _ output: ApplyOutput
@@ -124,7 +125,7 @@ extension ZnodeTree {
                 bodyByteCount: output.bytes.count - bodyOffset))
     }
 
-    /// The next zxid; the command that takes it is executed.
+    /// Assigns the next zxid and counts the command as executed.
     mutating func takeZxid(_ output: ApplyOutput) -> Zxid {
         meta.lastZxid = meta.lastZxid.next
         output.executedCount += 1
@@ -157,14 +158,14 @@ extension ZnodeTree {
     }
 }
 
-/// What a command is executed with.
+/// The context in which a command executes.
 struct CommandContext: ~Escapable {
     let zxid: Zxid
     let session: SessionID
     let commandIndex: Int32
-    /// Encoded as `Identities` says.
+    /// The connection's identities, in the encoding of `Identities`.
     let identities: RawSpan
-    /// What goes beyond the hard limit of a quota is refused.
+    /// Whether writes that exceed a quota's hard limit are rejected.
     let enforcesQuotas: Bool
 
     @_lifetime(copy identities)
@@ -177,10 +178,10 @@ struct CommandContext: ~Escapable {
     }
 }
 
-/// Why a command or a read has no result.
+/// The reason that a command or a read failed.
 package enum TreeFailure: Error, Equatable, Sendable {
-    /// The answer is an error of ZooKeeper's: part of the semantics, equal on every replica.
+    /// A ZooKeeper error code. It is a regular result and is the same on every replica.
     case refused(ErrorCode)
-    /// The store could not be read: no answer at all, and apply stops.
+    /// The store could not be read. There is no result, and apply stops.
     case fault(StorageFault)
 }

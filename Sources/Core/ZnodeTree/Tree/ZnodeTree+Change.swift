@@ -1,7 +1,7 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// The elementary changes of entries: what undo, digest, index of owners and counters must know of happens here.
+/// Primitive changes of entries. They keep the undo log, the digest, the owner indexes and the counters up to date.
 extension ZnodeTree {
     /// To be called before an entry is changed.
     mutating func willChange(_ index: DeltaIndex) {
@@ -9,16 +9,16 @@ extension ZnodeTree {
         markStale(index)
     }
 
-    /// Keeps an entry as it is, for a multi that may fail.
+    /// Saves an entry in the undo log if a multi is in progress.
     private mutating func keep(_ index: DeltaIndex) {
         guard undo != nil else { return }
         let entry = active[index]
         undo?.steps.append(.changed(index, entry))
     }
 
-    /// Adds a znode whose key is nowhere, or is deleted.
+    /// Adds a znode whose key is unused or has a tombstone.
     ///
-    /// - Returns: its entry.
+    /// - Returns: the znode's entry.
     mutating func add(
         _ node: Znode, _ name: borrowing NameKey, to parent: DeltaIndex, accessList: RawSpan, data: RawSpan,
         path: RawSpan
@@ -38,13 +38,13 @@ extension ZnodeTree {
         return index
     }
 
-    /// The entry of a new znode. A look-up found nothing below, or a deletion that will be below for as long as this
-    /// delta lives: so if the znode is deleted again, nothing need be kept of it.
+    /// Creates the entry of a new znode. The caller's lookup found either nothing in the lower layers, or a deletion
+    /// that stays there for the lifetime of this delta. Deleting the znode again therefore needs no new tombstone.
     private mutating func place(_ node: Znode, _ name: borrowing NameKey, parent: NodeID) -> DeltaIndex {
         heads.childAppeared(name.keyName, of: parent)
         let former = active.find(parent: parent, keyName: name.keyName, nameHash: name.hash)
         guard former.isNone else {
-            // A deletion makes room: its entry becomes that of the new znode.
+            // Reuse the tombstone's entry for the new znode.
             keep(former)
             if name.isHashed { active.setName(former, keyName: name.keyName, longName: name.longName) }
             active[former].node = node
@@ -64,7 +64,7 @@ extension ZnodeTree {
 
     /// Deletes a znode that has no children.
     ///
-    /// - Parameter quotas: those over its path.
+    /// - Parameter quotas: the quotas that cover `path`.
     mutating func delete(_ index: DeltaIndex, from parent: DeltaIndex, path: RawSpan, zxid: Zxid, _ quotas: [Quota]) {
         willChange(parent)
         let entry = active[index]
@@ -93,7 +93,7 @@ extension ZnodeTree {
         undo = UndoLog(meta: meta, eventCount: output.events.count, byteCount: output.bytes.count)
     }
 
-    /// The multi succeeded.
+    /// Called when the multi has succeeded.
     mutating func commitUndo() {
         guard let log = undo else { return }
         undo = nil
@@ -102,7 +102,7 @@ extension ZnodeTree {
         }
     }
 
-    /// The multi failed: everything is as it was before it.
+    /// Restores the state from before the failed multi.
     mutating func rollBack(_ output: ApplyOutput) {
         guard let log = undo else { return }
         undo = nil
@@ -110,7 +110,7 @@ extension ZnodeTree {
             switch step {
             case .inserted(let index): active.remove(index)
             case .changed(let index, let entry):
-                // The links of the list belong to the table; those of the entry may be out of date.
+                // The table owns the list links. The links in the saved entry may be out of date.
                 let (next, previous) = (active[index].next, active[index].previous)
                 active[index] = entry
                 active[index].next = next
@@ -134,7 +134,7 @@ extension ZnodeTree {
         ownerChanges.append(OwnerChange(node: node, owner: owner, path: path, isAdded: isAdded))
     }
 
-    /// Brings the indexes of ephemerals and reapables up to date: the command that changed owners succeeded.
+    /// Updates the indexes of ephemeral and reapable znodes after a command has succeeded.
     mutating func settleOwners() {
         guard !ownerChanges.isEmpty else { return }
         for change in ownerChanges { settle(change) }

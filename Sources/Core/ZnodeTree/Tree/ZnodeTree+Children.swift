@@ -1,11 +1,11 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Listing children: what the deltas say lies over what the base has.
+/// Listing children. Entries in the deltas override the rows of the base.
 extension ZnodeTree {
     // MARK: In any order
 
-    /// Calls `body` with all children of a znode, in any order: that costs no sort.
+    /// Calls `body` with all children of a znode in unspecified order, which avoids a sort.
     func forEachChild(of parent: NodeID, _ body: (borrowing ChildView) -> Void) throws(TreeFailure) {
         var index = active.children(of: parent).first
         while !index.isNone {
@@ -36,7 +36,7 @@ extension ZnodeTree {
         }
     }
 
-    /// Whether a delta says anything of a key.
+    /// Whether either delta has an entry for a key.
     private func isKnown(_ parent: NodeID, _ keyName: RawSpan) -> Bool {
         let hash = hash64(keyName)
         if !active.find(parent: parent, keyName: keyName, nameHash: hash).isNone { return true }
@@ -46,12 +46,12 @@ extension ZnodeTree {
 
     // MARK: In the order of keys
 
-    /// Calls `body` with the children of a znode until it returns false, in the order of the keys, which is that of the
-    /// names, but for long ones with equal beginnings.
+    /// Calls `body` with the children of a znode in key order until it returns false. Key order equals name order,
+    /// except among long names with the same prefix.
     ///
-    /// - Parameter after: begins behind this name; it need not exist.
-    /// - Complexity: O(log children) to the first one, and O(1) for each; O(n log n) when a znode with n changed children
-    ///   is first asked.
+    /// - Parameter after: iteration starts after this name, which need not exist.
+    /// - Complexity: O(log children) to reach the first child, then O(1) per child. The first listing of a znode with n
+    ///   changed children costs O(n log n).
     mutating func forEachChild(
         of parent: Znode, after: [UInt8], _ body: (borrowing ChildView) -> Bool
     ) throws(TreeFailure) {
@@ -77,13 +77,13 @@ extension ZnodeTree {
         }
     }
 
-    /// What both deltas have of one parent, in key order.
+    /// A merged cursor over both deltas' entries for one parent, in key order.
     private struct Overlay {
         var active: ChildOrder.Cursor
         var frozen: ChildOrder.Cursor?
-        /// The entry that is next; nil at the end.
+        /// The next entry, or nil at the end.
         var current: DeltaEntry?
-        /// Deleted children before the first that is there, and the key of that one.
+        /// The number of tombstones skipped before the first live child, and that child's key.
         var passedCount = 0
         var first: [UInt8]?
     }
@@ -101,7 +101,7 @@ extension ZnodeTree {
         return overlay
     }
 
-    /// Goes to the next entry. One of the active delta hides that of the frozen one with the same key.
+    /// Moves to the next entry. An entry in the active delta hides an entry with the same key in the frozen delta.
     private func advance(_ overlay: inout Overlay) {
         let upper = overlay.active.current.map { active[$0] }
         guard let frozen, let index = overlay.frozen?.current else {
@@ -124,7 +124,7 @@ extension ZnodeTree {
         _ overlay: inout Overlay, with parent: NodeID, behind start: RawSpan, _ body: (borrowing ChildView) -> Bool
     ) throws(StorageFault) {
         var isDone = false
-        /// Hands over what the deltas have before a key, or all.
+        /// Passes the deltas' entries to `body`: those before `keyName` if `isBounded`, otherwise all of them.
         func handOverEntries(_ overlay: inout Overlay, before keyName: RawSpan, isBounded: Bool) {
             while !isDone, let entry = overlay.current {
                 if isBounded, unsafe !RawSpan(entry.keyName).precedes(keyName) { return }
@@ -153,16 +153,16 @@ extension ZnodeTree {
     // MARK: The base
 
     private enum BaseChoice {
-        /// A delta says what becomes of it.
+        /// Skip the row, because a delta overrides it.
         case passed
         case wanted
-        /// No more are.
+        /// Stop the scan.
         case last
     }
 
-    /// Calls `body` with children that the base has, in key order, until it returns false.
+    /// Calls `body` with the base's children of `parent` in key order until it returns false.
     ///
-    /// - Parameter choose: is asked with each key.
+    /// - Parameter choose: decides for each key whether to skip the row, read it, or stop.
     private func scanBase(
         _ parent: NodeID, behind start: RawSpan, _ choose: (_ keyName: RawSpan) -> BaseChoice,
         body: (borrowing ChildView) -> Bool

@@ -2,8 +2,8 @@ internal import CoreTypes
 internal import ZooKeeperWire
 
 extension ZnodeTree {
-    /// Creates a znode. The checks come in ZooKeeper's order (`PrepRequestProcessor.pRequest2TxnCreate`), which
-    /// decides what a client sees when several things are wrong.
+    /// Creates a znode. The checks run in ZooKeeper's order (`PrepRequestProcessor.pRequest2TxnCreate`), which
+    /// determines the error that a client sees if several checks would fail.
     ///
     /// - Parameter kind: the op code that the request came with.
     mutating func create(
@@ -35,7 +35,7 @@ extension ZnodeTree {
         }
     }
 
-    /// The checks that need the whole path, and the change.
+    /// Runs the checks that need the final path, then adds the znode.
     private mutating func place(
         _ node: Znode, at path: RawSpan, _ nameOffset: Int, _ parent: DeltaIndex, _ accessList: [UInt8],
         _ data: RawSpan, _ context: borrowing CommandContext, _ output: ApplyOutput
@@ -48,7 +48,7 @@ extension ZnodeTree {
         let quotas = try quotas(over: path)
         try check(quotas, path, adding: change, context: context, output)
         let newQuota = try quota(completedBy: path, in: parent, output)
-        // Not before: whatever is looked up takes the place of a long name.
+        // Build the key only now: every lookup overwrites the buffer that holds the key form of a long name.
         let name = nameKey(path.extracting(nameOffset..<path.byteCount))
         let index = unsafe add(node, name, to: parent, accessList: accessList.span.bytes, data: data, path: path)
         count(change, for: quotas)
@@ -63,7 +63,7 @@ extension ZnodeTree {
     private mutating func checkAbsence(of name: RawSpan, in parent: DeltaIndex) throws(TreeFailure) {
         let name = nameKey(name)
         let sibling = try load(active[parent].node.id, name)
-        // Another long name of the same hashes has taken the key: see `ZnodeKey`.
+        // The sibling may be a different long name with the same key; see `ZnodeKey`.
         if !sibling.isNone { throw .refused(isNamed(sibling, name) ? .nodeExists : .badArguments) }
     }
 
@@ -73,7 +73,8 @@ extension ZnodeTree {
         if kind != .create { node.stat.encode(into: output.bytes) }
     }
 
-    /// Who keeps the new znode alive. What is asked of a server as createContainer is one, whatever its flags.
+    /// Returns the owner of a new znode. A createContainer request creates a container even if its flags specify
+    /// another mode.
     private func owner(
         _ mode: CreateMode, _ ttlMilliseconds: Int64, kind: OpCode, session: SessionID
     ) throws(TreeFailure) -> ZnodeOwner {
@@ -89,9 +90,9 @@ extension ZnodeTree {
     }
 }
 
-/// The number that a sequential znode's name ends in: Java's `String.format("%010d", n)` of a signed 32-bit counter.
+/// The suffix of a sequential znode's name: Java's `String.format("%010d", n)` of a signed 32-bit counter.
 enum SequenceSuffix {
-    /// Digits of a number that is not negative; a sign takes the place of the first one.
+    /// The number of digits of a non-negative number. A minus sign replaces the first digit.
     private static let width = 10
 
     /// Appends ten digits, or a sign and nine, or a sign and ten where the counter has overflowed.

@@ -1,24 +1,24 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Where a search for what the ends of sessions will delete goes on.
+/// The resume position of `lookUpEndings`, which prefetches the ephemerals of ending sessions.
 package struct EndingPlace: Sendable {
-    /// The first command that was not gone through.
+    /// The offset of the first command that is not yet processed.
     fileprivate var command = ProposalHeader.encodedByteCount
     fileprivate var commandCount: UInt32?
-    /// The last ephemeral of its session that was looked up.
+    /// The last prefetched ephemeral of that command's session.
     fileprivate var ephemeral: OwnedPathTable.Place?
 
     package init() {}
 }
 
 extension ZnodeTree {
-    /// Looks up ephemerals of the sessions that a proposal ends, so that applying it need not wait for the store.
+    /// Prefetches the ephemerals of the sessions that a proposal ends, so that applying it does not wait for the store.
     ///
-    /// Like `prefetch` it changes nothing that anybody can see. Nothing may be applied between two calls for a proposal.
+    /// Like `prefetch`, this has no observable effect. Nothing may be applied between two calls for the same proposal.
     ///
-    /// - Parameter count: how many, at most.
-    /// - Returns: whether there are no more.
+    /// - Parameter count: the maximum number of ephemerals to look up.
+    /// - Returns: whether all ephemerals have been looked up.
     package mutating func lookUpEndings(of proposal: RawSpan, from place: inout EndingPlace, count: Int) -> Bool {
         let commandCount = place.commandCount ?? (try? ProposalHeader(proposal))?.commandCount ?? 0
         var leftCount = count
@@ -27,7 +27,7 @@ extension ZnodeTree {
             if header.endsSession {
                 while let (next, path) = sessions.ephemeral(of: header.session, behind: place.ephemeral) {
                     guard leftCount > 0 else { return false }
-                    // What cannot be read is met again by the apply, which says so.
+                    // Ignore read faults here. Apply hits the same fault and reports it.
                     _ = unsafe try? node(at: path.span.bytes)
                     place.ephemeral = next
                     leftCount -= 1

@@ -1,9 +1,10 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Finding znodes for a read: nothing is brought into the delta, which only changes may grow.
+/// Lookups for reads. They never copy entries into the delta, because only writes may grow it.
 extension ZnodeTree {
-    /// The znode at a path, as it is taken component by component; nil if it is not there.
+    /// Returns the znode at a path, or nil if it does not exist. The path is resolved component by component, without
+    /// validation.
     @inline(__always)
     mutating func find(_ path: RawSpan, wantsData: Bool = false) throws(TreeFailure) -> FoundNode? {
         guard let parts = PathParts(path), parts.isReachable,
@@ -16,7 +17,7 @@ extension ZnodeTree {
         }
     }
 
-    /// The id of a znode whose children are asked for; nil if it is not there.
+    /// Returns the ID of the parent znode at `path`, or nil if it does not exist.
     @inline(__always)
     mutating func findDirectory(_ path: RawSpan) throws(TreeFailure) -> NodeID? {
         if path.isRootPath { return .root }
@@ -29,7 +30,7 @@ extension ZnodeTree {
         }
     }
 
-    /// Goes down from the root, and remembers what it found.
+    /// Resolves a path from the root and caches the result.
     @inline(never)
     private mutating func search(_ path: RawSpan, hash: UInt64) throws(StorageFault) -> NodeID? {
         guard path.byteCount > 1, path.byte(at: 0) == UInt8(ascii: "/") else {
@@ -52,7 +53,7 @@ extension ZnodeTree {
         return parent
     }
 
-    /// The child of a znode by its name in full.
+    /// Looks up a child by its full name.
     @inline(__always)
     private func look(_ parent: NodeID, _ name: RawSpan, wantsData: Bool) throws(StorageFault) -> FoundNode? {
         if !ZnodeKey.isHashed(nameByteCount: name.byteCount) {
@@ -74,7 +75,7 @@ extension ZnodeTree {
         return try look(from: index, parent, keyName: keyName, nameHash: nameHash, wantsData)
     }
 
-    /// - Parameter index: what the active delta has under that key, or none.
+    /// - Parameter index: the active delta's entry for the key, or `none`.
     @inline(__always)
     func look(
         from index: DeltaIndex, _ parent: NodeID, keyName: RawSpan, nameHash: UInt64, _ wantsData: Bool
@@ -86,7 +87,7 @@ extension ZnodeTree {
         return try lookBelow(index, parent, keyName: keyName, nameHash: nameHash, wantsData)
     }
 
-    /// - Parameter index: what the active delta has of it, which lacks the data; or none.
+    /// - Parameter index: the active delta's entry for the key, which lacks the data, or `none`.
     @inline(never)
     private func lookBelow(
         _ index: DeltaIndex, _ parent: NodeID, keyName: RawSpan, nameHash: UInt64, _ wantsData: Bool
@@ -140,7 +141,7 @@ extension ZnodeTree {
 }
 
 extension ByteRun {
-    /// The bytes of a span, for as long as whoever owns them keeps them.
+    /// Refers to the bytes of a span. The run is valid only while the span's owner keeps them.
     @unsafe
     init(_ span: RawSpan) {
         let start = unsafe span.withUnsafeBytes { $0.baseAddress }
@@ -148,26 +149,26 @@ extension ByteRun {
     }
 }
 
-/// A znode as a read found it, in a delta or in the buffer of the last read from the base. Trivial; its bytes are good
-/// until the tree is changed or asked again.
+/// A znode that a read found in a delta or in the base's read buffer. It is a trivial type whose bytes are valid until
+/// the next change or lookup in the tree.
 struct FoundNode {
     var node: Znode
     var accessList: ByteRun
     var data: ByteRun
-    /// The data is large, and lies further below than the rest.
+    /// The data is large and is stored in a lower layer than the rest of the znode.
     var isDataBelow: Bool
-    /// The name as it stands in the key: what siblings are sorted by.
+    /// The name in its key form, by which siblings are sorted.
     var keyName: ByteRun
-    /// The name in full.
+    /// The full name.
     var name: ByteRun
 }
 
-/// What a read of one child gives.
+/// One child in a listing.
 package struct ChildView: ~Escapable {
     package let name: RawSpan
     package let node: Znode
     package let data: RawSpan
-    /// The data is large and was not read: ask for the znode itself.
+    /// Whether the data is large and was not read. Read the znode itself to get its data.
     package let isDataLeftOut: Bool
 
     @_lifetime(copy name, copy data)
@@ -180,7 +181,7 @@ package struct ChildView: ~Escapable {
 }
 
 extension FoundNode {
-    /// For as long as the tree is neither changed nor asked again.
+    /// A view that is valid until the next change or lookup in the tree.
     var view: ChildView {
         @_lifetime(immortal)
         get {
@@ -190,15 +191,15 @@ extension FoundNode {
     }
 }
 
-/// One name, as deltas and base are asked for it.
+/// A znode name prepared for lookups in the deltas and the base.
 struct NameKey: ~Escapable {
-    /// As it stands in the key: the name itself, or the hashed form of a long one.
+    /// The key form: the name itself, or the hashed form of a long name.
     let keyName: RawSpan
     /// `hash64` of `keyName`.
     let hash: UInt64
-    /// The name in full if it is too long for a key, else empty.
+    /// The full name if it is too long for a key, otherwise empty.
     let longName: RawSpan
-    /// `hash64` of the name in full: its summand in the parent's digest of names.
+    /// `hash64` of the full name, which is its contribution to the parent's digest of child names.
     let fullHash: UInt64
 
     var isHashed: Bool { longName.byteCount > 0 }
@@ -212,9 +213,9 @@ struct NameKey: ~Escapable {
     }
 }
 
-/// Finding znodes for a change: what is found lies in the active delta afterwards.
+/// Lookups for writes. They copy the znode that they find into the active delta.
 extension ZnodeTree {
-    /// A name, as the deltas are asked for it. Good until the next name is.
+    /// Prepares a name for lookups. The result is valid until the next name is prepared.
     @_lifetime(copy name)
     func nameKey(_ name: RawSpan) -> NameKey {
         let hash = hash64(name)
@@ -227,7 +228,7 @@ extension ZnodeTree {
         return NameKey(keyName: keyName, hash: hash64(keyName), longName: name, fullHash: hash)
     }
 
-    /// Whether an entry that was found under a key is of this name, and not of another long one with the same hashes.
+    /// Whether the entry found under a key has this name, rather than a different long name with the same hashes.
     func isNamed(_ index: DeltaIndex, _ name: borrowing NameKey) -> Bool {
         !name.isHashed || name.longName.equals(active[index].longName)
     }
@@ -239,8 +240,8 @@ extension ZnodeTree {
         return index.isNone || !isNamed(index, key) ? .none : index
     }
 
-    /// The entry of the znode at a path, or `none`. The path is taken as it is, component by component, so that a
-    /// malformed one is just not there.
+    /// Returns the entry of the znode at a path, or `none`. The path is resolved component by component without
+    /// validation, so a malformed path is simply not found.
     mutating func node(at path: RawSpan) throws(TreeFailure) -> DeltaIndex {
         if path.isRootPath { return try load(.none, nameKey(RawSpan())) }
         guard let parts = PathParts(path), parts.isReachable else { return .none }
@@ -248,7 +249,7 @@ extension ZnodeTree {
         return try child(parts.name, of: parent)
     }
 
-    /// The id of a znode whose children are asked for; nil if it is not there.
+    /// Returns the ID of the parent znode at `path`, or nil if it does not exist.
     mutating func directory(at path: RawSpan) throws(TreeFailure) -> NodeID? {
         if path.isRootPath { return .root }
         let hash = hash64(path)
@@ -258,7 +259,7 @@ extension ZnodeTree {
         return active[index].node.id
     }
 
-    /// Goes down from the root.
+    /// Resolves a path from the root.
     private mutating func walk(_ path: RawSpan) throws(TreeFailure) -> DeltaIndex? {
         guard path.byteCount > 1, path.byte(at: 0) == UInt8(ascii: "/") else {
             return nil
@@ -280,9 +281,9 @@ extension ZnodeTree {
         }
     }
 
-    /// The entry of a key: from the active delta, or brought there from below.
+    /// Returns the active delta's entry for a key, first copying it from a lower layer if necessary.
     ///
-    /// It may be another long name's with the same hashes: `isNamed` tells.
+    /// The entry may belong to a different long name with the same hashes. Use `isNamed` to check.
     mutating func load(_ parent: NodeID, _ name: borrowing NameKey) throws(TreeFailure) -> DeltaIndex {
         let found = active.find(parent: parent, keyName: name.keyName, nameHash: name.hash)
         if !found.isNone { return active[found].isRemoved ? .none : found }
@@ -301,7 +302,8 @@ extension ZnodeTree {
         return adoptBuffer(parent, keyName: name.keyName, nameHash: name.hash)
     }
 
-    /// Copies an entry of the frozen delta. The store may have its row already, or will.
+    /// Copies an entry from the frozen delta. The store either has its row already or will have it after the
+    /// checkpoint.
     private mutating func adopt(_ entry: DeltaEntry) -> DeltaIndex {
         let index = unsafe active.insert(
             entry.node, parent: entry.parent, keyName: RawSpan(entry.keyName), nameHash: entry.nameHash,

@@ -1,7 +1,7 @@
 package import CoreTypes
 package import ZooKeeperWire
 
-/// What another system says of a znode: its Stat, with the counters as they are stored.
+/// The Stat of a znode imported from another system, with the counters in their stored form.
 package struct ImportedStat: Equatable, Sendable {
     package var czxid: Zxid
     package var mzxid: Zxid
@@ -30,22 +30,22 @@ package struct ImportedStat: Equatable, Sendable {
     }
 }
 
-/// Builds a tree of what another system has, znode by znode, for tools. None of it is a command, and no replica that serves
-/// ever calls it: the state that comes of it is the base of a new cluster.
+/// Lets offline tools build a tree, znode by znode, from another system's data. These methods are not replicated
+/// commands, and a running replica never calls them. The resulting state is the base of a new cluster.
 extension ZnodeTree {
-    /// Puts a znode where there may be one already. Its parent must be there, and the session of an ephemeral open.
+    /// Creates or replaces a znode. Its parent must exist, and the session of an ephemeral must be open.
     ///
     /// - Parameters:
-    ///   - accessList: as it is encoded; empty for one that allows everybody everything.
-    ///   - data: nil for null.
-    /// - Returns: false if there is no parent, or the path cannot be.
+    ///   - acl: the encoded ACL, or empty for the open ACL.
+    ///   - data: nil for null data.
+    /// - Returns: false if the parent does not exist or the path is invalid.
     package mutating func importZnode(
         _ path: RawSpan, _ stat: ImportedStat, accessList: RawSpan, data: [UInt8]?
     ) throws(TreeFailure) -> Bool {
         if !path.isRootPath, (try? PathRules.validate(path)) == nil { return false }
         var index = try node(at: path)
         if !index.isNone, active[index].node.owner != stat.owner {
-            // The indexes of owners know it by its id.
+            // The owner indexes refer to the znode by its ID, so a new owner requires recreating it.
             guard try deleteImported(path, zxid: stat.mzxid) else { return false }
             index = .none
         }
@@ -58,7 +58,7 @@ extension ZnodeTree {
             let (createCount, pzxid) = (active[parent].node.createCount, active[parent].node.pzxid)
             index = unsafe add(
                 node, nameKey(parts.name), to: parent, accessList: accessList, data: bytes.span.bytes, path: path)
-            // The parent's own record has them.
+            // Restore these fields, because the parent's own imported record determines them.
             active[parent].node.createCount = createCount
             active[parent].node.pzxid = pzxid
             meta.nextNodeID = NodeID(rawValue: meta.nextNodeID.rawValue + 1)
@@ -82,9 +82,9 @@ extension ZnodeTree {
         return true
     }
 
-    /// Changes what is said of a znode that is there.
+    /// Changes the Stat of an existing znode.
     ///
-    /// - Returns: false if there is none.
+    /// - Returns: false if the znode does not exist.
     package mutating func changeImported(
         _ path: RawSpan, _ change: (inout ImportedStat) -> Void
     ) throws(TreeFailure) -> Bool {
@@ -114,9 +114,9 @@ extension ZnodeTree {
         settleOwners()
     }
 
-    /// Deletes a znode with all below it.
+    /// Deletes a znode and all its descendants.
     ///
-    /// - Returns: false if there is none.
+    /// - Returns: false if the znode does not exist.
     package mutating func deleteImported(_ path: RawSpan, zxid: Zxid) throws(TreeFailure) -> Bool {
         guard !path.isRootPath, let found = try existing(path), let parts = PathParts(path) else { return false }
         if active[found].node.childCount > 0 {
@@ -135,7 +135,8 @@ extension ZnodeTree {
         return true
     }
 
-    /// Opens a session that a client still has elsewhere, and may go on with; or changes how long it may be silent.
+    /// Opens an imported session so that its client can reconnect to it. If the session is already open, updates its
+    /// timeout.
     package mutating func importSession(_ id: SessionID, password: SessionPassword, timeoutMilliseconds: UInt32) {
         if let index = sessions.index(of: id) {
             markDirty(index)
@@ -150,9 +151,10 @@ extension ZnodeTree {
         meta.highestSessions.note(id)
     }
 
-    /// Opens a session whose opening was lost with a part of the log: it is newer than all that ever were.
+    /// Opens a session whose open command was in a lost part of the log. Its ID must be higher than all that its
+    /// replica has opened.
     ///
-    /// - Returns: its place; nil unless `forgivesGaps`.
+    /// - Returns: the index of the session's record. Always nil unless `forgivesGaps` is set.
     mutating func adopt(_ header: CommandHeader) -> Int? {
         guard forgivesGaps, ZnodeOwner.allows(header.session), meta.highestSessions.allows(header.session) else {
             return nil
@@ -166,14 +168,14 @@ extension ZnodeTree {
         return sessions.index(of: session.id)
     }
 
-    /// Ends a session, and deletes what is left of its ephemerals.
+    /// Ends a session and deletes its remaining ephemerals.
     package mutating func endImportedSession(_ id: SessionID, zxid: Zxid) throws(TreeFailure) {
         guard let index = sessions.index(of: id) else { return }
         for (_, path) in sessions.ephemerals(of: id) { _ = unsafe try deleteImported(path.span.bytes, zxid: zxid) }
         forget(sessions[index].session)
     }
 
-    /// The tree is as it is to begin with.
+    /// Finishes the import by setting the slot, zxid and time from which the tree continues.
     package mutating func endImport(slot: Slot, lastZxid: Zxid, lastTime: WallClockTime) {
         meta.appliedSlot = slot
         meta.lastZxid = max(meta.lastZxid, lastZxid)

@@ -1,11 +1,11 @@
 package import CoreTypes
 package import ZooKeeperWire
 
-/// Operations that ClickHouse Keeper adds to ZooKeeper's. They are commands from version 2 on.
+/// The operations that ClickHouse Keeper adds to ZooKeeper's. They require command version 2.
 extension ZnodeTree {
     var hasKeeperOperations: Bool { meta.commandVersion >= CommandVersion.second }
 
-    /// Executes one that stands alone or in a multi.
+    /// Executes a Keeper operation, either on its own or inside a multi.
     @_lifetime(reader: copy reader)
     mutating func executeKeeper(
         _ operation: OpCode, _ reader: inout JuteReader, context: borrowing CommandContext, output: ApplyOutput
@@ -46,7 +46,7 @@ extension ZnodeTree {
         }
     }
 
-    /// Goes past a request of a multi.
+    /// Advances `reader` past a Keeper operation in a multi.
     @_lifetime(reader: copy reader)
     static func skipKeeper(_ operation: OpCode, _ reader: inout JuteReader) throws(JuteError) {
         switch operation {
@@ -56,8 +56,9 @@ extension ZnodeTree {
         }
     }
 
-    /// Deletes a znode with all below it; one that is not there is no error. It takes the permissions that it would take to
-    /// delete them one by one. More than the client allows, or than one command may, is refused, and nothing is deleted.
+    /// Deletes a znode and all its descendants. A missing znode is not an error. The client needs the same permissions
+    /// as for deleting the znodes one by one. If the subtree exceeds the client's limit or the per-command limit,
+    /// nothing is deleted.
     private mutating func removeRecursive(
         _ request: borrowing PathNumberRequest, context: borrowing CommandContext, output: ApplyOutput
     ) throws(TreeFailure) {
@@ -73,13 +74,14 @@ extension ZnodeTree {
                     quotas: try quotas(over: path)))
             try findAllBelow(&doomed, context, output)
         }
-        // Those below first, so that none has children when its turn comes.
+        // Delete descendants first, so that each znode has no children when it is deleted.
         doomed.reverse()
         delete(doomed, zxid: context.zxid, context.commandIndex, output)
         output.beginBody()
     }
 
-    /// Looks how many znodes a removal concerns, without bringing them into the delta, and refuses it if they are too many.
+    /// Counts the znodes of a recursive delete without copying them into the delta, and rejects the delete if it is too
+    /// large.
     private mutating func reserveRemoval(
         of top: Znode, pathByteCount: Int, _ countMax: Int32, _ output: ApplyOutput
     ) throws(TreeFailure) {
@@ -103,7 +105,8 @@ extension ZnodeTree {
         effort.removedByteCount += byteCount
     }
 
-    /// Brings everything below the only znode of a list into the active delta, and appends it, parents first.
+    /// Copies all descendants of the single znode in `found` into the active delta, and appends them to `found`,
+    /// parents first.
     private mutating func findAllBelow(
         _ found: inout [DoomedZnode], _ context: borrowing CommandContext, _ output: ApplyOutput
     ) throws(TreeFailure) {
@@ -129,7 +132,7 @@ extension ZnodeTree {
 
     // MARK: Conditions
 
-    /// Holds if there is no znode, or if it has another version than the one that is named.
+    /// Succeeds if the znode does not exist, or if `version` is not -1 and differs from the znode's version.
     package mutating func checkNotExists(
         _ path: RawSpan, version: Int32, identities: RawSpan
     ) throws(TreeFailure) {
@@ -139,7 +142,7 @@ extension ZnodeTree {
         if version == -1 || version == found.node.version { throw .refused(.nodeExists) }
     }
 
-    /// Holds if a znode is as it was seen.
+    /// Succeeds if the znode's version and Stat match those in the request.
     package mutating func checkStat(
         _ request: borrowing CheckStatRequest, identities: RawSpan
     ) throws(TreeFailure) {
@@ -152,11 +155,11 @@ extension ZnodeTree {
 
     // MARK: Lists
 
-    /// Appends `{children, stat, stats, data}`, without the last two unless `hasData`. What tells of children more than their
-    /// names takes the permission to read each.
+    /// Appends `{children, stat}`, followed by `{stats, data}` if `hasData` is true. A request that reveals more about
+    /// the children than their names needs read permission on each child.
     ///
-    /// - Parameter byteCountMax: a reply that would be longer is refused.
-    /// - Returns: the znodes that were looked at.
+    /// - Parameter byteCountMax: the maximum reply size. A larger reply is rejected.
+    /// - Returns: the number of znodes visited.
     package mutating func list(
         _ request: borrowing ListRequest, hasData: Bool, identities: RawSpan, byteCountMax: Int,
         into bytes: ByteBuilder
@@ -191,10 +194,10 @@ extension ZnodeTree {
         return Int(top.childCount)
     }
 
-    /// Appends the paths of all znodes below one, parents first, and no more than `countMax`. One that may not be read is left
-    /// out with all below it.
+    /// Appends the paths of up to `countMax` descendants of a znode, parents first. A znode that the client may not
+    /// read is omitted along with its descendants.
     ///
-    /// - Returns: the znodes that were looked at.
+    /// - Returns: the number of znodes visited.
     package mutating func listRecursive(
         _ path: RawSpan, countMax: Int, identities: RawSpan, byteCountMax: Int, into bytes: ByteBuilder
     ) throws(TreeFailure) -> Int {
@@ -209,7 +212,7 @@ extension ZnodeTree {
             var (last, names): ([UInt8], [[UInt8]])
             last = []
             repeat {
-                // Some at a time: a limit may be reached at the first.
+                // Read the children in pages, because a limit may be reached at the very first child.
                 names = []
                 try forEachChild(of: node, after: last) { child in
                     names.append([UInt8](copying: child.name))
@@ -235,7 +238,7 @@ extension ZnodeTree {
 }
 
 extension OpCode {
-    /// Whether it may stand in a multi of writes.
+    /// Whether this is a Keeper operation that is allowed in a write multi.
     var isKeeperWrite: Bool {
         switch self {
         case .createIfNotExists, .removeRecursive, .tryRemove, .checkNotExists, .checkStat: true

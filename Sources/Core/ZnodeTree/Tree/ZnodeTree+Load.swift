@@ -1,9 +1,10 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// How a tree begins: as a fresh server's, or from the system rows of a base.
+/// Initialises a tree, either as a new server's tree or from the system rows of a base.
 extension ZnodeTree {
-    /// The znodes that ZooKeeper 3.9 begins with; their times and zxids are 0, and they were never counted as created.
+    /// Creates the initial znodes of ZooKeeper 3.9. Their times and zxids are 0, and their parents do not count them as
+    /// creations.
     mutating func makeFreshTree() {
         meta.nextNodeID = NodeID(rawValue: 5)
         let root = addFresh(.root, parent: .none, name: "")
@@ -44,21 +45,21 @@ extension ZnodeTree {
         try reader.forEachRow(SystemKey.sessionPrefix) { (key, value, payload) throws(StorageFault) in
             guard let number = SystemKey.number(in: key, at: 1, byteCount: 9),
                 let session = Session(id: SessionID(rawValue: number), payload: payload)
-            else { throw StorageFault.systemRow("not a session", key: key) }
+            else { throw StorageFault.systemRow("invalid session record", key: key) }
             sessions.insert(
                 SessionTable.Record(session: session, rowChecksum: SystemRow.checksum(of: value), isDirty: false))
         }
         try reader.forEachRow(SystemKey.ephemeralPrefix) { (key, _, payload) throws(StorageFault) in
             guard let session = SystemKey.number(in: key, at: 1, byteCount: 17),
                 let node = SystemKey.number(in: key, at: 9, byteCount: 17)
-            else { throw StorageFault.systemRow("not an ephemeral", key: key) }
+            else { throw StorageFault.systemRow("invalid ephemeral record", key: key) }
             let isOpen = sessions.addEphemeral(
                 NodeID(rawValue: node), path: [UInt8](copying: payload), of: SessionID(rawValue: session))
-            if !isOpen { throw StorageFault.systemRow("an ephemeral of a session that is not there", key: key) }
+            if !isOpen { throw StorageFault.systemRow("ephemeral znode of an unknown session", key: key) }
         }
         try reader.forEachRow(SystemKey.reapablePrefix) { (key, _, payload) throws(StorageFault) in
             guard let node = SystemKey.number(in: key, at: 1, byteCount: 9) else {
-                throw StorageFault.systemRow("not a reapable", key: key)
+                throw StorageFault.systemRow("invalid container or TTL record", key: key)
             }
             reapables.append(NodeID(rawValue: node), path: [UInt8](copying: payload), to: &reapableList)
         }
@@ -66,12 +67,12 @@ extension ZnodeTree {
         try loadMembership()
     }
 
-    /// The meta row says how many there must be: a missing row is noticed.
+    /// Compares the number of loaded rows with the counts in the meta row, to detect missing rows.
     private func checkCounts() throws(StorageFault) {
         let found = (UInt64(sessions.count), UInt64(sessions.ephemeralCount), UInt64(reapables.count))
         guard found == (meta.sessionCount, meta.ephemeralCount, meta.reapableCount) else {
             throw StorageFault(
-                "\(found.0) sessions, \(found.1) ephemerals and \(found.2) reapables were found where the checkpoint had "
+                "found \(found.0) sessions, \(found.1) ephemerals and \(found.2) container or TTL znodes, but expected "
                     + "\(meta.sessionCount), \(meta.ephemeralCount) and \(meta.reapableCount)",
                 at: "the store's system rows",
                 remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
@@ -79,12 +80,12 @@ extension ZnodeTree {
     }
 }
 
-/// What a tree leaves behind when it begins anew in another cluster, as one that is restored from a snapshot does.
+/// Prepares a tree for use in a new cluster, for example after a restore from a snapshot.
 extension ZnodeTree {
-    /// Forgets the membership of the former cluster, and lets the next zxid be the one after so many that are never given
-    /// out. Sessions are ended by commands as ever, behind this one, so that what that changes has a new zxid.
+    /// Removes the old cluster's membership and skips `count` zxids, which are never assigned. The caller ends the
+    /// sessions afterwards with ordinary commands, so that the resulting changes get new zxids.
     ///
-    /// - Returns: false, and then nothing has changed, if there are not so many zxids.
+    /// - Returns: false, without changing anything, if the zxid would exceed its maximum.
     package mutating func beginAnew(skippingZxids count: UInt64) -> Bool {
         let (zxid, isOver) = meta.lastZxid.rawValue.addingReportingOverflow(count)
         guard !isOver, zxid <= ZnodeTree.zxidMax else { return false }
@@ -99,7 +100,8 @@ extension ZnodeTree {
         return true
     }
 
-    /// Clients read a zxid as a signed number; above this there is room for another 292 years at a billion a second.
+    /// Clients read a zxid as a signed integer. The range above this value lasts 146 years at a billion commands per
+    /// second.
     private static let zxidMax: UInt64 = 1 << 62
 }
 

@@ -1,17 +1,17 @@
 package import CoreTypes
 
-/// Who the replicas are, as replicated state (article *Replication*): bytes that only the layer above understands.
+/// The cluster membership as replicated state (article *Replication*). The tree stores it as opaque bytes.
 extension ZnodeTree {
-    /// The newest membership and the one before it; nil as long as the founding one was never changed.
+    /// The newest membership and its predecessor, or nil if the initial membership was never changed.
     package var membership: MembershipRow? { storedMembership }
 
-    /// The first slot that the newest membership governs; `none` for the founding one.
+    /// The first slot that the newest membership governs, or `none` for the initial membership.
     package var membershipFirstSlot: Slot { storedMembership?.firstSlot ?? .none }
 
-    /// Schedules another membership.
+    /// Schedules a new membership.
     ///
-    /// Void unless the newest one is still that for which the command was made, and governs this slot: so there is never
-    /// more than one change ahead, and a command that comes twice takes effect once.
+    /// The command has no effect unless the newest membership is the one that it expects and already governs this slot.
+    /// At most one change is therefore pending, and a duplicate command takes effect only once.
     mutating func changeMembership(_ body: RawSpan) {
         let slot = meta.appliedSlot.next
         guard let change = try? ChangeMembershipBody(body), change.expectedFirstSlot == membershipFirstSlot,
@@ -35,19 +35,19 @@ extension ZnodeTree {
         storedMembership = row
     }
 
-    /// Reads the row of a base, which needs none.
+    /// Loads the membership row from the base, if there is one.
     mutating func loadMembership() throws(StorageFault) {
         let reader = reader
         try reader.forEachRow(SystemKey.membership) { (key, value, payload) throws(StorageFault) in
             guard key.byteCount == 1, let row = MembershipRow(payload: payload) else {
-                throw StorageFault.systemRow("not a membership", key: key)
+                throw StorageFault.systemRow("invalid membership record", key: key)
             }
             membershipChecksum = SystemRow.checksum(of: value)
             storedMembership = row
         }
         guard meta.hasMembership == (storedMembership != nil) else {
             throw StorageFault(
-                "the row of the membership \(meta.hasMembership ? "is missing" : "does not belong to the checkpoint")",
+                "the membership row \(meta.hasMembership ? "is missing" : "does not belong to the checkpoint")",
                 at: "the store's system rows",
                 remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
         }

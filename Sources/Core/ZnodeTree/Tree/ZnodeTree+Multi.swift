@@ -1,10 +1,10 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Several operations as one: all take effect under one zxid, or none does.
+/// Multi: a list of operations that take effect atomically under one zxid.
 extension ZnodeTree {
-    /// Executes a multi. A failure of an operation is its result, not that of the multi: the reply header says OK, and
-    /// the body has an error for every operation (zookeeper.md §1.8).
+    /// Executes a multi. If an operation fails, the multi itself still succeeds: the reply header says OK, and the body
+    /// has an error code for every operation.
     mutating func multi(_ body: RawSpan, context: borrowing CommandContext, output: ApplyOutput) throws(TreeFailure) {
         let count = try countOperations(body)
         beginUndo(output)
@@ -35,7 +35,7 @@ extension ZnodeTree {
         MultiHeader.end.encode(into: output.bytes)
     }
 
-    /// Goes through all operations first, so that a malformed one is noticed before anything is done.
+    /// Decodes and counts all operations first, so that a malformed one is detected before anything changes.
     private func countOperations(_ body: RawSpan) throws(TreeFailure) -> Int {
         var reader = JuteReader(body)
         var count = 0
@@ -92,7 +92,8 @@ extension ZnodeTree {
         }
     }
 
-    /// What precedes the failed operation was undone (0), what follows was not tried (-2).
+    /// Appends the results of a failed multi. Earlier operations get 0 (rolled back), and later ones get -2 (not
+    /// attempted).
     private func appendErrors(count: Int, failed: Int, _ error: ErrorCode, to bytes: ByteBuilder) {
         for index in 0..<count {
             let code = index < failed ? ErrorCode.ok : index == failed ? error : .runtimeInconsistency

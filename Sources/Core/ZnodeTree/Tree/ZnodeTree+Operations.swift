@@ -1,7 +1,7 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// The other writes of a client, each with ZooKeeper's order of checks (`PrepRequestProcessor.pRequest2Txn`).
+/// The remaining client writes. Each runs its checks in ZooKeeper's order (`PrepRequestProcessor.pRequest2Txn`).
 extension ZnodeTree {
     mutating func delete(
         _ request: borrowing DeleteRequest, context: borrowing CommandContext, output: ApplyOutput
@@ -77,7 +77,7 @@ extension ZnodeTree {
 
     // MARK: Parts
 
-    /// The entry of a path; nil if there is none.
+    /// The entry of the znode at a path, or nil if it does not exist.
     mutating func existing(_ path: RawSpan) throws(TreeFailure) -> DeltaIndex? {
         let index = try node(at: path)
         return index.isNone ? nil : index
@@ -99,8 +99,8 @@ extension ZnodeTree {
         }
     }
 
-    /// Tells watchers of a change. Who may hear of it is decided by the access list that the znode has now: later in the
-    /// proposal it may have another, or be gone.
+    /// Records a watch event together with the znode's current ACL, which decides who may be notified. A later command
+    /// in the proposal may change the ACL or delete the znode.
     func addEvent(
         _ type: WatchEventType, at index: DeltaIndex, _ path: RawSpan, _ zxid: Zxid, _ commandIndex: Int32,
         _ output: ApplyOutput
@@ -110,7 +110,7 @@ extension ZnodeTree {
             type, path: path, accessList: RawSpan(active[index].accessList), zxid: zxid, commandIndex: commandIndex)
     }
 
-    /// To be called before the znode is deleted.
+    /// Records the watch events of a deletion. Call this before deleting the znode.
     func addDeletion(
         of index: DeltaIndex, _ path: RawSpan, from parent: DeltaIndex, _ parentPath: RawSpan, _ zxid: Zxid,
         _ commandIndex: Int32, _ output: ApplyOutput
@@ -123,7 +123,7 @@ extension ZnodeTree {
         guard expected == -1 || expected == version else { throw .refused(.badVersion) }
     }
 
-    /// Wraps as ZooKeeper's does, but never to -1, which asks for any version (ZOOKEEPER-4743).
+    /// Increments a version. As in ZooKeeper, it wraps around but skips -1, which means "any version" (ZOOKEEPER-4743).
     private static func nextVersion(_ version: Int32) -> Int32 {
         let next = version &+ 1
         return next == -1 ? 0 : next

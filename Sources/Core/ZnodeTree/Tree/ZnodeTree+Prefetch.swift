@@ -2,17 +2,17 @@ internal import CoreTypes
 internal import ZooKeeperWire
 
 extension ZnodeTree {
-    /// Looks up the znodes that some commands of a proposal name, so that applying it need not wait for the store.
+    /// Loads the znodes that some of a proposal's commands refer to, so that applying it does not wait for the store.
     ///
-    /// Changes nothing that anybody can see: what is found lies in the active delta as if a command had looked at it, and
-    /// a row that was not changed is written again as it was. So it does not matter whether this was done, for which
-    /// proposals, or how far. What cannot be read is met again by the apply, which says so.
+    /// Prefetching has no observable effect. The znodes are copied into the active delta as if a command had looked
+    /// them up, and a checkpoint rewrites an unchanged row with the same bytes. It therefore does not matter which
+    /// proposals are prefetched, or how far. Read faults are ignored, because apply hits the same fault and reports it.
     ///
     /// - Parameters:
-    ///   - start: where the first of them begins: behind the header, or where an earlier call ended.
-    ///   - count: how many, if there are so many. The header, which may not be stamped yet, is not asked.
-    /// - Returns: where the next one begins, and how many were left to the apply.
-    /// - Complexity: one or two look-ups a command; those in a multi are left to the apply.
+    ///   - start: the offset of the first command to prefetch: the end of the header, or where an earlier call stopped.
+    ///   - count: the maximum number of commands. The header is not read, because it may not be filled in yet.
+    /// - Returns: the offset of the next command, and the number of commands that could not be prefetched.
+    /// - Complexity: one or two lookups per command. The operations of a multi are not prefetched.
     @discardableResult
     package mutating func prefetch(
         _ proposal: RawSpan, from start: Int = ProposalHeader.encodedByteCount, count: Int = .max
@@ -36,7 +36,7 @@ extension ZnodeTree {
 }
 
 extension OpCode {
-    /// Whether it is a write whose request begins with the path of what it changes.
+    /// Whether this is a write whose request starts with the path of the znode that it changes.
     fileprivate var beginsWithPath: Bool {
         switch self {
         case .setData, .setACL: true

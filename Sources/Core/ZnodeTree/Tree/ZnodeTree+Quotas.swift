@@ -1,33 +1,33 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Quotas, kept where ZooKeeper keeps them: below `/zookeeper/quota` the znode of a path has a child `zookeeper_limits`, which
-/// says what may be at the path and below it, and a child `zookeeper_stats`, which says what is.
+/// Quotas, stored as in ZooKeeper. The znode for a path under `/zookeeper/quota` has two children: `zookeeper_limits`
+/// holds the limits for the path's subtree, and `zookeeper_stats` holds its usage.
 ///
-/// Invariant: while both are there, the second one tells the znodes and the bytes of data at the path and below, unless a
-/// client wrote something else to it. Quotas may lie inside each other; each counts everything below its path.
+/// Invariant: while both children exist, `zookeeper_stats` holds the number of znodes and data bytes in the subtree,
+/// unless a client has overwritten it. Quotas may be nested, and each counts its entire subtree.
 ///
-/// They are in force from version 2 of the commands on. What a change counts for is found before it is made, so that a fault
-/// leaves everything as it was.
+/// Quotas require command version 2. The quotas that cover a change are looked up before the change is made, so that a
+/// storage fault leaves the tree unchanged.
 extension ZnodeTree {
-    /// `/zookeeper/quota`: every tree begins with it, and it is never deleted.
+    /// The ID of `/zookeeper/quota`, which exists in every tree and is never deleted.
     static let quotasNode = NodeID(rawValue: 3)
 
-    /// One that a change counts for. Neither entry moves before the next change.
+    /// A quota that covers a change. Both indexes stay valid until the next change.
     struct Quota {
         var limits: DeltaIndex
         var stats: DeltaIndex
-        /// Bytes of the path that it is for.
+        /// The length of the path that the quota applies to.
         var pathByteCount: Int
     }
 
-    /// What is at a path and below it, or what a change adds to that.
+    /// The usage of a subtree, or the amount by which a change alters it.
     struct QuotaUsage: Equatable {
         var nodeCount: Int64 = 0
         var byteCount: Int64 = 0
     }
 
-    /// The quotas that a change at a path counts for, from the root down.
+    /// The quotas that cover a change at `path`, outermost first.
     mutating func quotas(over path: RawSpan) throws(TreeFailure) -> [Quota] {
         guard mayHaveQuotas, meta.commandVersion >= CommandVersion.second, !path.isOfSystem else { return [] }
         guard try hasQuotas() else {
@@ -61,8 +61,8 @@ extension ZnodeTree {
         return stats.isNone ? nil : Quota(limits: limits, stats: stats, pathByteCount: pathByteCount)
     }
 
-    /// Refuses a change that would go beyond a hard limit, if the leader wants that, and tells of a soft one. A change that
-    /// makes less of what there is too much of is welcome.
+    /// Rejects a change that exceeds a hard limit if the leader enforces quotas, and reports a change that exceeds a
+    /// soft limit. A change that reduces usage is always allowed, even above the limit.
     func check(
         _ quotas: [Quota], _ path: RawSpan, adding change: QuotaUsage, context: borrowing CommandContext,
         _ output: ApplyOutput
@@ -88,7 +88,7 @@ extension ZnodeTree {
         }
     }
 
-    /// Counts a change that was made. The end of a session may have deleted a quota before what it was for.
+    /// Adds a completed change to each quota's usage. Skips a quota that was deleted earlier by the same session end.
     mutating func count(_ change: QuotaUsage, for quotas: [Quota]) {
         for quota in quotas where !active[quota.stats].isRemoved {
             let figures = QuotaFigures(bytes(quota.stats))
@@ -99,8 +99,8 @@ extension ZnodeTree {
         }
     }
 
-    /// The data of an entry; nothing if it is longer than that of any quota. That it may lie in the store is no matter then:
-    /// every replica decides alike.
+    /// The data of a quota znode, or empty if it is too long to be valid. Data that is large enough to be only in the
+    /// store is thus never read, and every replica makes the same decision.
     @_lifetime(borrow self)
     private func bytes(_ index: DeltaIndex) -> RawSpan {
         let entry = active[index]
@@ -116,18 +116,18 @@ extension ZnodeTree {
         active[stats].node.dataByteCount = Int32(text.count)
     }
 
-    // MARK: Counting anew
+    // MARK: Recounting
 
-    /// A quota that is whole with a new znode, and what is to be written to its `zookeeper_stats`.
+    /// A quota that a new znode completes, and the initial usage for its `zookeeper_stats`.
     struct NewQuota {
-        /// Nil: it is the new znode.
+        /// Nil if the new znode is `zookeeper_stats` itself.
         var stats: DeltaIndex?
         var usage: QuotaUsage
     }
 
     /// The quota that a new znode completes; nil if it completes none.
     ///
-    /// - Complexity: O(znodes below the path that the quota is for). A multi that asks for too many is refused.
+    /// - Complexity: O(znodes in the quota's subtree). A multi that would count too many znodes is rejected.
     mutating func quota(
         completedBy path: RawSpan, in parent: DeltaIndex, _ output: ApplyOutput
     ) throws(TreeFailure) -> NewQuota? {
@@ -142,7 +142,7 @@ extension ZnodeTree {
         return NewQuota(stats: isStats ? nil : sibling, usage: try usage(at: subject, output))
     }
 
-    /// Writes what was counted.
+    /// Writes the initial usage of a new quota.
     mutating func begin(_ quota: NewQuota, with index: DeltaIndex) { setUsage(quota.usage, in: quota.stats ?? index) }
 
     private mutating func usage(at path: RawSpan, _ output: ApplyOutput) throws(TreeFailure) -> QuotaUsage {
@@ -150,7 +150,7 @@ extension ZnodeTree {
         var usage = QuotaUsage(nodeCount: 1, byteCount: Int64(max(top.dataByteCount, 0)))
         var waiting = [top]
         while let next = waiting.popLast() {
-            // The sum decides, in whichever order the children come: that may differ between replicas.
+            // Only the total decides, because the order of the children may differ between replicas.
             guard effort.count(UInt64(next.childCount), of: meta.nodeCount) else { throw .refused(.badArguments) }
             try forEveryChild(of: next) { child in
                 usage.nodeCount += 1
@@ -162,7 +162,8 @@ extension ZnodeTree {
         return usage
     }
 
-    /// Takes over the version that a proposal names. Quotas that clients made before they were counted begin to count.
+    /// Raises the active command version to that of a proposal. On reaching version 2, counts the usage of all quotas
+    /// that clients created earlier.
     mutating func enter(version: UInt16, _ output: ApplyOutput) throws(StorageFault) {
         guard version > meta.commandVersion else { return }
         let hadQuotas = meta.commandVersion >= CommandVersion.second
@@ -186,7 +187,7 @@ extension ZnodeTree {
         }
     }
 
-    /// The znodes below `/zookeeper/quota` that have children, with the paths that they stand for.
+    /// The znodes under `/zookeeper/quota` that have children, each with the path that it represents.
     private mutating func quotaPlaces(countMax: Int) throws(TreeFailure) -> [(node: NodeID, path: [UInt8])] {
         var found: [(node: NodeID, path: [UInt8])] = [(Self.quotasNode, [])]
         var next = 0
@@ -203,7 +204,7 @@ extension ZnodeTree {
 
     // MARK: Reading
 
-    /// What a quota allows, and what there is; -1 for no limit.
+    /// The limits and the usage of a quota. -1 means no limit.
     package struct QuotaStatus: Sendable {
         package var path: [UInt8]
         package var nodeCountMax: Int64
@@ -212,7 +213,8 @@ extension ZnodeTree {
         package var byteCount: Int64
     }
 
-    /// The quotas, parents first, or some of them if there are very many. A hard limit hides a soft one.
+    /// Returns the quotas, parents first, visiting at most `countMax` quota paths. A hard limit takes precedence over a
+    /// soft one.
     package mutating func quotas(countMax: Int) throws(TreeFailure) -> [QuotaStatus] {
         guard mayHaveQuotas else { return [] }
         var found: [QuotaStatus] = []
@@ -236,20 +238,20 @@ extension ZnodeTree {
     }
 }
 
-/// What one command goes through beyond the znodes that it names, so that a small request cannot ask for everything again and
-/// again. Replicated: what is refused for it is refused everywhere.
+/// Tracks the work that one command does beyond the znodes that it specifies, so that a small request cannot traverse
+/// the whole tree without bound. The accounting is deterministic, so all replicas reject the same commands.
 struct CommandEffort {
-    /// Znodes that were counted for new quotas.
+    /// The number of znodes counted for new quotas.
     private var countedCount: UInt64 = 0
-    /// Znodes that were looked at since the engine was last given a moment.
+    /// The number of znodes visited since the last call of `ApplyOutput.onLongWork`.
     private var steppedCount = 0
-    /// Znodes that were deleted with one above them, and the bytes of their paths.
+    /// The number of znodes removed by recursive deletes, and the total size of their paths.
     var removedCount = 0
     var removedByteCount = 0
 
     private static let stepCount = 4_096
 
-    /// Whether so many more may be counted: a command may go through the whole tree a few times.
+    /// Adds to the count and returns whether it is within the budget, which allows a few traversals of the whole tree.
     mutating func count(_ znodeCount: UInt64, of treeCount: UInt64) -> Bool {
         countedCount += znodeCount
         return countedCount <= max(3 * treeCount, 100_000)
@@ -263,11 +265,11 @@ struct CommandEffort {
     }
 }
 
-/// Names that make a quota.
+/// The names that make up a quota.
 private struct QuotaName {
     static let limits = QuotaName("zookeeper_limits")
     static let stats = QuotaName("zookeeper_stats")
-    /// What the paths of quotas begin with.
+    /// The prefix of all quota paths.
     static let root = QuotaName("/zookeeper/quota/")
 
     private let text: StaticString
@@ -283,8 +285,8 @@ private struct QuotaName {
     }
 }
 
-/// What stands in the data of a quota's znodes: `count=10,bytes=-1=;byteHardLimit=100;countHardLimit=20`. What is not there, or
-/// is no number, is -1: no limit.
+/// The parsed data of a quota znode, such as `count=10,bytes=-1=;byteHardLimit=100;countHardLimit=20`. A missing or
+/// non-numeric field is -1, which means no limit.
 private struct QuotaFigures {
     var nodeCount: Int64 = -1
     var byteCount: Int64 = -1
@@ -315,7 +317,8 @@ private struct QuotaFigures {
         if name.equals("byteHardLimit") { byteCountHardMax = value }
     }
 
-    /// Up to a further equals sign, which ZooKeeper puts behind the soft limits for the sake of its older versions.
+    /// Parses a number up to the next equals sign, which ZooKeeper appends to the soft limits for backward
+    /// compatibility.
     private static func number(_ text: RawSpan) -> Int64 {
         var value: Int64 = 0
         for offset in 0..<text.byteCount {
@@ -336,7 +339,7 @@ extension ZnodeTree.QuotaUsage {
 }
 
 extension RawSpan {
-    /// Whether it is `/zookeeper` or something below: that counts for no quota.
+    /// Whether the path is `/zookeeper` or one of its descendants. Such znodes count towards no quota.
     fileprivate var isOfSystem: Bool {
         equals("/zookeeper") || byteCount > 11 && extracting(first: 11).equals("/zookeeper/")
     }

@@ -1,14 +1,15 @@
 package import CoreTypes
 package import ZooKeeperWire
 
-/// What clients read, under the owner's lock. Bodies are appended as they follow a reply header; after an error nothing
-/// of use was appended.
+/// Client reads. The caller must hold the lock that guards the tree. Each method appends the reply body that follows
+/// the reply header. After an error, the appended bytes must be discarded.
 extension ZnodeTree {
     /// Appends `{data, stat}` of a znode that the identities may read.
     ///
-    /// The most frequent request: what the active delta has is answered where it lies, and not copied first.
+    /// This is the most frequent request, so a znode in the active delta is encoded in place, without an intermediate
+    /// copy.
     ///
-    /// - Returns: how many bytes of data it has.
+    /// - Returns: the size of the data.
     @discardableResult
     package mutating func getData(_ path: RawSpan, identities: RawSpan, into bytes: ByteBuilder) throws(TreeFailure)
         -> Int
@@ -62,17 +63,18 @@ extension ZnodeTree {
         try readable(path, identities, wantsData: false).node.stat
     }
 
-    /// The fixed part of a znode, whoever asks; nil if there is none.
+    /// The fixed-size part of a znode, without an ACL check. Returns nil if the znode does not exist.
     package mutating func znode(at path: RawSpan) throws(TreeFailure) -> Znode? { try find(path)?.node }
 
-    /// What a watch that is set again compares; nil if the znode is gone.
+    /// The Stat that decides whether a restored watch fires. Returns nil if the znode does not exist.
     package mutating func statForWatch(_ path: RawSpan, identities: RawSpan) throws(TreeFailure) -> Stat? {
         guard let found = try find(path) else { return nil }
         guard unsafe allows(.read, RawSpan(found.accessList), identities) else { throw .refused(.noAuth) }
         return found.node.stat
     }
 
-    /// Whether somebody could find a path by listing from the root, and read it, as far as it exists.
+    /// Whether the identities may read every existing znode from the root down to `path`, and so could find it by
+    /// listing.
     package mutating func isVisible(_ path: RawSpan, identities: RawSpan) throws(TreeFailure) -> Bool {
         for end in stride(from: 1, through: path.byteCount, by: 1)
         where end == 1 || end == path.byteCount || path.byte(at: end) == UInt8(ascii: "/") {
@@ -82,7 +84,7 @@ extension ZnodeTree {
         return true
     }
 
-    /// Appends `{acl, stat}`. Who may not administer the znode gets its digests masked (`getACL` of ZooKeeper 3.9).
+    /// Appends `{acl, stat}`. As in ZooKeeper 3.9, password digests are masked unless the client has admin permission.
     package mutating func getACL(_ path: RawSpan, identities: RawSpan, into bytes: ByteBuilder) throws(TreeFailure) {
         guard let found = try find(path) else { throw .refused(.noNode) }
         let list = found.accessList
@@ -112,8 +114,7 @@ extension ZnodeTree {
         if withStat { node.stat.encode(into: bytes) }
     }
 
-    /// Calls `body` with the children of a znode in the order of their names, beginning behind `after`, until it
-    /// returns false.
+    /// Calls `body` with the children of a znode in name order, starting after `after`, until it returns false.
     package mutating func forEachChild(
         of path: RawSpan, identities: RawSpan, after: [UInt8], _ body: (borrowing ChildView) -> Bool
     ) throws(TreeFailure) -> Stat {
@@ -122,7 +123,7 @@ extension ZnodeTree {
         return node.stat
     }
 
-    /// Znodes below a path, without the znode itself: what `getAllChildrenNumber` counts.
+    /// The number of descendants of a znode, as returned by `getAllChildrenNumber`.
     ///
     /// - Complexity: O(znodes below).
     package mutating func countBelow(_ path: RawSpan, identities: RawSpan) throws(TreeFailure) -> Int {
@@ -138,7 +139,7 @@ extension ZnodeTree {
         return count
     }
 
-    /// Whether the access list of the root names somebody who may do everything.
+    /// Whether the identities are the superuser's, or the root's ACL grants them all permissions by name.
     package mutating func isOwner(identities: RawSpan) throws(TreeFailure) -> Bool {
         let root: StaticString = "/"
         guard let found = try find(unsafe RawSpan(_unsafeStart: UnsafeRawPointer(root.utf8Start), byteCount: 1)) else {
@@ -168,7 +169,8 @@ extension ZnodeTree {
         AccessList(entries).encode(into: bytes)
     }
 
-    /// Calls `body` with all children of a znode, in any order. That none is missing is known at the end.
+    /// Calls `body` with all children of a znode in unspecified order. Afterwards, throws a fault if any child was
+    /// missing.
     func forEveryChild(of node: Znode, _ body: (borrowing ChildView) -> Void) throws(TreeFailure) {
         var count: UInt32 = 0
         var digest: UInt64 = 0
@@ -193,7 +195,7 @@ extension ZnodeTree {
 
     static func missingChildren(of node: Znode, count: UInt32) -> StorageFault {
         StorageFault(
-            "\(count) children were found where the parent counts \(node.childCount), or others than it knows",
+            "the children do not match their parent's record (found \(count), expected \(node.childCount))",
             at: "the store's rows of parent \(node.id.rawValue)",
             remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
     }

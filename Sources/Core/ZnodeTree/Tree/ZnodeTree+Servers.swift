@@ -1,17 +1,17 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Which servers the cluster is to have, as replicated state: the data of `/zookeeper/config`, where clients read and watch it. It
-/// is there from the first `reconfig` on; before, each server's configuration says it.
+/// The server list as replicated state. It is the data of `/zookeeper/config`, where clients read and watch it. The
+/// list exists after the first `reconfig`. Until then, each server uses the list in its configuration.
 extension ZnodeTree {
     private static let serversPath = Array("/zookeeper/config".utf8)
-    /// As ZooKeeper has it. No other command gives a znode this version, so it tells a list from data that was put there before
-    /// there were lists.
+    /// The znode version that marks a server list, as in ZooKeeper. No other command sets this version, so it
+    /// distinguishes a list from data that clients wrote before command version 3.
     private static let versionOfList: Int32 = -1
 
     var hasServerList: Bool { meta.commandVersion >= CommandVersion.third }
 
-    /// The list and its version; nil as long as it was never changed.
+    /// The server list and its version, or nil if the list was never changed.
     package mutating func servers() throws(StorageFault) -> (text: [UInt8], version: UInt64)? {
         guard hasServerList else { return nil }
         do throws(TreeFailure) {
@@ -26,7 +26,7 @@ extension ZnodeTree {
         }
     }
 
-    /// Executes `reconfig`. Its version is the zxid of the command, as ZooKeeper has it.
+    /// Executes `reconfig`. As in ZooKeeper, the version of the new list is the command's zxid.
     mutating func reconfigure(
         _ body: RawSpan, context: borrowing CommandContext, output: ApplyOutput
     ) throws(TreeFailure) {
@@ -40,7 +40,7 @@ extension ZnodeTree {
         guard change.wantedVersion == -1 || UInt64(bitPattern: change.wantedVersion) == version else {
             throw .refused(.badVersion)
         }
-        // Somebody was quicker.
+        // Another reconfig was applied after this one was prepared.
         guard change.formerVersion == version else { throw .refused(.reconfigInProgress) }
         let data = change.text + Array("\nversion=\(String(context.zxid.rawValue, radix: 16))".utf8)
         put(data, version: Self.versionOfList, at: index)
@@ -54,7 +54,7 @@ extension ZnodeTree {
         active[index].node.stat.encode(into: output.bytes)
     }
 
-    /// The same for the owner of a replica, whom nobody answers.
+    /// Executes a `reconfig` from the owner of a replica. The command has no session and gets no reply.
     mutating func setServers(_ body: RawSpan, _ commandIndex: Int32, _ output: ApplyOutput) throws(StorageFault) {
         let owner = Identities.owner
         let context = unsafe CommandContext(
@@ -68,7 +68,8 @@ extension ZnodeTree {
         }
     }
 
-    /// For a state that another cluster begins with: it must not look for the servers of this one.
+    /// Clears the server list, so that a new cluster that starts from this state does not contact the old cluster's
+    /// servers.
     package mutating func forgetServers() throws(TreeFailure) {
         let path = Self.serversPath
         guard let found = try unsafe find(path.span.bytes), found.node.version == Self.versionOfList,
@@ -86,6 +87,6 @@ extension ZnodeTree {
         active[index].node.version = version
     }
 
-    /// Only `reconfig` writes the list.
+    /// Whether `path` holds the server list, which only `reconfig` may write.
     func isOfServers(_ path: RawSpan) -> Bool { hasServerList && path.equals("/zookeeper/config") }
 }

@@ -1,12 +1,12 @@
 package import CoreTypes
 internal import ZooKeeperWire
 
-/// Opening, holding and ending sessions: commands like the others, judged at apply.
+/// Opening, attaching and ending sessions. These are replicated commands and are validated at apply time.
 extension ZnodeTree {
     mutating func openSession(
         _ header: CommandHeader, _ body: RawSpan, _ commandIndex: Int32, _ output: ApplyOutput
     ) {
-        // The same command once more, because its result was lost with a leader: it took effect already.
+        // A duplicate, resent because a leader change lost the result. The command has already taken effect.
         if sessions.session(header.session)?.attachment == header.attachment { return }
         guard let open = try? OpenSessionBody(body), ZnodeOwner.allows(header.session),
             meta.highestSessions.allows(header.session), sessions.count < Limits.sessionCountMax
@@ -21,11 +21,11 @@ extension ZnodeTree {
         output.sessionEvents.append(event(.opened, session, commandIndex, zxid))
     }
 
-    /// Gives a session to another attachment.
+    /// Moves a session to another attachment.
     ///
-    /// The header's sequence is the attachment that was seen to hold the session, and the command is refused if that is
-    /// not so any more; 0 for whichever holds it. A repetition that turns up after the session moved on would else take
-    /// it back, begin the sequence anew, and let the commands that are repeated with it be executed twice.
+    /// The header's sequence field holds the attachment that is expected to hold the session, or 0 for any. The command
+    /// is rejected if a different attachment holds it. Otherwise a late duplicate could take the session back and reset
+    /// its sequence number, and the commands resent with it would execute twice.
     mutating func attachSession(
         _ header: CommandHeader, _ body: RawSpan, _ commandIndex: Int32, _ output: ApplyOutput
     ) {
@@ -33,7 +33,7 @@ extension ZnodeTree {
             sessions[index].session.password == attach.password
         else { return refuse(header, commandIndex, output) }
         let former = sessions[index].session
-        // The same command once more: to begin the sequence anew would let commands be executed twice.
+        // Ignore a duplicate. Resetting the sequence number would let commands execute twice.
         if former.attachment == header.attachment { return }
         if header.sequence != 0, header.sequence != former.attachment.rawValue {
             return refuse(header, commandIndex, output)
@@ -47,7 +47,7 @@ extension ZnodeTree {
         output.sessionEvents.append(event(.attached, sessions[index].session, commandIndex, meta.lastZxid))
     }
 
-    /// Ends a session that was not heard of; void if another attachment holds it by now.
+    /// Expires a session that timed out. Has no effect if another attachment now holds the session.
     mutating func expireSession(_ header: CommandHeader, _ commandIndex: Int32, _ output: ApplyOutput)
         throws(StorageFault)
     {
@@ -59,12 +59,12 @@ extension ZnodeTree {
 
     /// Ends a session and deletes its ephemerals, under one zxid.
     ///
-    /// - Parameter result: the close command of a client, which gets a result before the event.
+    /// - Parameter result: the header of the client's close command, which gets a result before the session event.
     mutating func end(
         _ session: Session, _ kind: SessionEvent.Kind, _ commandIndex: Int32, _ output: ApplyOutput,
         result header: CommandHeader?
     ) throws(StorageFault) {
-        // All are found before the first is deleted: a fault leaves everything as it was.
+        // Find all ephemerals before deleting any, so that a storage fault leaves the tree unchanged.
         let owned = try findEphemerals(of: session.id, output)
         let zxid = takeZxid(output)
         delete(owned, zxid: zxid, commandIndex, output)
@@ -76,7 +76,7 @@ extension ZnodeTree {
         output.sessionEvents.append(event(kind, session, commandIndex, zxid))
     }
 
-    /// Deletes a container or a znode with a time to live if it still is to be deleted.
+    /// Deletes a container or TTL znode if it is still eligible for deletion.
     mutating func reap(_ body: RawSpan, _ commandIndex: Int32, _ output: ApplyOutput) throws(StorageFault) {
         guard body.byteCount > 8 else { return }
         let number = body.integer(at: 0, UInt64.self)
@@ -89,16 +89,16 @@ extension ZnodeTree {
         settleOwners()
     }
 
-    /// Containers and znodes with a time to live that are to be deleted now, among those at so many places of their table;
-    /// and the place to go on at, nil at the end.
+    /// Scans `placeCount` positions of the table of containers and TTL znodes, starting at `place`. Returns the znodes
+    /// that are eligible for deletion, and the next position, or nil at the end.
     ///
-    /// - Complexity: O(places): each znode is looked up, without being brought into the delta.
+    /// - Complexity: O(positions). Each znode is looked up without being copied into the delta.
     package mutating func reapCandidates(
         now: WallClockTime, from place: Int, placeCount: Int
     ) -> (found: [(node: NodeID, path: [UInt8])], next: Int?) {
         var found: [(node: NodeID, path: [UInt8])] = []
         let next = reapables.forEach(from: place, placeCount: placeCount) { node, path in
-            // A fault is not for a look at what might be deleted: whoever reads or writes there meets it.
+            // Ignore storage faults in this scan. The next read or write of the znode reports them.
             if let there = unsafe try? find(path.span.bytes), there.node.id == node,
                 ZnodeTree.isReapable(there.node, now: now)
             {
@@ -110,7 +110,7 @@ extension ZnodeTree {
 
     // MARK: Parts
 
-    /// A container that had children and has none; a znode whose time to live is over and that has no children.
+    /// Whether a znode is childless and is either a container that once had children or a TTL znode that has expired.
     private static func isReapable(_ node: Znode, now: WallClockTime) -> Bool {
         guard node.childCount == 0 else { return false }
         if node.owner.isContainer { return node.createCount > 0 }
@@ -118,20 +118,20 @@ extension ZnodeTree {
         return now.rawValue &- node.mtime.rawValue > ttl
     }
 
-    /// A znode that is about to go, and where it lies in the active delta.
+    /// A znode that is about to be deleted, with its position in the active delta.
     struct DoomedZnode {
         var path: [UInt8]
-        /// Of `path`, those that are its parent's.
+        /// The length of the parent's path, which is a prefix of `path`.
         var parentByteCount: Int
         var index: DeltaIndex
         var parent: DeltaIndex
         var quotas: [Quota]
     }
 
-    /// Znodes between two calls of `ApplyOutput.onLongWork`: a few milliseconds.
+    /// The number of znodes between two calls of `ApplyOutput.onLongWork`, which is a few milliseconds of work.
     private static let stepCount = 4_096
 
-    /// Deletes znodes, in this order: none has children when its turn comes.
+    /// Deletes znodes in the given order. Children must precede their parents.
     mutating func delete(_ doomed: [DoomedZnode], zxid: Zxid, _ commandIndex: Int32, _ output: ApplyOutput) {
         for (index, znode) in doomed.enumerated() {
             if index % Self.stepCount == Self.stepCount - 1 { output.onLongWork() }
@@ -143,7 +143,8 @@ extension ZnodeTree {
         }
     }
 
-    /// Brings what a session owns into the active delta, each with its parent. Neither moves there before the next change.
+    /// Copies a session's ephemerals and their parents into the active delta. The indexes stay valid until the next
+    /// change.
     private mutating func findEphemerals(
         of session: SessionID, _ output: ApplyOutput
     ) throws(StorageFault) -> [DoomedZnode] {
@@ -172,7 +173,8 @@ extension ZnodeTree {
         return found
     }
 
-    /// The entry of a parent. That of the ephemeral before is mostly the same: a session with many has them in one place.
+    /// The entry of a parent. Reuses the previous ephemeral's parent if possible, because a session's ephemerals are
+    /// usually siblings.
     private mutating func parentOfNext(_ path: RawSpan, behind last: DoomedZnode?) throws(TreeFailure) -> DeltaIndex? {
         if let last, unsafe last.path.span.bytes.extracting(0..<last.parentByteCount).equals(path) {
             return last.parent
@@ -195,12 +197,12 @@ extension ZnodeTree {
 
     private static func missingEphemeral(_ node: NodeID, of session: SessionID) -> StorageFault {
         StorageFault(
-            "ephemeral \(node.rawValue) of session 0x\(String(session.rawValue, radix: 16)) is listed, but not there",
+            "ephemeral znode \(node.rawValue) of session 0x\(String(session.rawValue, radix: 16)) is missing",
             at: "the store's rows of znodes",
             remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
     }
 
-    /// A znode, found, with what its deletion concerns.
+    /// Collects the parent and the quotas that deleting a znode affects.
     private mutating func doomed(_ path: [UInt8], _ index: DeltaIndex) throws(StorageFault) -> DoomedZnode? {
         guard let parts = unsafe PathParts(path.span.bytes) else { return nil }
         do throws(TreeFailure) {

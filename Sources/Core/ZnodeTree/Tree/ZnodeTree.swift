@@ -1,61 +1,63 @@
 package import CoreTypes
 internal import ZooKeeperWire
 
-/// ZooKeeper's data model as a deterministic state machine: equal commands in equal order give equal trees, sessions and
-/// results on every replica.
+/// ZooKeeper's data model as a deterministic state machine. The same commands in the same order give the same tree,
+/// sessions and results on every replica.
 ///
-/// A change goes to the *active delta*. What that does not know is looked up in the *frozen delta*, which a checkpoint
-/// is moving to the store, and then in the store (`ZnodeBase`). Entries are absolute values.
+/// Changes go to the *active delta*. A lookup tries the active delta, then the *frozen delta*, which a checkpoint is
+/// writing to the store, and then the store (`ZnodeBase`). Entries hold absolute values.
 ///
 /// Invariants:
-/// - the zxid rises by one with each command that is executed, failed ones too, and with no other;
-/// - `parent.childCount` and `childNamesDigest` are those of the children that are there;
-/// - the owner of an ephemeral is an open session, and lists it;
-/// - time never goes back, and comes from proposals only;
-/// - a `StorageFault` is thrown before the command in question has changed anything.
+/// - Each executed command, including a failed one, increments the zxid by one. No other command does.
+/// - A parent's `childCount` and `childNamesDigest` match its existing children.
+/// - The owner of an ephemeral is an open session that lists it.
+/// - Time comes only from proposals and never decreases.
+/// - A `StorageFault` is thrown before the current command has changed anything.
 ///
-/// A value that cannot be copied: its owner guards it as a whole, and no access is checked at run time. Reads change what
-/// is remembered of paths, so they need it for themselves, too.
+/// The tree is noncopyable. Its owner synchronises access to it as a whole, and there are no run-time exclusivity
+/// checks. Reads update the path cache, so they also need exclusive access.
 package struct ZnodeTree: ~Copyable {
     let base: any ZnodeBase
     /// The changes since the last freeze.
     var active = DeltaTable()
-    /// The changes that a checkpoint is moving to the base.
+    /// The changes that a checkpoint is writing to the base.
     var frozen: Delta?
-    /// Of its parents whose children were asked for in order, and that have many in it.
+    /// Cached key orders, for parents that were listed in order and have many entries in the frozen delta.
     var frozenOrders = ByParent<ChildOrder>()
     var heads = ChildHeads()
     var reader: any ZnodeBaseReader
-    /// No znode with an id from this one on has children in the base: it was made later.
+    /// Znodes with this ID or a higher one were created after the last checkpoint, so they have no children in the
+    /// base.
     var firstNodeNotInBase: NodeID
-    /// Everything that the checkpoint's meta row holds; digests are brought up to date when asked for.
+    /// The contents of the next checkpoint's meta row. The digests are updated lazily.
     var meta: MetaRow
-    /// Entries whose checksum is not part of the digest; some may be listed twice, or be up to date again.
+    /// Entries whose checksum is missing from the digest. The list may contain duplicates and entries that are up to
+    /// date.
     var staleEntries: [DeltaIndex] = []
     var sessions = SessionTable()
-    /// Sessions whose row is out of date; some may be listed twice, or be gone.
+    /// Sessions whose row is out of date. The list may contain duplicates and closed sessions.
     var dirtySessions: [SessionID] = []
-    /// Nil as long as the founding membership was never changed.
+    /// Nil if the initial membership was never changed.
     var storedMembership: MembershipRow?
-    /// Of its row; 0 if there is none.
+    /// The checksum of the membership row, or 0 if there is none.
     var membershipChecksum: UInt64 = 0
-    /// How often the list of servers was changed since this tree was opened.
+    /// The number of server list changes since this tree was opened.
     package internal(set) var serverChangeCount = 0
-    /// Containers and znodes with a time to live.
+    /// Containers and TTL znodes.
     var reapables = OwnedPathTable()
     var reapableList = OwnedPathTable.List()
-    /// Of the command under way.
+    /// The work done by the current command.
     var effort = CommandEffort()
-    /// False once it was seen that there are no quotas, until there may be one.
+    /// False if the tree is known to have no quotas. It is reset whenever a quota may have been created.
     var mayHaveQuotas = true
     var paths = PathCache()
     var rowScratch = RowScratch()
-    /// For tools that read what is left of a damaged log: a command whose predecessor is lost is executed all the same. Never
-    /// set by a replica, where the client sends again what is missing.
+    /// If true, a command executes even if its predecessor is lost. Tools that salvage a corrupt log set this. A
+    /// replica never does, because its clients resend missing commands.
     package var forgivesGaps = false
-    /// Not nil while a multi is executed: what it must give back if it fails.
+    /// The undo log of the multi in progress, or nil outside a multi.
     var undo: UndoLog?
-    /// Changes of owners by the command under way; they take effect when it succeeded.
+    /// The owner changes of the current command. They take effect when the command succeeds.
     var ownerChanges: [OwnerChange] = []
     /// True while the commands of a proposal are executed.
     var isApplying = false
@@ -83,17 +85,17 @@ package struct ZnodeTree: ~Copyable {
         firstNodeNotInBase = meta.nextNodeID
     }
 
-    // MARK: What is known of the whole
+    // MARK: Tree-wide state
 
-    /// Every slot up to here is in the tree.
+    /// The last applied slot.
     package var appliedSlot: Slot { meta.appliedSlot }
-    /// The zxid that was given out last.
+    /// The last assigned zxid.
     package var lastZxid: Zxid { meta.lastZxid }
-    /// The highest stamp of any proposal applied.
+    /// The highest timestamp of any applied proposal.
     package var lastTime: WallClockTime { meta.lastTime }
-    /// The version of the state machine that is in force: the highest that any proposal named.
+    /// The active state machine version: the highest version of any applied proposal.
     package var commandVersion: UInt16 { meta.commandVersion }
-    /// Znodes, the root included.
+    /// The number of znodes, including the root.
     package var nodeCount: UInt64 { meta.nodeCount }
     /// Bytes of all paths and data.
     package var approximateByteCount: UInt64 { meta.approximateByteCount }
@@ -114,9 +116,11 @@ package struct ZnodeTree: ~Copyable {
         sessions.open.sorted { $0.id < $1.id }
     }
 
-    /// The sessions that are open at so many places of their table, and the place to go on at; nil at the end.
+    /// Returns the open sessions in `placeCount` positions of the session table, starting at `place`, and the next
+    /// position, or nil at the end.
     ///
-    /// Whoever goes on until then has seen every session that was open all the while, whatever came between.
+    /// A scan that continues to the end sees every session that stays open throughout, even if the tree changes between
+    /// calls.
     package func openSessions(from place: Int, placeCount: Int) -> (sessions: [Session], next: Int?) {
         sessions.open(from: place, placeCount: placeCount)
     }
@@ -128,20 +132,20 @@ package struct ZnodeTree: ~Copyable {
 
     // MARK: Checkpoints
 
-    /// The delta that a checkpoint is to move to the store, if there is one.
+    /// The delta that the current checkpoint must write to the store, if any.
     package var frozenDelta: Delta? { frozen }
 
-    /// Lets go of the base's state: what is not in a delta cannot be read any more.
+    /// Releases the base's reader. Afterwards, only znodes in the deltas can be read.
     package mutating func close() { reader = EndedReader() }
 
-    /// Makes the active delta the frozen one, which the store is to be given, and begins an empty one.
+    /// Freezes the active delta for a checkpoint and starts a new, empty one.
     ///
-    /// There must be no frozen delta. Takes time in proportion to what changed since the digest was last asked for.
+    /// There must be no frozen delta. The time is proportional to the changes since the digest was last computed.
     package mutating func freeze() -> Delta {
         invariant(frozen == nil, "a delta is frozen already")
         refreshDigest()
         putMeta()
-        // The next one will probably become as large: growing to that would cost more than a longer table to begin with.
+        // The next delta will probably reach the same size, and allocating that size now is cheaper than growing to it.
         var table = DeltaTable(capacity: active.tableCapacity)
         frozenOrders = active.takeOrders()
         swap(&table, &active)
@@ -150,9 +154,9 @@ package struct ZnodeTree: ~Copyable {
         return delta
     }
 
-    /// Lets go of the frozen delta: the base holds it now.
+    /// Releases the frozen delta after the checkpoint has written it to the base.
     ///
-    /// - Throws: when the new state of the base cannot be read; nothing has changed then.
+    /// - Throws: if the new state of the base cannot be read. The tree is then unchanged.
     package mutating func dropFrozen() throws(StorageFault) {
         guard let delta = frozen else { return }
         try reader.renew()
@@ -182,15 +186,15 @@ package struct ZnodeTree: ~Copyable {
 
     // MARK: Digest
 
-    /// Sums over all rows: equal on replicas that applied the same slots.
+    /// The sums over all row checksums. They are equal on replicas that have applied the same slots.
     ///
-    /// - Complexity: O(changes since it was last asked for).
+    /// - Complexity: O(changes since the last call).
     package mutating func digest() -> TreeDigest {
         refreshDigest()
         return meta.digest
     }
 
-    /// Takes an entry's old checksum out of the digest: its row changes.
+    /// Subtracts an entry's old checksum from the digest, because its row is about to change.
     mutating func markStale(_ index: DeltaIndex) {
         guard !active[index].flags.contains(.stale) else { return }
         meta.digest.znodes &-= active[index].checksum
@@ -235,8 +239,7 @@ package struct ZnodeTree: ~Copyable {
             data: RawSpan(isLarge ? .empty : entry.data), dataHash: active[index].dataHash, into: &rowScratch)
     }
 
-    /// - Parameters:
-    ///   - key: memory for it, as `payload` is.
+    /// Rewrites the row of a dirty session. `key` and `payload` are scratch buffers.
     private mutating func refreshRow(of id: SessionID, _ key: ByteBuilder, _ payload: ByteBuilder) {
         guard let index = sessions.index(of: id), sessions[index].isDirty else { return }
         key.removeAll()

@@ -1,6 +1,6 @@
 internal import CoreTypes
 
-/// The watchers of one path, by kind. Each list is sorted and holds a watcher once.
+/// The watchers of one path, by kind. Each list is sorted and has no duplicates.
 struct WatchSet: Sendable {
     var path: [UInt8]
     var data: [AttachmentID] = []
@@ -16,7 +16,7 @@ struct WatchSet: Sendable {
         return index < list.count && list[index] == watcher
     }
 
-    /// Adds a watcher; false if it is there already.
+    /// Adds a watcher. Returns false if it is already present.
     mutating func insert(_ watcher: AttachmentID, _ kind: WatchKind) -> Bool {
         let index = WatchSet.position(of: watcher, in: self[kind])
         if index < self[kind].count, self[kind][index] == watcher { return false }
@@ -24,7 +24,7 @@ struct WatchSet: Sendable {
         return true
     }
 
-    /// Takes a watcher out; false if it is not there.
+    /// Removes a watcher. Returns false if it is absent.
     mutating func remove(_ watcher: AttachmentID, _ kind: WatchKind) -> Bool {
         let index = WatchSet.position(of: watcher, in: self[kind])
         guard index < self[kind].count, self[kind][index] == watcher else { return false }
@@ -51,7 +51,8 @@ struct WatchSet: Sendable {
         }
     }
 
-    /// Where a watcher stands in a sorted list, or would stand. New attachments are the highest, so the end comes first.
+    /// The index or insertion point of a watcher in a sorted list. New attachments have the highest IDs, so the end is
+    /// checked first.
     private static func position(of watcher: AttachmentID, in list: [AttachmentID]) -> Int {
         guard let last = list.last, last >= watcher else { return list.count }
         var low = 0

@@ -1,34 +1,39 @@
 package import CoreTypes
 package import ZooKeeperWire
 
-/// Who watches what, on this replica. Lives beside the tree and is not replicated: a client sets its watches again when
-/// it comes to another replica.
+/// The watches registered on this replica. The table is separate from the tree and is not replicated: a client sets its
+/// watches again when it reconnects to another replica.
 ///
-/// Which event reaches which watch is ZooKeeper's rule (`WatchManager`, `DataTree`): creation and change of data reach
-/// the data watches of the path; deletion reaches its data and child watches, each watcher once; a changed list of
-/// children reaches child watches; persistent watches get what both kinds would; recursive ones get all but the lists
-/// of children, of the path and of everything below it. Data and child watches are gone once they fire.
+/// Events trigger watches by ZooKeeper's rules (`WatchManager`, `DataTree`):
+/// - Creating a znode or setting its data triggers its data watches.
+/// - Deleting a znode triggers its data and child watches, and notifies each watcher once.
+/// - A change of the children triggers child watches.
+/// - A persistent watch receives the events of both data and child watches.
+/// - A recursive watch receives all events except child changes, for its path and all descendants.
 ///
-/// - Complexity: registering and firing are O(1) in the number of watches, plus those that fire; with recursive watches
-///   firing looks at each ancestor. When there are none, firing costs one comparison. What an attachment leaves behind
-///   is cleared away in pieces.
+/// Data and child watches are removed when they fire.
+///
+/// - Complexity: registering is O(1), and firing is O(watches that fire). If recursive watches exist, firing also
+///   checks each ancestor. With no watches, firing costs one comparison. A closed attachment's watches are cleaned up
+///   incrementally.
 package struct WatchTable: Sendable {
-    /// Where the set of a path lies in `sets`, which has the path: there may be millions.
+    /// Maps a path to its index in `sets`. Only the set stores the path, because there may be millions of paths.
     private var paths = HashTable<UInt32, Void>()
     private var sets: [WatchSet] = []
     private var freeSets: [Int] = []
-    /// The sets that a watcher may stand in, and how many watches it has.
+    /// For each watcher, the sets that may contain it and its number of watches.
     private var watchers = HashTable<AttachmentID, WatcherEntry>()
 
-    /// Watches in all: each watcher counts once for each path and kind.
+    /// The total number of watches. A watcher counts once per path and kind.
     package private(set) var count = 0
-    /// Those of attachments that are gone count until they are cleared away.
+    /// The number of recursive watches, including those of closed attachments that are not cleaned up yet.
     private var recursiveCount = 0
-    /// Attachments that are gone, and sets that they may still stand in. Nobody hears of anything by those.
+    /// Closed attachments that await cleanup, with the sets that may still contain them. Their watches no longer fire.
     private var remains: [(watcher: AttachmentID, sets: [Int])] = []
 
     private struct WatcherEntry: Sendable {
-        /// May hold sets that the watcher no longer stands in, and sets twice: cleaned when twice as long as need be.
+        /// May contain duplicates and sets that no longer contain the watcher. It is compacted at twice the necessary
+        /// length.
         var sets: [Int] = []
         var count = 0
     }
@@ -37,18 +42,18 @@ package struct WatchTable: Sendable {
 
     package var isEmpty: Bool { count == 0 }
 
-    /// Paths that are watched, or were by an attachment whose watches are not cleared away yet.
+    /// The number of watched paths, including those of closed attachments that are not cleaned up yet.
     package var pathCount: Int { paths.count }
 
-    /// Attachments that watch something.
+    /// The number of attachments that have watches.
     package var watcherCount: Int { watchers.count }
 
-    /// Watches of one attachment.
+    /// The number of watches of one attachment.
     package func count(of watcher: AttachmentID) -> Int {
         watchers.value(hash: hash(watcher), matches: { $0 == watcher })?.count ?? 0
     }
 
-    /// Every path that is watched, and by whom; each watcher once. Takes time in proportion to all watches.
+    /// Every watched path with its distinct watchers. The time is proportional to the total number of watches.
     package var watched: [(path: [UInt8], watchers: [AttachmentID])] {
         sets.compactMap { set in
             var all = FiredWatches()
@@ -58,7 +63,7 @@ package struct WatchTable: Sendable {
         }
     }
 
-    /// Sets a watch; one that is set already stays as it is.
+    /// Sets a watch. Does nothing if the watch is already set.
     package mutating func add(_ watcher: AttachmentID, _ kind: WatchKind, path: RawSpan) {
         let set = setIndex(of: path) ?? makeSet(path)
         guard sets[set].insert(watcher, kind) else { return }
@@ -73,7 +78,7 @@ package struct WatchTable: Sendable {
         return WatchTable.kinds(of: type).contains { sets[set].contains(watcher, $0) }
     }
 
-    /// Takes back watches of a path; false if there were none.
+    /// Removes a watcher's watches of the given type on a path. Returns false if there were none.
     package mutating func remove(_ watcher: AttachmentID, _ type: WatcherType, path: RawSpan) -> Bool {
         guard let set = setIndex(of: path) else { return false }
         var isRemoved = false
@@ -85,15 +90,15 @@ package struct WatchTable: Sendable {
         return isRemoved
     }
 
-    /// Takes back all watches of an attachment: its connection is gone, and no other has its name. They may be a million:
-    /// what they take is left to `clear`.
+    /// Removes all watches of an attachment whose connection has closed. Attachment IDs are never reused. There may be
+    /// a million watches, so freeing their memory is deferred to `clear`.
     package mutating func removeAll(of watcher: AttachmentID) {
         guard let entry = watchers.remove(hash: hash(watcher), matches: { $0 == watcher }) else { return }
         count -= entry.count
         remains.append((watcher, entry.sets))
     }
 
-    /// Clears away what attachments that are gone have left, at most so many paths of theirs.
+    /// Cleans up the watches of closed attachments, on at most `pathCount` paths.
     package mutating func clear(pathCount: Int) {
         var leftCount = pathCount
         while leftCount > 0, let last = remains.indices.last {
@@ -109,9 +114,9 @@ package struct WatchTable: Sendable {
         }
     }
 
-    /// Finds who is to hear of an event, and takes out the watches that fire only once.
+    /// Finds the watchers to notify of an event, and removes the one-shot watches that fire.
     ///
-    /// - Parameter fired: takes the watchers; its former contents are gone.
+    /// - Parameter fired: receives the watchers, replacing its previous contents.
     package mutating func fire(_ type: WatchEventType, path: RawSpan, into fired: inout FiredWatches) {
         fired.removeAll()
         guard count > 0 else { return }
@@ -180,7 +185,7 @@ package struct WatchTable: Sendable {
         freeSets.append(set)
     }
 
-    /// Without those who are gone.
+    /// Filters out closed attachments.
     private func present(_ list: [AttachmentID]) -> [AttachmentID] {
         guard !remains.isEmpty else { return list }
         return list.filter { watcher in watchers.value(hash: hash(watcher), matches: { $0 == watcher }) != nil }
@@ -203,7 +208,7 @@ package struct WatchTable: Sendable {
         }
     }
 
-    /// Bytes of the path above the first `end` bytes of a path: 1 for "/".
+    /// The length of the parent path of the first `end` bytes of `path`. It is 1 for "/".
     private static func parentByteCount(_ path: RawSpan, _ end: Int) -> Int {
         var index = end - 1
         while index > 0, path.byte(at: index) != UInt8(ascii: "/") {
@@ -223,7 +228,7 @@ package struct WatchTable: Sendable {
         }
     }
 
-    /// Leaves each set once, and only those in which the watcher stands.
+    /// Removes duplicates and the sets that no longer contain the watcher.
     private static func clean(_ list: inout [Int], _ watcher: AttachmentID, _ sets: [WatchSet]) {
         list.sort()
         var kept: [Int] = []
@@ -245,21 +250,21 @@ package struct WatchTable: Sendable {
     }
 }
 
-/// What a watch waits for.
+/// The kind of a watch, which determines the events that trigger it.
 package enum WatchKind: UInt8, CaseIterable, Sendable {
     /// Set by exists and getData: the znode is created, deleted, or its data is set. Fires once.
     case data
     /// Set by getChildren: a child is created or deleted, or the znode itself is deleted. Fires once.
     case child
-    /// Both of them, again and again.
+    /// Fires on every event of `data` and `child`, and stays registered.
     case persistent
-    /// The znode and all below it are created, deleted, or their data is set, again and again.
+    /// Fires when the znode or a descendant is created, deleted or has its data set, and stays registered.
     case persistentRecursive
 }
 
-/// Who is to hear of an event; made to be used again and again.
+/// A reusable list of the watchers to notify of an event.
 package struct FiredWatches: Sendable {
-    /// Sorted, each once.
+    /// The watchers, sorted and without duplicates.
     package internal(set) var watchers: [AttachmentID] = []
 
     package init() {}
@@ -270,7 +275,7 @@ package struct FiredWatches: Sendable {
 
     mutating func add(_ more: [AttachmentID]) { watchers.append(contentsOf: more) }
 
-    /// Sorts, and leaves each watcher once: who watches a path in several ways hears of an event once.
+    /// Sorts and deduplicates, so that a client with several watches on a path receives each event once.
     mutating func settle() {
         guard watchers.count > 1 else { return }
         watchers.sort()
@@ -283,30 +288,30 @@ package struct FiredWatches: Sendable {
     }
 }
 
-/// What becomes of a one-shot watch that a client sets again after it was away (`setWatches`): an event that it missed,
-/// or the watch anew. Source: `DataTree.setWatches`.
+/// The outcome of restoring a one-shot watch after a reconnect (`setWatches`): either the watch is set again, or it
+/// fires with the event that the client missed. Source: `DataTree.setWatches`.
 package enum WatchRearming: Equatable, Sendable {
     /// The watch is set again.
     case arm
-    /// What it waited for has happened.
+    /// The watched change happened while the client was disconnected.
     case fire(WatchEventType)
 
-    /// A watch set by getData: the znode was there.
+    /// Restores a watch that was set on an existing znode.
     ///
-    /// - Parameter mzxid: of the znode as it is now; nil if it is gone.
+    /// - Parameter mzxid: the znode's current mzxid, or nil if it was deleted.
     package static func data(mzxid: Int64?, relativeZxid: Int64) -> WatchRearming {
         guard let mzxid else { return .fire(.nodeDeleted) }
         return mzxid > relativeZxid ? .fire(.nodeDataChanged) : .arm
     }
 
-    /// A watch set by exists: the znode was not there.
+    /// Restores a watch that exists set on a missing znode.
     package static func exist(isThere: Bool) -> WatchRearming {
         isThere ? .fire(.nodeCreated) : .arm
     }
 
-    /// A watch set by getChildren.
+    /// Restores a watch that getChildren set.
     ///
-    /// - Parameter pzxid: of the znode as it is now; nil if it is gone.
+    /// - Parameter pzxid: the znode's current pzxid, or nil if it was deleted.
     package static func child(pzxid: Int64?, relativeZxid: Int64) -> WatchRearming {
         guard let pzxid else { return .fire(.nodeDeleted) }
         return pzxid > relativeZxid ? .fire(.nodeChildrenChanged) : .arm
