@@ -2,7 +2,7 @@ import CoreTypes
 import Testing
 import ZooKeeperWire
 
-@Suite("the order of one connection")
+@Suite("Connection state machine")
 struct ConnectionStateMachineTests {
     private let password = SessionPassword(high: 1, low: 2)
     private let session = SessionID(rawValue: 7)
@@ -30,7 +30,7 @@ struct ConnectionStateMachineTests {
     // MARK: Connecting
 
     @Test(
-        "what a client asks for is clamped",
+        "the requested session timeout is clamped",
         arguments: [(1, 4_000), (-5, 4_000), (6_500, 6_500), (1_000_000, 40_000)] as [(Int32, UInt32)])
     func timeouts(asked: Int32, granted: UInt32) {
         var machine = ConnectionStateMachine()
@@ -38,7 +38,7 @@ struct ConnectionStateMachineTests {
             connect(&machine, ConnectRequest(timeoutMilliseconds: asked)) == .open(timeoutMilliseconds: granted))
     }
 
-    @Test("a new session gets a new password, an old one keeps the one that was right")
+    @Test("a new session gets a new password, and a resumed session keeps its password")
     func passwords() {
         var machine = ConnectionStateMachine()
         _ = connect(&machine, ConnectRequest(timeoutMilliseconds: 5_000, isReadOnlyAllowed: nil))
@@ -69,7 +69,7 @@ struct ConnectionStateMachineTests {
         #expect(machine.isFinished)
     }
 
-    @Test("a client that has seen more than this replica gets no answer")
+    @Test("a standalone server closes the connection of a client that has seen a newer zxid")
     func behind() {
         var machine = ConnectionStateMachine()
         #expect(connect(&machine, ConnectRequest(lastZxidSeen: 101, timeoutMilliseconds: 5_000)) == .closeBehind)
@@ -78,7 +78,7 @@ struct ConnectionStateMachineTests {
         #expect(connect(&equal, ConnectRequest(lastZxidSeen: 100, timeoutMilliseconds: 5_000)) != .closeBehind)
     }
 
-    @Test("one of several replicas may catch up with what a client has seen")
+    @Test("a cluster member holds the connect request until it catches up with the client's zxid")
     func ahead() {
         var machine = ConnectionStateMachine()
         func ask(applied: Int64) -> ConnectionStateMachine.ConnectAction {
@@ -91,7 +91,7 @@ struct ConnectionStateMachineTests {
         #expect(ask(applied: 101) == .open(timeoutMilliseconds: 5_000))
     }
 
-    @Test("a password of the wrong size is refused without asking anybody")
+    @Test("a password of the wrong size is rejected immediately")
     func oddPassword() {
         var machine = ConnectionStateMachine()
         let request = ConnectRequest(timeoutMilliseconds: 5_000, session: session, password: nil)
@@ -99,7 +99,7 @@ struct ConnectionStateMachineTests {
         #expect(machine.isFinished)
     }
 
-    @Test("until the session is judged no request is taken")
+    @Test("no request is accepted until the session is established")
     func connecting() {
         var machine = ConnectionStateMachine()
         _ = connect(&machine, ConnectRequest(timeoutMilliseconds: 5_000))
@@ -110,7 +110,7 @@ struct ConnectionStateMachineTests {
 
     // MARK: Order
 
-    @Test("a read is executed at once when nothing is outstanding, and waits behind a write otherwise")
+    @Test("a read executes immediately if nothing is outstanding, and otherwise waits for earlier writes")
     func readsBehindWrites() {
         var machine = served()
         #expect(request(&machine, 1, .getData) == .execute)
@@ -127,7 +127,7 @@ struct ConnectionStateMachineTests {
         #expect(machine.nextReady() == nil && machine.outstandingCount == 0)
     }
 
-    @Test("a command is kept apart from the one before it when something between them waits to be executed")
+    @Test("a command is separated from the previous one if a request between them is waiting")
     func followsWaiting() {
         var machine = served()
         #expect(request(&machine, 1, .setData) == .submit(sequence: 1, followsWaiting: false))
@@ -139,7 +139,7 @@ struct ConnectionStateMachineTests {
         #expect(request(&machine, 7, .delete) == .submit(sequence: 5, followsWaiting: true))
     }
 
-    @Test("a result out of turn is told apart")
+    @Test("an out-of-order result is detected")
     func outOfTurn() {
         var machine = served()
         _ = request(&machine, 1, .setData)
@@ -149,7 +149,7 @@ struct ConnectionStateMachineTests {
         #expect(machine.applied(sequence: 1) != nil)
     }
 
-    @Test("a sync waits for its barrier, and what follows waits for the sync")
+    @Test("a sync waits for its barrier, and later requests wait for the sync")
     func barriers() {
         var machine = served()
         #expect(request(&machine, 1, .sync) == .barrier(token: 1, followsCommands: true))
@@ -161,7 +161,7 @@ struct ConnectionStateMachineTests {
         #expect(machine.reached(token: 2)?.xid == 3)
     }
 
-    @Test("a linearizable read waits for its barrier, and for commands of its own connection alone")
+    @Test("a linearizable read waits for its barrier and only for its own connection's commands")
     func linearizableReads() {
         var machine = served()
         machine.readsAreLinearizable = true
@@ -180,7 +180,7 @@ struct ConnectionStateMachineTests {
         #expect(request(&machine, 8, .getData) == .keep)
     }
 
-    @Test("a command that the engine does not take leaves no gap in the sequences, and its error keeps its place")
+    @Test("a command that the engine rejects leaves no sequence gap, and its error is returned in order")
     func refusedCommands() {
         var machine = served()
         _ = request(&machine, 1, .setData)
@@ -196,7 +196,7 @@ struct ConnectionStateMachineTests {
 
     // MARK: Ends
 
-    @Test("after closeSession nothing is taken, and the connection ends with its reply")
+    @Test("no request is accepted after closeSession, and its reply ends the connection")
     func closeSession() {
         var machine = served()
         _ = request(&machine, 1, .setData)
@@ -209,7 +209,7 @@ struct ConnectionStateMachineTests {
     }
 
     @Test(
-        "what is not for clients, or not known, is answered in its turn and ends the connection",
+        "an internal or unknown operation gets an error in request order and ends the connection",
         arguments: [13, 20, -10, -1, 0, 10, 499, 999, 102, Int32.min, Int32.max])
     func unknownOperations(code: Int32) {
         var machine = served()
@@ -225,7 +225,7 @@ struct ConnectionStateMachineTests {
         #expect(busy.isFinished)
     }
 
-    @Test("a failed auth ends the connection after its answer, a proven one does not")
+    @Test("a failed auth ends the connection after its reply, and a successful one does not")
     func auth() {
         var machine = served()
         let header = RequestHeader(xid: -4, operation: .auth)
@@ -238,7 +238,7 @@ struct ConnectionStateMachineTests {
         #expect(machine.isFinished)
     }
 
-    @Test("a connection that is gone answers nothing")
+    @Test("a closed connection sends no replies")
     func closed() {
         var machine = served()
         _ = request(&machine, 1, .setData)
@@ -248,7 +248,7 @@ struct ConnectionStateMachineTests {
         #expect(request(&machine, 3, .getData) == .ignore)
     }
 
-    @Test("whatever is asked in whatever order, replies leave in the order of the requests")
+    @Test("replies are sent in request order for any sequence of requests")
     func randomOrders() {
         for seed in UInt64(0)..<200 {
             var random = SplitMix64(seed: seed)

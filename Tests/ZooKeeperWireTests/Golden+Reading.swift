@@ -2,7 +2,7 @@ import Glibc
 import Testing
 
 extension Golden {
-    /// A small text file, whole.
+    /// Reads an entire small text file.
     static func text(of path: String) throws -> String {
         let file = try #require(fopen(path, "r"), "cannot open \(path)")
         defer { fclose(file) }

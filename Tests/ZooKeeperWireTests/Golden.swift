@@ -1,7 +1,7 @@
 import CoreTypes
 import Testing
 
-/// The golden records of this module, read beside this file.
+/// This module's golden records, read from the Golden directory next to this file.
 struct Golden {
     private var records: [String: [UInt8]] = [:]
 
@@ -25,7 +25,7 @@ struct Golden {
     }
 }
 
-/// What a builder holds, as an array.
+/// The bytes that `body` writes to a builder.
 func encoded(_ body: (ByteBuilder) -> Void) -> [UInt8] {
     let builder = ByteBuilder()
     body(builder)

@@ -28,7 +28,7 @@ struct JuteReaderTests {
         #expect(read([0]) { (reader) throws(JuteError) in try reader.boolean() } == .success(false))
     }
 
-    @Test("a null buffer is kept apart from an empty one, a null string is not")
+    @Test("a null buffer is distinct from an empty one, but a null string is not")
     func null() {
         #expect(read([0xFF, 0xFF, 0xFF, 0xFF], text) == .success(nil))
         #expect(read([0, 0, 0, 0], text) == .success([]))
@@ -37,7 +37,7 @@ struct JuteReaderTests {
     }
 
     @Test(
-        "a length that cannot be is refused before anything is made of it",
+        "an invalid length is rejected before it is used",
         arguments: [
             ([0xFF, 0xFF, 0xFF, 0xFE], JuteError(.unreasonableLength(-2), offset: 0)),
             ([0x7F, 0xFF, 0xFF, 0xFF], JuteError(.unreasonableLength(.max), offset: 0)),
@@ -60,7 +60,7 @@ struct JuteReaderTests {
         #expect(count([0x80, 0, 0, 0]) == .failure(JuteError(.unreasonableCount(.min), offset: 0)))
     }
 
-    @Test("what is written is read back, whatever it is")
+    @Test("random values round-trip")
     func roundTrip() throws {
         let seed: UInt64 = 0x7A6F_6F6B
         var random = SplitMix64(seed: seed)
@@ -89,7 +89,7 @@ struct JuteReaderTests {
         }
     }
 
-    @Test("no bytes make it trap")
+    @Test("random input never traps the reader")
     func hostileBytes() {
         let seed: UInt64 = 99
         var random = SplitMix64(seed: seed)

@@ -12,14 +12,14 @@ struct PathRulesTests {
     private func reason(_ path: String) -> PathError.Reason? { fault(Array(path.utf8))?.reason }
 
     @Test(
-        "these are paths",
+        "valid paths are accepted",
         arguments: [
             "/", "/a", "/a/b", "/.a", "/..a", "/a.", "/...", "/a b", "/ü", "/\u{A0}", "/日本", "/\u{FFEF}", "/\u{F900}",
         ])
     func valid(path: String) { #expect(reason(path) == nil) }
 
     @Test(
-        "these are not, each for its reason",
+        "invalid paths are rejected with the right reason",
         arguments: [
             ("", .empty), ("a", .notAbsolute), ("a/b", .notAbsolute), ("/a/", .endsInSlash), ("//", .endsInSlash),
             ("//a", .emptyComponent), ("/a//b", .emptyComponent), ("/.", .dotComponent), ("/..", .dotComponent),
@@ -54,8 +54,8 @@ struct PathRulesTests {
         #expect(reason(deepest + "/a") == .tooDeep)
     }
 
-    /// A path with a letter beyond ASCII is never taken eight bytes at a time, so it tells what the same path is without.
-    @Test("any byte, at any place and behind any other, is judged the same in words as one by one")
+    /// A non-ASCII prefix forces the byte-by-byte check, which serves as the reference for the fast path.
+    @Test("the word-at-a-time and byte-by-byte checks agree for every byte at every position")
     func inWords() {
         for count in [9, 10, 16, 17, 18, 27] {
             for place in 1..<count {
@@ -71,7 +71,7 @@ struct PathRulesTests {
         }
     }
 
-    @Test("no bytes make it trap, and what it takes is UTF-8")
+    @Test("random input never traps, and every accepted path is valid UTF-8")
     func hostileBytes() {
         let seed: UInt64 = 4242
         var random = SplitMix64(seed: seed)

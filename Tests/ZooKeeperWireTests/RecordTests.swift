@@ -2,7 +2,7 @@ import CoreTypes
 import Testing
 import ZooKeeperWire
 
-@Suite("records are ZooKeeper's, byte for byte")
+@Suite("Records match ZooKeeper's encoding byte for byte")
 struct RecordTests {
     let golden: Golden
 
@@ -27,7 +27,7 @@ struct RecordTests {
         #expect(try ConnectRequest(from: &second) == again)
     }
 
-    @Test("its reply is 37 or 36 bytes, as the client asked")
+    @Test("the connect response is 37 or 36 bytes, depending on the client's read-only flag")
     func connectResponse() throws {
         let session = SessionID(rawValue: 0x0100_0000_0000_0001)
         let long = ConnectResponse(
@@ -43,7 +43,7 @@ struct RecordTests {
         #expect(try ConnectResponse(from: &reader) == short)
     }
 
-    @Test("a password that is not 16 bytes is nobody's")
+    @Test("a password that is not 16 bytes long decodes as nil")
     func oddPassword() throws {
         let builder = ByteBuilder()
         builder.append(zeros: 24)
@@ -80,7 +80,7 @@ struct RecordTests {
         #expect(encoded { stat.encode(into: $0) } == bytes)
     }
 
-    @Test("create carries path, data, list and flags, and createTTL a time besides")
+    @Test("create carries path, data, ACL and flags, and createTTL adds a TTL")
     func create() throws {
         let bytes = try golden["create"]
         #expect(encoded { $0.append(createRequest: "/a", data: [120], mode: .ephemeralSequential) } == bytes)
@@ -134,7 +134,7 @@ struct RecordTests {
         #expect(try MultiHeader(from: &reader) == .end)
     }
 
-    @Test("auth carries a scheme and what proves it")
+    @Test("auth carries a scheme and credentials")
     func auth() throws {
         #expect(encoded { $0.append(authPacket: "digest", credentials: "bob:pw") } == (try golden["auth"]))
         let bytes8 = try golden["auth"]
@@ -170,7 +170,7 @@ struct RecordTests {
         return true
     }
 
-    @Test("every record that is cut short throws, at every length")
+    @Test("every truncated record throws, at every length")
     func truncated() throws {
         let parsers: [(String, (inout JuteReader) throws(JuteError) -> Void)] = [
             ("connectRequest44", { (r) throws(JuteError) in _ = try ConnectRequest(from: &r) }),
@@ -192,7 +192,7 @@ struct RecordTests {
         }
     }
 
-    @Test("frame lengths: zero and the limit pass, beyond and below do not")
+    @Test("frame lengths from zero to the limit are accepted, and others are rejected")
     func frameLengths() {
         let limit = Limits.frameByteCountDefault
         #expect(FrameLength(0, byteCountMax: limit) == .body(byteCount: 0))

@@ -1,17 +1,17 @@
 package import CoreTypes
 
-/// An access list with its own copy of the bytes, `vector<ACL>` on the wire.
+/// An ACL that owns a copy of its bytes. The wire format is `vector<ACL>`.
 package struct AccessList: Hashable, Sendable {
     package var entries: [AccessEntry]
 
     package init(_ entries: [AccessEntry]) { self.entries = entries }
 
-    /// Everybody may do everything: what most clients ask for.
+    /// The open ACL, which grants all permissions to `world:anyone`. Most clients use it.
     package static var worldAnyoneAll: AccessList {
         AccessList([AccessEntry(permissions: .all, scheme: "world", id: "anyone")])
     }
 
-    /// A null list reads as an empty one: both are refused in the same way.
+    /// Decodes an ACL. A null list decodes as an empty one, because both are rejected in the same way.
     package init(from reader: inout JuteReader) throws(JuteError) {
         let count = try reader.vectorCount(elementByteCountMin: AccessEntry.byteCountMin) ?? 0
         var entries: [AccessEntry] = []
@@ -26,8 +26,8 @@ package struct AccessList: Hashable, Sendable {
     }
 }
 
-/// One entry of an access list, `ACL` on the wire, with its own copy of the bytes. For configuration and tests;
-/// what is checked on every request is read in place by `AccessListReader`.
+/// One ACL entry (`ACL` in Jute) that owns a copy of its bytes. Configuration and tests use this type. Permission
+/// checks on requests read entries in place with `AccessListReader`.
 package struct AccessEntry: Hashable, Sendable {
     package var permissions: Permissions
     /// UTF-8, for example `digest`.
@@ -35,7 +35,7 @@ package struct AccessEntry: Hashable, Sendable {
     /// UTF-8, for example `user:hash`.
     package var id: [UInt8]
 
-    /// Bytes of the smallest entry.
+    /// The encoded size of the smallest entry.
     package static let byteCountMin = 12
 
     package init(permissions: Permissions, scheme: [UInt8], id: [UInt8]) {
@@ -82,7 +82,7 @@ package struct AccessListReader: ~Escapable {
     /// Entries not read yet.
     package private(set) var remainingCount: Int
 
-    /// - Throws: `JuteError` when the count cannot be right.
+    /// - Throws: `JuteError` if the entry count is invalid.
     @_lifetime(copy list)
     package init(_ list: RawSpan) throws(JuteError) {
         var reader = JuteReader(list)
@@ -103,7 +103,7 @@ package struct AccessListReader: ~Escapable {
         return Entry(permissions: permissions, scheme: scheme, id: id)
     }
 
-    /// Reads over an encoded list, so that the reader stands behind it.
+    /// Advances the reader past an encoded ACL.
     ///
     /// - Returns: the encoded list, count included; a null list is its four bytes of -1.
     @_lifetime(reader: copy reader)

@@ -1,6 +1,6 @@
-/// What a request asks for, or, negative, what only a server may ask for.
+/// The operation that a request specifies. Most negative values are internal to servers.
 ///
-/// Any number is a value: an unknown one is answered, never trapped on. Source: `ZooDefs.OpCode`.
+/// Every integer is a valid value, so an unknown opcode gets an error reply and never traps. Source: `ZooDefs.OpCode`.
 @usableFromInline
 package struct OpCode: RawRepresentable, Hashable, Sendable {
     @usableFromInline package var rawValue: Int32
@@ -24,7 +24,7 @@ package struct OpCode: RawRepresentable, Hashable, Sendable {
     @inlinable package static var sync: OpCode { OpCode(rawValue: 9) }
     @inlinable package static var ping: OpCode { OpCode(rawValue: 11) }
     @inlinable package static var getChildren2: OpCode { OpCode(rawValue: 12) }
-    /// Only inside a multi; a client that sends it alone is refused.
+    /// Valid only inside a multi. The server rejects it as a request of its own.
     @inlinable package static var check: OpCode { OpCode(rawValue: 13) }
     @inlinable package static var multi: OpCode { OpCode(rawValue: 14) }
     @inlinable package static var create2: OpCode { OpCode(rawValue: 15) }
@@ -44,15 +44,15 @@ package struct OpCode: RawRepresentable, Hashable, Sendable {
     @inlinable package static var setWatches2: OpCode { OpCode(rawValue: 105) }
     @inlinable package static var addWatch: OpCode { OpCode(rawValue: 106) }
     @inlinable package static var whoAmI: OpCode { OpCode(rawValue: 107) }
-    // ClickHouse Keeper's own; see `KeeperRequests.swift`.
+    // ClickHouse Keeper extensions; see `KeeperRequests.swift`.
 
     @inlinable package static var filteredList: OpCode { OpCode(rawValue: 500) }
-    /// Holds if a znode is not there.
+    /// Succeeds if the znode does not exist.
     @inlinable package static var checkNotExists: OpCode { OpCode(rawValue: 501) }
     @inlinable package static var createIfNotExists: OpCode { OpCode(rawValue: 502) }
     @inlinable package static var removeRecursive: OpCode { OpCode(rawValue: 503) }
     @inlinable package static var checkStat: OpCode { OpCode(rawValue: 504) }
-    /// A delete that is content if it cannot.
+    /// A delete that reports success even if the znode cannot be deleted.
     @inlinable package static var tryRemove: OpCode { OpCode(rawValue: 505) }
     @inlinable package static var filteredListWithData: OpCode { OpCode(rawValue: 506) }
     @inlinable package static var listRecursive: OpCode { OpCode(rawValue: 507) }
@@ -60,11 +60,11 @@ package struct OpCode: RawRepresentable, Hashable, Sendable {
     /// Between servers only; a client that sends it is refused.
     @inlinable package static var createSession: OpCode { OpCode(rawValue: -10) }
     @inlinable package static var closeSession: OpCode { OpCode(rawValue: -11) }
-    /// A record of the transaction log and of a failed multi's results; a client that sends it is refused.
+    /// Appears in ZooKeeper's transaction log and in the results of a failed multi. The server rejects it as a request.
     @inlinable package static var error: OpCode { OpCode(rawValue: -1) }
 }
 
-/// The error of a reply. Any number is a value. Source: `KeeperException.Code`.
+/// The error code of a reply. Every integer is a valid value. Source: `KeeperException.Code`.
 @usableFromInline
 package struct ErrorCode: RawRepresentable, Hashable, Sendable {
     @usableFromInline package var rawValue: Int32
@@ -78,7 +78,7 @@ package struct ErrorCode: RawRepresentable, Hashable, Sendable {
 
     @inlinable package static var ok: ErrorCode { ErrorCode(rawValue: 0) }
     @inlinable package static var systemError: ErrorCode { ErrorCode(rawValue: -1) }
-    /// Also the result of the operations that follow the failed one of a multi.
+    /// In a failed multi, also the result of each operation after the one that failed.
     @inlinable package static var runtimeInconsistency: ErrorCode { ErrorCode(rawValue: -2) }
     @inlinable package static var dataInconsistency: ErrorCode { ErrorCode(rawValue: -3) }
     @inlinable package static var connectionLoss: ErrorCode { ErrorCode(rawValue: -4) }
@@ -143,20 +143,20 @@ package enum AddWatchMode: Int32, Sendable {
     case persistentRecursive = 1
 }
 
-/// What a watch event tells. Source: `Watcher.Event.EventType`.
+/// The type of a watch event. Source: `Watcher.Event.EventType`.
 package enum WatchEventType: Int32, Sendable {
     case none = -1
     case nodeCreated = 1
     case nodeDeleted = 2
     case nodeDataChanged = 3
     case nodeChildrenChanged = 4
-    /// 5 to 7 are made by client libraries and never sent.
+    /// Client libraries generate types 5 to 7 locally. A server never sends them.
     case dataWatchRemoved = 5
     case childWatchRemoved = 6
     case persistentWatchRemoved = 7
 }
 
-/// Which watches checkWatches and removeWatches mean. Source: `Watcher.WatcherType`.
+/// The kind of watch that checkWatches and removeWatches refer to. Source: `Watcher.WatcherType`.
 package enum WatcherType: Int32, Sendable {
     case children = 1
     case data = 2
@@ -180,7 +180,7 @@ package enum KeeperState: Int32, Sendable {
     case expired = -112
 }
 
-/// What an entry of an access list allows. Source: `ZooDefs.Perms`.
+/// The permissions that an ACL entry grants. Source: `ZooDefs.Perms`.
 package struct Permissions: OptionSet, Hashable, Sendable {
     package var rawValue: Int32
 
@@ -195,14 +195,14 @@ package struct Permissions: OptionSet, Hashable, Sendable {
     @inlinable package static var all: Permissions { Permissions(rawValue: 31) }
 }
 
-/// Transaction numbers of a connection that mean something by themselves. Source: `ClientCnxn`.
+/// Reserved xids. Source: `ClientCnxn`.
 package enum SpecialXid {
-    /// The header of a watch event.
+    /// The xid in the header of a watch event.
     package static let notification: Int32 = -1
     /// The xid of a ping and of its reply.
     package static let ping: Int32 = -2
-    /// What clients send auth packets with; any other number is answered too.
+    /// The xid that clients use for auth packets. The server also accepts any other xid.
     package static let auth: Int32 = -4
-    /// What clients send setWatches and setWatches2 with.
+    /// The xid that clients use for setWatches and setWatches2.
     package static let setWatches: Int32 = -8
 }

@@ -3,15 +3,15 @@ package import CoreTypes
 /// The first frame of a connection; it has no header.
 package struct ConnectRequest: Equatable, Sendable {
     package var protocolVersion: Int32
-    /// The highest zxid that the client has seen: a server that is behind it must not serve it.
+    /// The highest zxid that the client has seen. A server that lags behind this zxid must not serve the client.
     package var lastZxidSeen: Int64
-    /// What the client asks for; the server clamps it.
+    /// The requested session timeout. The server clamps it to the configured range.
     package var timeoutMilliseconds: Int32
     /// 0 asks for a new session.
     package var session: SessionID
-    /// Nil when it is not 16 bytes: then it is nobody's.
+    /// Nil if the password is not 16 bytes long, in which case it matches no session.
     package var password: SessionPassword?
-    /// Nil when the client is older than 3.4 and did not say: then the reply must not say it either.
+    /// Nil if the client is older than 3.4 and omitted the flag. The reply must then omit it too.
     package var isReadOnlyAllowed: Bool?
 
     /// Bytes of the frame's body with a 16-byte password and no read-only flag.
@@ -49,10 +49,11 @@ package struct ConnectRequest: Equatable, Sendable {
     }
 }
 
-/// The reply to the first frame: 36 bytes, or 37 with the read-only flag, which stands there only if the client sent it.
+/// The reply to the first frame. It has 36 bytes, or 37 if the client sent the read-only flag and the reply includes
+/// it.
 package struct ConnectResponse: Equatable, Sendable {
     package var protocolVersion: Int32
-    /// What the server grants; 0 refuses.
+    /// The negotiated session timeout. 0 rejects the session.
     package var timeoutMilliseconds: Int32
     package var session: SessionID
     package var password: SessionPassword
@@ -70,7 +71,7 @@ package struct ConnectResponse: Equatable, Sendable {
         self.isReadOnly = isReadOnly
     }
 
-    /// What a client with a wrong password or a session that is no more is told before it is cut off.
+    /// The reply to a wrong password or an expired session. The server closes the connection after sending it.
     package static func refused(isReadOnly: Bool?) -> ConnectResponse {
         ConnectResponse(timeoutMilliseconds: 0, session: .none, password: .zero, isReadOnly: isReadOnly)
     }
@@ -93,7 +94,7 @@ package struct ConnectResponse: Equatable, Sendable {
     }
 }
 
-/// The 16 secret bytes with which a client attaches to its session again.
+/// The 16-byte secret that a client presents to reconnect to its session.
 package struct SessionPassword: Hashable, Sendable {
     package var high: UInt64
     package var low: UInt64
@@ -106,7 +107,7 @@ package struct SessionPassword: Hashable, Sendable {
         self.low = low
     }
 
-    /// Draws a new one; the generator must be a secure one.
+    /// Generates a random password. The generator must be cryptographically secure.
     package init(using generator: inout some RandomNumberGenerator) {
         self.init(high: generator.next(), low: generator.next())
     }
@@ -119,16 +120,16 @@ package struct SessionPassword: Hashable, Sendable {
         self.init(high: UInt64(bigEndian: high), low: UInt64(bigEndian: low))
     }
 
-    /// What a new client sends and a refused one is answered with.
+    /// The password that a new client sends and that a rejected client receives.
     @inlinable
     package static var zero: SessionPassword { SessionPassword(high: 0, low: 0) }
 
-    /// Compares in a time that does not depend on where the first difference is.
+    /// Compares in constant time.
     package static func == (left: SessionPassword, right: SessionPassword) -> Bool {
         ((left.high ^ right.high) | (left.low ^ right.low)) == 0
     }
 
-    /// The bare 16 bytes.
+    /// Appends the 16 bytes without a length prefix.
     package func encode(into builder: ByteBuilder) {
         builder.append(bigEndian: high)
         builder.append(bigEndian: low)

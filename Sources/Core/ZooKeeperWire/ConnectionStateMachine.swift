@@ -1,34 +1,35 @@
 package import CoreTypes
 internal import DequeModule
 
-/// What one connection may do next, and in which order it is answered.
+/// The state machine of one client connection. It decides how each request is handled and orders the replies.
 ///
-/// A pure value: no channel, no clock, no engine. Phases: a connection awaits its first frame; then it is *connecting*,
-/// until its session was judged at apply, or first *ahead* of this replica; then it is *served*; once it must end it is
-/// *closing*, takes no more requests and ends when the last one taken is answered.
+/// It is a pure value, with no channel, clock or engine. A connection first awaits its connect request. It is `ahead`
+/// while the client has seen a newer zxid than this replica, and `connecting` until its session command is applied. It
+/// is then `served`. A `closing` connection accepts no more requests and ends after the last reply.
 ///
 /// Invariants:
-/// - requests are answered in the order in which they were taken: only the head of the queue is answered;
-/// - a local request is executed when nothing taken before it is unanswered, so it sees its connection's own writes;
-/// - a command that follows a waiting request is applied after that was executed, so it is not seen too early: no slot
-///   has commands from both sides of a waiting request, and what waits is executed between slots;
-/// - the sequences of commands are 1, 2, 3, ... without a gap, in the order in which the commands were taken.
+/// - Replies are sent in request order: only the head of the queue is answered.
+/// - A local request executes after all earlier requests are answered, so it sees its connection's own writes.
+/// - A command that follows a waiting request is applied after that request executes, so the request cannot see it. No
+///   slot holds commands from both before and after a waiting request, and waiting requests execute between slots.
+/// - Commands have the sequence numbers 1, 2, 3, ... in request order, without gaps.
 @usableFromInline
 package struct ConnectionStateMachine {
     @usableFromInline
     package enum Phase: Equatable {
         case awaitingConnect
-        /// The client has seen more than this replica has applied: its first frame is judged again when that has grown.
+        /// The client has seen a zxid that this replica has not applied yet. The connect request is checked again when
+        /// the replica has applied more.
         case ahead
-        /// The session is being opened or attached; requests that were sent already must wait unread.
+        /// The session is being opened or attached. Requests that the client has already sent stay unread.
         case connecting
         case served
-        /// Ends when what is outstanding is answered.
+        /// The connection ends after all outstanding requests are answered.
         case closing
-        /// Ended; nothing is sent any more.
+        /// The connection has ended, and nothing more is sent.
         case closed
 
-        /// Written out: from another module the synthesised one is a call through a table.
+        /// Written out, because other modules would call the synthesised operator through a witness table.
         @inlinable
         package static func == (left: Phase, right: Phase) -> Bool {
             unsafe unsafeBitCast(left, to: UInt8.self) == unsafeBitCast(right, to: UInt8.self)
@@ -38,50 +39,52 @@ package struct ConnectionStateMachine {
         package static func != (left: Phase, right: Phase) -> Bool { !(left == right) }
     }
 
-    /// What to do with the first frame.
+    /// How the caller must handle a connect request.
     package enum ConnectAction: Equatable {
         case open(timeoutMilliseconds: UInt32)
         case attach(session: SessionID, password: SessionPassword, timeoutMilliseconds: UInt32)
-        /// Answer with this and close.
+        /// Send this response and close the connection.
         case refuse(ConnectResponse)
-        /// Judge the frame again when this replica has applied more: the client has seen that. Not for long: it had better
-        /// look for another one.
+        /// The client has seen a newer zxid: check the request again after this replica has applied more. The caller
+        /// should not wait long, so that the client can try another server.
         case hold
-        /// Close without an answer: the client has seen more than there is.
+        /// Close without a response: the client has seen a zxid that this standalone server does not have.
         case closeBehind
     }
 
-    /// What to do with a request.
+    /// How the caller must handle a request.
     package enum RequestAction: Equatable {
-        /// Submit it as the command with this sequence. If it follows a request that must be executed before it is
-        /// applied, it must not share a slot with the command that this request waits for.
+        /// Submit the request as the command with this sequence number. If `followsWaiting` is true, an earlier request
+        /// must execute first, so this command must not share a slot with the command that the earlier request waits
+        /// for.
         case submit(sequence: UInt64, followsWaiting: Bool)
-        /// Keep its body for the answer, and set a barrier with this token. If it follows commands, it is reached behind them.
+        /// Keep the request body for the reply, and set a barrier with this token. If `followsCommands` is true, the
+        /// barrier is reached only after the commands submitted before it.
         case barrier(token: UInt64, followsCommands: Bool)
-        /// Execute it now.
+        /// Execute the request now.
         case execute
-        /// Keep its body: `nextReady` will name it when its turn has come.
+        /// Keep the request body. `nextReady` returns the request when all earlier requests are answered.
         case keep
-        /// Answer it with this error now.
+        /// Reply with this error now.
         case fail(ErrorCode)
-        /// Nothing: its answer is known and waits for its turn.
+        /// Do nothing. The reply is already known and is queued after earlier requests.
         case wait
-        /// Nothing: the connection is ending.
+        /// Do nothing, because the connection is closing.
         case ignore
     }
 
     package private(set) var phase = Phase.awaitingConnect
     package private(set) var session = SessionID.none
     package private(set) var timeoutMilliseconds: UInt32 = 0
-    /// What the session will have, or is claimed to have, until it was judged.
+    /// The password of the new session, or the password that the client presented. It is unverified while connecting.
     package private(set) var password = SessionPassword.zero
-    /// Whether the client's first frame had the read-only flag, and so the answer must have it.
+    /// Whether the connect request had the read-only flag. The response must then have it too.
     private var hasReadOnlyFlag = false
     /// Whether the session is served without a quorum. Requests that need one fail with `notReadOnly`.
     package private(set) var isReadOnly = false
-    /// Whether a read of znodes sees everything that was acknowledged anywhere before it came.
+    /// Whether a read of znodes sees every write that any server acknowledged before the read arrived.
     package var readsAreLinearizable = false
-    /// Whether everything that waits is such a read.
+    /// Whether all queued requests are linearizable reads.
     private var onlyReadsWait = false
     private var queue = Deque<Outstanding>(minimumCapacity: 8)
     private var nextSequence: UInt64 = 1
@@ -89,26 +92,26 @@ package struct ConnectionStateMachine {
 
     package init() {}
 
-    /// Requests taken and not answered.
+    /// The number of requests that are accepted but not answered.
     package var outstandingCount: Int { queue.count }
 
-    /// True when nothing is left but to close the channel.
+    /// Whether the only remaining step is to close the channel.
     package var isFinished: Bool { phase == .closed || (phase == .closing && queue.isEmpty) }
 
     // MARK: Connecting
 
-    /// The first frame, or the same once more after `hold`.
+    /// Handles the connect request, either on arrival or again after `hold`.
     ///
     /// - Parameters:
     ///   - newPassword: 16 secure random bytes, used if the client asks for a new session.
-    ///   - appliedZxid: what this replica has applied.
-    ///   - isClustered: others may have applied more.
-    ///   - timeoutBounds: what sessions may be granted, in milliseconds.
+    ///   - appliedZxid: the last zxid that this replica has applied.
+    ///   - isClustered: whether other replicas exist, which may have applied more.
+    ///   - timeoutBounds: the allowed session timeouts, in milliseconds.
     package mutating func received(
         connect: ConnectRequest, newPassword: SessionPassword, appliedZxid: Int64, isClustered: Bool = false,
         timeoutBounds: ClosedRange<Int>
     ) -> ConnectAction {
-        invariant(phase == .awaitingConnect || phase == .ahead, "a first frame in phase \(phase)")
+        invariant(phase == .awaitingConnect || phase == .ahead, "connect request in phase \(phase)")
         hasReadOnlyFlag = connect.isReadOnlyAllowed != nil
         if connect.lastZxidSeen > appliedZxid {
             phase = isClustered ? .ahead : .closed
@@ -127,11 +130,11 @@ package struct ConnectionStateMachine {
         return .attach(session: connect.session, password: known, timeoutMilliseconds: granted)
     }
 
-    /// The session was opened or attached at apply: from here on requests are taken.
+    /// Called when the command that opens or attaches the session is applied. The connection then accepts requests.
     package mutating func connected(
         session: SessionID, timeoutMilliseconds: UInt32, isReadOnly: Bool = false
     ) -> ConnectResponse {
-        invariant(phase == .connecting, "a session in phase \(phase)")
+        invariant(phase == .connecting, "session established in phase \(phase)")
         phase = .served
         self.session = session
         self.isReadOnly = isReadOnly
@@ -141,7 +144,7 @@ package struct ConnectionStateMachine {
             isReadOnly: hasReadOnlyFlag ? isReadOnly : nil)
     }
 
-    /// The session does not exist, or the password is not its own.
+    /// Called when the session does not exist or the password is wrong.
     package mutating func refused(isReadOnly: Bool = false) -> ConnectResponse {
         phase = .closing
         return .refused(isReadOnly: hasReadOnlyFlag ? isReadOnly : nil)
@@ -149,10 +152,10 @@ package struct ConnectionStateMachine {
 
     // MARK: Requests
 
-    /// Whether `received` would say `execute` to a read, and change nothing.
+    /// Whether `received` would return `execute` for a read without changing any state.
     package var executesReadsAtOnce: Bool { phase == .served && !readsAreLinearizable && queue.isEmpty }
 
-    /// A request but auth.
+    /// Handles any request except an auth packet.
     package mutating func received(_ header: RequestHeader, at now: Int64) -> RequestAction {
         guard phase == .served else { return .ignore }
         switch RequestKind(header.operation) {
@@ -175,14 +178,14 @@ package struct ConnectionStateMachine {
         }
     }
 
-    /// An auth packet, which was judged already.
+    /// Handles an auth packet whose credentials the caller has already checked.
     package mutating func receivedAuth(_ header: RequestHeader, isProven: Bool, at now: Int64) -> RequestAction {
         guard phase == .served else { return .ignore }
         if !isProven { phase = .closing }
         return fail(header, with: isProven ? .ok : .authFailed, at: now)
     }
 
-    /// A step of a login, whose answer is known: it is executed in its turn.
+    /// Handles a SASL authentication step whose reply is already known. The step executes in request order.
     package mutating func receivedLoginStep(_ header: RequestHeader, at now: Int64) -> RequestAction {
         guard phase == .served else { return .ignore }
         if queue.isEmpty { return .execute }
@@ -190,17 +193,17 @@ package struct ConnectionStateMachine {
         return .keep
     }
 
-    /// A request that this client may not make; the connection ends behind the answer.
+    /// Rejects a request that this client may not make. The connection closes after the reply.
     package mutating func refuse(_ header: RequestHeader, with error: ErrorCode, at now: Int64) -> RequestAction {
         guard phase == .served else { return .ignore }
         phase = .closing
         return fail(header, with: error, at: now)
     }
 
-    /// The engine did not take the command that was just to be submitted: its sequence is given to the next one.
+    /// Called when the engine rejects the command that was just submitted. The next command reuses its sequence number.
     package mutating func submitRefused(with error: ErrorCode) -> RequestAction {
         guard let last = queue.popLast(), case .command(nextSequence - 1) = last.awaits else {
-            invariantBroken("a refused command that was not the last one taken", #fileID, #line)
+            invariantBroken("the rejected command is not the most recent one", #fileID, #line)
         }
         nextSequence -= 1
         return fail(RequestHeader(xid: last.xid, operation: last.operation), with: error, at: last.receivedAt)
@@ -208,39 +211,41 @@ package struct ConnectionStateMachine {
 
     // MARK: Answers
 
-    /// The command with this sequence was applied; it is answered now.
+    /// Called when the command with this sequence number is applied. Returns its request, which the caller answers now.
     ///
-    /// - Returns: nil if it is not the head of the queue: then order is lost and the connection must end.
+    /// - Returns: nil if the command is not at the head of the queue. Ordering is then lost, and the connection must
+    ///   close.
     package mutating func applied(sequence: UInt64) -> Outstanding? {
         guard let head = queue.first, head.awaits == .command(sequence: sequence) else { return nil }
         return queue.removeFirst()
     }
 
-    /// The barrier with this token is reached; it is answered now.
+    /// Called when the barrier with this token is reached. Returns its request, which the caller answers now.
     ///
-    /// - Returns: nil if it is not the head of the queue.
+    /// - Returns: nil if the barrier is not at the head of the queue.
     package mutating func reached(token: UInt64) -> Outstanding? {
         guard let head = queue.first, head.awaits == .barrier(token: token) else { return nil }
         return queue.removeFirst()
     }
 
-    /// Whether `nextReady` has something to give.
+    /// Whether `nextReady` would return a request.
     package var isReady: Bool {
         guard phase != .closed, let head = queue.first else { return false }
         return head.awaits.isTurn
     }
 
-    /// The head of the queue if all that it waited for was its turn; call it after each answer until it gives nil.
+    /// Removes and returns the head of the queue if it waited only for earlier requests. Call this after each reply
+    /// until it returns nil.
     package mutating func nextReady() -> Outstanding? {
         isReady ? queue.removeFirst() : nil
     }
 
-    /// Takes no more requests; ends when the outstanding ones are answered.
+    /// Stops accepting requests. The connection ends after the outstanding requests are answered.
     package mutating func close() {
         if phase != .closed { phase = .closing }
     }
 
-    /// The channel is gone, or must go at once: nothing is answered any more.
+    /// Called when the channel is closed or must close immediately. Outstanding requests get no reply.
     package mutating func closed() {
         phase = .closed
         queue.removeAll()
@@ -254,7 +259,7 @@ package struct ConnectionStateMachine {
         var followsWaiting = false
         switch queue.last?.awaits {
         case nil, .command: break
-        // They wait for no command, and are executed before this one's slot.
+        // The queued reads wait for no command, and they execute before this command's slot.
         case .barrier where onlyReadsWait: break
         default: followsWaiting = true
         }
@@ -262,8 +267,8 @@ package struct ConnectionStateMachine {
         return .submit(sequence: sequence, followsWaiting: followsWaiting)
     }
 
-    /// A sync waits for everything that was submitted at this replica; a read for what is known to be chosen, and for what its
-    /// own connection submitted.
+    /// Queues a barrier. A sync waits for every command submitted at this replica. A linearizable read waits for the
+    /// slots known to be chosen and for its own connection's commands.
     private mutating func setBarrier(_ header: RequestHeader, at now: Int64) -> RequestAction {
         if isReadOnly { return fail(header, with: .notReadOnly, at: now) }
         var followsReads = queue.isEmpty
@@ -286,20 +291,20 @@ package struct ConnectionStateMachine {
     }
 }
 
-/// A request that was taken and is not answered yet.
+/// A request that is accepted but not answered yet.
 package struct Outstanding: Equatable {
-    /// What it waits for.
+    /// The event that the request waits for.
     package enum Awaits: Equatable {
         /// The result of the command with this sequence.
         case command(sequence: UInt64)
         /// The barrier with this token.
         case barrier(token: UInt64)
-        /// Only the requests before it; its body was kept.
+        /// Waits only for earlier requests. The caller has kept the request body.
         case turn
-        /// Only the requests before it; what it is answered with is known.
+        /// Waits only for earlier requests. The reply's error code is already known.
         case turnToFail(ErrorCode)
 
-        /// Whether it waits for nothing else.
+        /// Whether the request waits only for earlier requests.
         package var isTurn: Bool {
             switch self {
             case .command, .barrier: false
@@ -310,24 +315,24 @@ package struct Outstanding: Equatable {
 
     package var xid: Int32
     package var operation: OpCode
-    /// When it was received, in nanoseconds of the monotonic clock.
+    /// The arrival time of the request, in nanoseconds of the monotonic clock.
     package var receivedAt: Int64
     package var awaits: Awaits
 }
 
-/// How a request is served: through the log, at once from this replica's tree, or not at all.
+/// How a request is served: through the replicated log, directly from this replica's tree, or not at all.
 package enum RequestKind: Equatable {
     /// Becomes a command: logged, applied, answered with its result.
     case write
-    /// A write after whose reply the connection ends.
+    /// A write that closes the connection after its reply.
     case closeSession
-    /// Answered once everything accepted before it is applied here.
+    /// Answered once this replica has applied everything accepted before the request.
     case barrier
-    /// Answered from what this replica holds.
+    /// Answered from this replica's local state.
     case local
-    /// Proves an identity; takes effect for the requests after it.
+    /// Authenticates an identity, which applies to all later requests.
     case auth
-    /// Not for clients, or not known: answered with an error, then the connection ends.
+    /// An internal or unknown operation. The server replies with an error and closes the connection.
     case unknown
 
     package init(_ operation: OpCode) {
@@ -348,7 +353,7 @@ package enum RequestKind: Equatable {
 }
 
 extension OpCode {
-    /// Whether it is a question about znodes, and no more than that.
+    /// Whether the operation is a pure read of znodes.
     fileprivate var readsZnodes: Bool {
         switch self {
         case .getData, .exists, .getChildren, .getChildren2, .getACL, .multiRead, .getEphemerals, .getAllChildrenNumber,

@@ -1,19 +1,19 @@
 package import CoreTypes
 
-/// What the four bytes before a frame say.
+/// The validated four-byte length prefix of a frame.
 @usableFromInline
 package enum FrameLength: Equatable, Sendable {
-    /// So many bytes follow.
+    /// A valid length: `byteCount` bytes follow.
     case body(byteCount: Int)
-    /// Negative: nothing that follows can be made sense of.
+    /// A negative length. The rest of the stream cannot be parsed.
     case negative(Int32)
-    /// More than the limit: the frame is refused before it is buffered.
+    /// A length above the limit. The frame is rejected before it is buffered.
     case tooLong(Int32)
 
-    /// Bytes of the length itself.
+    /// The size of the length prefix.
     @inlinable package static var byteCount: Int { 4 }
 
-    /// - Parameter byteCountMax: `jute.maxbuffer`; a frame of exactly that many bytes is taken.
+    /// - Parameter byteCountMax: `jute.maxbuffer`. A frame of exactly this size is accepted.
     @inlinable
     package init(_ wireValue: Int32, byteCountMax: Int) {
         if wireValue < 0 {
@@ -26,10 +26,10 @@ package enum FrameLength: Equatable, Sendable {
     }
 }
 
-/// What opens every request but the first of a connection.
+/// The header of every request except the connect request.
 @usableFromInline
 package struct RequestHeader: Equatable, Sendable {
-    /// The client's number of the request, echoed in the reply.
+    /// The client's request ID, which the reply echoes.
     @usableFromInline package var xid: Int32
     @usableFromInline package var operation: OpCode
 
@@ -49,11 +49,12 @@ package struct RequestHeader: Equatable, Sendable {
     }
 }
 
-/// What opens every reply and every watch event but the reply to the first frame of a connection.
+/// The header of every watch event and of every reply except the connect response.
 package struct ReplyHeader: Equatable, Sendable {
     /// The xid of the request, or `SpecialXid.notification`.
     package var xid: Int32
-    /// The zxid of a write; the last applied zxid for a read; -1 with unimplemented operations and setWatches' events.
+    /// For a write, its zxid. For a read, the last applied zxid. -1 for unimplemented operations and for events that
+    /// setWatches triggers.
     package var zxid: Int64
     package var error: ErrorCode
 
@@ -79,7 +80,7 @@ package struct ReplyHeader: Equatable, Sendable {
     }
 }
 
-/// What stands before each operation of a multi and each result of it, and closes both lists.
+/// The header before each operation and each result of a multi. A final header terminates each list.
 package struct MultiHeader: Equatable, Sendable {
     package var operation: OpCode
     /// True for the header that closes the list.
@@ -115,7 +116,7 @@ package struct MultiHeader: Equatable, Sendable {
     }
 }
 
-/// What a client is told about a watched path; its reply header has the xid of notifications.
+/// A watch notification. Its reply header has the xid `SpecialXid.notification`.
 package struct WatcherEvent: ~Escapable {
     package var type: WatchEventType
     package var state: KeeperState
@@ -128,7 +129,7 @@ package struct WatcherEvent: ~Escapable {
         self.path = path
     }
 
-    /// Bytes of the record for a path of so many bytes.
+    /// The encoded size of an event whose path has `pathByteCount` bytes.
     package static func byteCount(pathByteCount: Int) -> Int { 12 + pathByteCount }
 
     package func encode(into builder: ByteBuilder) {

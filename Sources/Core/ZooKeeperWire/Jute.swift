@@ -1,18 +1,18 @@
 package import CoreTypes
 
-/// Reads ZooKeeper's primitive encoding from a span, front to back, without copying.
+/// Reads Jute, ZooKeeper's primitive encoding, from a span, front to back, without copying.
 ///
-/// Big-endian; a string or buffer is a 32-bit length (-1 is null) and its bytes; a vector is a 32-bit count (-1 is
-/// null) and its elements. Every length is checked against what remains *before* anything is done with it, so no bytes
-/// whatsoever make it trap or allocate. Bytes after the last value are left alone, as ZooKeeper leaves them.
+/// Jute is big-endian. A string or buffer is a 32-bit length (-1 is null) followed by its bytes. A vector is a 32-bit
+/// count (-1 is null) followed by its elements. The reader checks every length against the remaining bytes before using
+/// it, so no input can make it trap or allocate. Like ZooKeeper, it ignores bytes after the last value.
 ///
-/// A boolean is true for every byte but 0, and a string is not checked to be UTF-8 here: both as in ZooKeeper's
-/// `BinaryInputArchive`.
+/// As in ZooKeeper's `BinaryInputArchive`, every nonzero byte is a true boolean, and strings are not validated as
+/// UTF-8.
 @usableFromInline
 package struct JuteReader: ~Escapable {
     @usableFromInline let span: RawSpan
 
-    /// The longest string or buffer that is taken.
+    /// The maximum accepted size of a string or buffer.
     @usableFromInline let byteCountMax: Int
 
     /// Bytes read so far. Invariant: at most the span's count.
@@ -54,7 +54,7 @@ package struct JuteReader: ~Escapable {
     @inline(__always)
     package mutating func byte() throws(JuteError) -> UInt8 { try integer(UInt8.self) }
 
-    /// A run of bytes, or nil where the sender wrote null.
+    /// Reads a byte buffer. Returns nil if the sender wrote null.
     ///
     /// - Throws: `JuteError` when the length is below -1, above the limit, or beyond the remaining bytes.
     @inlinable
@@ -72,10 +72,10 @@ package struct JuteReader: ~Escapable {
         return try bytes(Int(length))
     }
 
-    /// The bytes of a string; a null string reads as an empty one.
+    /// Reads the bytes of a string. A null string reads as an empty one.
     ///
-    /// They are not checked to be UTF-8: whoever makes a `String` of them does that, and paths are checked by
-    /// `PathRules` byte by byte.
+    /// The bytes are not validated as UTF-8. A caller that creates a `String` must validate them, and `PathRules`
+    /// validates paths byte by byte.
     @inlinable
     @_lifetime(self: copy self)
     @_lifetime(copy self)
@@ -91,8 +91,8 @@ package struct JuteReader: ~Escapable {
         return try bytes(Int(length))
     }
 
-    /// The bytes of a string that must be there: a path, a scheme. ZooKeeper fails on a null one as on a record that
-    /// ends too early.
+    /// Reads the bytes of a mandatory string, such as a path or a scheme. As in ZooKeeper, a null string fails in the
+    /// same way as a truncated record.
     @inlinable
     @_lifetime(self: copy self)
     @_lifetime(copy self)
@@ -104,10 +104,10 @@ package struct JuteReader: ~Escapable {
         throw JuteError(.unreasonableLength(-1), offset: start)
     }
 
-    /// The number of elements of a vector, nil where the sender wrote null.
+    /// Reads the element count of a vector. Returns nil if the sender wrote null.
     ///
-    /// - Parameter elementByteCountMin: what the smallest element takes; a count that the remaining bytes cannot hold
-    ///   is refused, so that a reader may reserve room for it.
+    /// - Parameter elementByteCountMin: the size of the smallest element. A count that cannot fit into the remaining
+    ///   bytes is rejected, so the caller can safely reserve capacity for the result.
     @inlinable
     @_lifetime(self: copy self)
     package mutating func vectorCount(elementByteCountMin: Int) throws(JuteError) -> Int? {
@@ -121,7 +121,7 @@ package struct JuteReader: ~Escapable {
         return Int(count)
     }
 
-    /// The next `count` bytes as they are.
+    /// Reads the next `count` raw bytes.
     @inlinable
     @_lifetime(self: copy self)
     @_lifetime(copy self)
@@ -133,7 +133,7 @@ package struct JuteReader: ~Escapable {
         return part
     }
 
-    /// The bytes from `start`, an offset that was passed already, up to here: a value read once and kept encoded.
+    /// Returns the bytes from the earlier offset `start` to the current offset, to keep a value in its encoded form.
     @_lifetime(copy self)
     package func bytesRead(from start: Int) -> RawSpan {
         invariant(start >= 0 && start <= offset, "bytes from \(start) of \(offset) read")
@@ -154,13 +154,12 @@ package struct JuteReader: ~Escapable {
     }
 }
 
-/// Why bytes from the network are not the Jute record they should be.
+/// An error in decoding a Jute record received from the network.
 @usableFromInline
 package struct JuteError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// What is wrong.
     @usableFromInline
     package enum Reason: Equatable, Sendable {
-        /// The bytes end before the value does: so many were wanted.
+        /// The input ends in the middle of a value that needs `wanted` bytes.
         case endOfBytes(wanted: Int)
         /// The length of a string or buffer is below -1 or above the limit.
         case unreasonableLength(Int32)
@@ -170,7 +169,7 @@ package struct JuteError: Error, Equatable, Sendable, CustomStringConvertible {
 
     package var reason: Reason
 
-    /// Where the value begins, in bytes from the start of the record.
+    /// The offset of the value from the start of the record, in bytes.
     package var offset: Int
 
     @usableFromInline
@@ -183,11 +182,11 @@ package struct JuteError: Error, Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch reason {
         case .endOfBytes(let wanted):
-            "record ends too early: the value at offset \(offset) takes \(wanted) bytes that are not there"
+            "record is truncated: the value at offset \(offset) needs \(wanted) bytes"
         case .unreasonableLength(let length):
-            "length \(length) at offset \(offset) is negative or more than this record may hold"
+            "length \(length) at offset \(offset) is negative or exceeds the limit"
         case .unreasonableCount(let count):
-            "count \(count) at offset \(offset) is negative or more than the remaining bytes can hold"
+            "count \(count) at offset \(offset) is negative or too large for the remaining bytes"
         }
     }
 }
@@ -222,6 +221,6 @@ extension ByteBuilder {
         append(utf8: text)
     }
 
-    /// The count that opens a vector.
+    /// Appends the element count that starts a vector.
     package func append(juteVectorCount count: Int) { append(bigEndian: Int32(truncatingIfNeeded: count)) }
 }

@@ -1,7 +1,7 @@
-/// What ClickHouse Keeper's clients may ask for beside ZooKeeper's operations: `filteredList` with a filter, and
-/// `filteredListWithData` with what is wanted of each child besides.
+/// A ClickHouse Keeper list request. `filteredList` adds a filter to getChildren, and `filteredListWithData` can also
+/// request each child's Stat and data.
 package struct ListRequest: ~Escapable {
-    /// Which children are wanted.
+    /// Selects the children to return.
     package enum Filter: UInt8, Sendable {
         case all, persistent, ephemeral
     }
@@ -17,14 +17,15 @@ package struct ListRequest: ~Escapable {
     package init(from reader: inout JuteReader, hasData: Bool) throws(JuteError) {
         path = try reader.requiredString()
         wantsWatch = try reader.boolean()
-        // As Keeper does with numbers that it does not know.
+        // As in Keeper, an unknown filter selects all children.
         filter = Filter(rawValue: try reader.byte()) ?? .all
         wantsStats = hasData ? try reader.boolean() : false
         wantsData = hasData ? try reader.boolean() : false
     }
 }
 
-/// Holds if a znode is as a client saw it. Its version may be any (-1), and so may every field of the Stat.
+/// A check that succeeds if a znode's version and Stat match the given ones. -1 in the version or in a Stat field
+/// matches any value.
 package struct CheckStatRequest: ~Escapable {
     package let path: RawSpan
     package let version: Int32
@@ -39,16 +40,17 @@ package struct CheckStatRequest: ~Escapable {
     }
 }
 
-/// What is answered to Keeper's clients when they ask what a server can.
+/// The feature discovery znodes that ClickHouse Keeper clients read.
 package struct KeeperFeatures {
-    /// What they read first, on each connection. Whoever does so reads the errors of a `multiRead` in Keeper's form.
+    /// The znode that Keeper clients read first on each connection. A connection that reads it receives `multiRead`
+    /// errors in Keeper's format.
     package static let path: StaticString = "/keeper/feature_flags"
-    /// What older ones read.
+    /// The znode that older Keeper clients read instead.
     package static let versionPath: StaticString = "/keeper/api_version"
-    /// One bit each, the highest first: filtered lists, reads in a multi, check-not-exists, create-if-not-exists, recursive
-    /// removal, watches in a multi, check-stat, persistent watches; create with stats, try-remove, lists with data, recursive
-    /// lists.
+    /// One bit per feature, most significant first. First byte: filtered list, multi-read, check-not-exists,
+    /// create-if-not-exists, recursive remove, watches in a multi, check-stat, persistent watches. Second byte: create
+    /// with stats, try-remove, list with data, recursive list.
     package static let flags: [UInt8] = [0b1111_1111, 0b1111_0000]
-    /// The first three of them.
+    /// API version 3, which implies the first three features of `flags`.
     package static let version: [UInt8] = [UInt8(ascii: "3")]
 }

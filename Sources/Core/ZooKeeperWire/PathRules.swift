@@ -1,12 +1,12 @@
 import CoreTypes
 
-/// Which byte strings are paths of znodes.
+/// Validates znode paths.
 ///
-/// ZooKeeper's rules (`PathUtils.validatePath`), on the UTF-8 bytes: begins with "/", does not end in it (but for the
-/// root itself), no empty component, no "." or "..", none of U+0000 to U+001F, U+007F to U+009F, U+D800 to U+F8FF,
-/// U+FFF0 to U+FFFF. Characters outside the basic plane are surrogates to ZooKeeper, so they are refused. Stricter than
-/// ZooKeeper in one thing: bytes that are not UTF-8 are refused, where Java would replace them by U+FFFD, which is
-/// refused too. Length and depth are bounded by `Limits`.
+/// These are ZooKeeper's rules (`PathUtils.validatePath`), applied to the UTF-8 bytes. A path starts with "/" and,
+/// except for the root, does not end with "/". No component is empty, "." or "..". The characters U+0000 to U+001F,
+/// U+007F to U+009F, U+D800 to U+F8FF and U+FFF0 to U+FFFF are forbidden. Characters outside the Basic Multilingual
+/// Plane are forbidden too, because ZooKeeper sees them as surrogates. Invalid UTF-8 is rejected directly, whereas Java
+/// first replaces it with the forbidden U+FFFD. `Limits` bounds the length and depth.
 package enum PathRules {
     /// - Complexity: O(bytes), no allocation.
     package static func validate(_ path: RawSpan) throws(PathError) {
@@ -14,23 +14,23 @@ package enum PathRules {
         try unsafe path.withUnsafeBytes { (bytes) throws(PathError) in try unsafe validate(bytes) }
     }
 
-    /// Whether it is a path as nearly all are, seen eight bytes at a time: short, of printable ASCII, and with no slash at its end or
-    /// before a slash or a dot. Others may be valid too.
+    /// The fast path, which checks eight bytes at a time. Returns true for a short path of printable ASCII that has no
+    /// trailing slash and no slash followed by a slash or a dot. Other paths may be valid too, and need the full check.
     private static func isPlain(_ path: RawSpan) -> Bool {
         let count = path.byteCount
         guard count > 8, count <= 2 * Limits.pathDepthMax, path.byte(at: 0) == slash, path.byte(at: count - 1) != slash
         else { return false }
         let ones: UInt64 = 0x0101_0101_0101_0101
         let slashes = ones &* UInt64(slash)
-        // The high bit of each byte says whether something was seen there.
+        // The high bit of a byte is set once a suspicious character was found at that position.
         var seen: UInt64 = 0
         @inline(__always)
         func look(at offset: Int) {
-            // Nine bytes from there on lie within the path.
+            // The nine bytes starting at `offset` are within the path.
             let (bytes, next) = unsafe (path.uncheckedWord(at: offset), path.uncheckedWord(at: offset &+ 1))
             // Above 0x7F; 0x7F; below 0x20.
             seen |= next | (next &+ ones) | ~(next &+ ones &* 0x60)
-            // A dot is a slash but for its lowest bit.
+            // A dot differs from a slash only in its lowest bit.
             let pairs = (bytes ^ slashes) | ((next | ones) ^ slashes)
             seen |= (pairs &- ones) & ~pairs
         }
@@ -80,7 +80,7 @@ package enum PathRules {
         throw PathError(.dotComponent, at: range.lowerBound)
     }
 
-    /// Checks one scalar that is not ASCII and says how many bytes it takes.
+    /// Validates one non-ASCII scalar and returns its length in bytes.
     private static func checkScalar(_ bytes: UnsafeRawBufferPointer, at index: Int) throws(PathError) -> Int {
         func continuation(_ distance: Int) throws(PathError) -> UInt32 {
             guard index + distance < bytes.count, unsafe bytes[index + distance] & 0xC0 == 0x80 else {
@@ -109,7 +109,7 @@ package enum PathRules {
     }
 }
 
-/// Why bytes are not the path of a znode. Every reason is answered with BADARGUMENTS.
+/// The reason that a path is invalid. The client receives BADARGUMENTS in every case.
 package struct PathError: Error, Equatable, Sendable, CustomStringConvertible {
     package enum Reason: Equatable, Sendable {
         case empty
@@ -125,7 +125,7 @@ package struct PathError: Error, Equatable, Sendable, CustomStringConvertible {
 
     package var reason: Reason
 
-    /// Where in the path, in bytes.
+    /// The byte offset of the error in the path.
     package var offset: Int
 
     @inlinable
@@ -141,8 +141,8 @@ package struct PathError: Error, Equatable, Sendable, CustomStringConvertible {
         case .endsInSlash: "the path ends in \"/\""
         case .emptyComponent: "the path has an empty component at byte \(offset)"
         case .dotComponent: "the path has a component \".\" or \"..\" at byte \(offset)"
-        case .forbiddenCharacter: "the path has a character that is not allowed at byte \(offset)"
-        case .notUTF8: "the path is not UTF-8 at byte \(offset)"
+        case .forbiddenCharacter: "the path has a forbidden character at byte \(offset)"
+        case .notUTF8: "the path is not valid UTF-8 at byte \(offset)"
         case .tooLong: "the path is longer than the limit"
         case .tooDeep: "the path has more components than the limit"
         }

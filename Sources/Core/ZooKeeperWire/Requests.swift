@@ -1,7 +1,7 @@
 package import CoreTypes
 
-/// A request that is a path, with or without the wish to be told of changes: exists, getData, getChildren,
-/// getChildren2 (with), getACL, sync, getEphemerals, getAllChildrenNumber (without).
+/// A request that consists of a path and possibly a watch flag. exists, getData, getChildren and getChildren2 have the
+/// flag. getACL, sync, getEphemerals and getAllChildrenNumber do not.
 @usableFromInline
 package struct PathRequest: ~Escapable {
     @usableFromInline package let path: RawSpan
@@ -28,7 +28,7 @@ extension ByteBuilder {
 /// A request that is a path and a number: addWatch (`AddWatchMode`), checkWatches and removeWatches (`WatcherType`).
 package struct PathNumberRequest: ~Escapable {
     package let path: RawSpan
-    /// Not checked.
+    /// The mode or type, not validated.
     package let number: Int32
 
     @_lifetime(copy reader)
@@ -39,12 +39,12 @@ package struct PathNumberRequest: ~Escapable {
     }
 }
 
-/// reconfig: either servers that join and servers that leave, or all that there are to be.
+/// A reconfig request. It has either the joining and leaving servers, or the complete new server list.
 package struct ReconfigRequest: ~Escapable {
     package let joining: RawSpan?
     package let leaving: RawSpan?
     package let newMembers: RawSpan?
-    /// Of the configuration that is to be changed; -1 for any.
+    /// The configuration version that the client expects to change, or -1 for any.
     package let fromVersion: Int64
 
     @_lifetime(copy reader)
@@ -57,16 +57,16 @@ package struct ReconfigRequest: ~Escapable {
     }
 }
 
-/// create, create2, createContainer and, with a time to live, createTTL; points into the frame.
+/// A create, create2, createContainer or createTTL request. Its spans point into the frame.
 package struct CreateRequest: ~Escapable {
     package let path: RawSpan
-    /// Nil when the client sent null, which is kept apart from empty.
+    /// Nil if the client sent null, which is distinct from empty data.
     package let data: RawSpan?
     /// The encoded `vector<ACL>`.
     package let accessList: RawSpan
-    /// A `CreateMode`, not checked.
+    /// The raw value of a `CreateMode`, not validated.
     package let flags: Int32
-    /// Milliseconds without a change after which the znode goes; 0 unless the operation is createTTL.
+    /// The TTL: the znode is deleted after this long without a change. 0 unless the operation is createTTL.
     package let ttlMilliseconds: Int64
 
     /// - Parameter hasTTL: true for createTTL.
@@ -98,10 +98,10 @@ extension ByteBuilder {
     }
 }
 
-/// delete, and check, which has the same two fields.
+/// A delete or check request. Both have the same two fields.
 package struct DeleteRequest: ~Escapable {
     package let path: RawSpan
-    /// -1 for any.
+    /// The expected version, or -1 for any.
     package let version: Int32
 
     @_lifetime(copy reader)
@@ -120,12 +120,12 @@ extension ByteBuilder {
     }
 }
 
-/// setData; points into the frame.
+/// A setData request. Its spans point into the frame.
 package struct SetDataRequest: ~Escapable {
     package let path: RawSpan
-    /// Nil when the client sent null, which is kept apart from empty.
+    /// Nil if the client sent null, which is distinct from empty data.
     package let data: RawSpan?
-    /// -1 for any.
+    /// The expected version, or -1 for any.
     package let version: Int32
 
     @_lifetime(copy reader)
@@ -148,7 +148,7 @@ extension ByteBuilder {
     }
 }
 
-/// setACL; points into the frame.
+/// A setACL request. Its spans point into the frame.
 package struct SetACLRequest: ~Escapable {
     package let path: RawSpan
     /// The encoded `vector<ACL>`.
@@ -174,16 +174,16 @@ extension ByteBuilder {
     }
 }
 
-/// setWatches and setWatches2: what a client that was away wants to be told, list after list.
+/// A setWatches or setWatches2 request, with which a reconnected client restores its watches.
 ///
-/// The lists are read in place, one path at a time, in the order in which they stand.
+/// The request has one list of paths per kind of watch. The paths are read in place, one at a time, in wire order.
 package struct SetWatchesRequest: ~Escapable {
     /// The lists of the request in their order on the wire.
     package enum Kind: Int, Sendable, CaseIterable {
         case data, exist, child, persistent, persistentRecursive
     }
 
-    /// The highest zxid that the client had seen: changes after it are told at once.
+    /// The highest zxid that the client has seen. Later changes trigger their watches immediately.
     package let relativeZxid: Int64
 
     private var reader: JuteReader
@@ -192,7 +192,7 @@ package struct SetWatchesRequest: ~Escapable {
     private var remainingInList: Int
 
     /// - Parameter hasPersistent: true for setWatches2.
-    /// - Throws: `JuteError` unless every list is whole, so that nothing is done for half a request.
+    /// - Throws: `JuteError` if any list is malformed, so that a request is never partly executed.
     @_lifetime(copy body)
     package init(_ body: RawSpan, hasPersistent: Bool) throws(JuteError) {
         var reader = JuteReader(body)
@@ -239,7 +239,7 @@ package struct SetWatchesRequest: ~Escapable {
     }
 }
 
-/// auth: proves an identity; points into the frame.
+/// An auth request, which authenticates an identity. Its spans point into the frame.
 package struct AuthPacket: ~Escapable {
     /// Always 0.
     package let type: Int32

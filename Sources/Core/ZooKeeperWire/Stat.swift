@@ -1,27 +1,26 @@
 package import CoreTypes
 
-/// What a client sees of a znode beside its data: 68 bytes, always the last field of a reply.
+/// The metadata of a znode as clients see it. It has 68 bytes and is always the last field of a reply.
 @usableFromInline
 package struct Stat: Equatable, Sendable {
     /// Zxid of the command that created the znode.
     @usableFromInline package var czxid: Int64 = 0
     /// Zxid of the command that last changed the data.
     @usableFromInline package var mzxid: Int64 = 0
-    /// Stamp of the command that created the znode, milliseconds since 1970.
+    /// Timestamp of the command that created the znode, in milliseconds since 1970.
     @usableFromInline package var ctime: Int64 = 0
-    /// Stamp of the command that last changed the data.
+    /// Timestamp of the command that last changed the data.
     @usableFromInline package var mtime: Int64 = 0
-    /// Changes of the data.
+    /// The number of data changes.
     @usableFromInline package var version: Int32 = 0
-    /// Creates and deletes of children.
+    /// The number of child creations and deletions.
     @usableFromInline package var cversion: Int32 = 0
-    /// Changes of the access list.
+    /// The number of ACL changes.
     @usableFromInline package var aversion: Int32 = 0
-    /// The session that owns an ephemeral znode; 0 for every other kind, containers and TTL znodes too.
+    /// The session that owns an ephemeral znode. 0 for all other znodes, including containers and TTL znodes.
     @usableFromInline package var ephemeralOwner: Int64 = 0
-    /// Bytes of data.
+    /// The size of the data in bytes.
     @usableFromInline package var dataLength: Int32 = 0
-    /// Children.
     @usableFromInline package var numChildren: Int32 = 0
     /// Zxid of the command that last created or deleted a child.
     @usableFromInline package var pzxid: Int64 = 0
@@ -31,7 +30,7 @@ package struct Stat: Equatable, Sendable {
     @inlinable
     package init() {}
 
-    /// Whether every field is as another Stat has it, but for those that are -1 there.
+    /// Whether every field equals that of `expected`. A field that is -1 in `expected` matches any value.
     package func matches(_ expected: Stat) -> Bool {
         func agree<Number: SignedInteger>(_ field: KeyPath<Stat, Number>) -> Bool {
             expected[keyPath: field] == -1 || expected[keyPath: field] == self[keyPath: field]
