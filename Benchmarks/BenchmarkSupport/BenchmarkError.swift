@@ -1,14 +1,14 @@
 import Glibc
 
-/// Why a measurement could not be made, or must not be believed. The message says what to do next.
+/// An error that prevents or invalidates a measurement. The message says what to do next.
 package struct BenchmarkError: Error, CustomStringConvertible, Sendable {
     package var description: String
-    /// The server holds its connections and gives no replies.
+    /// True if the server keeps its connections open but has stopped replying.
     package private(set) var isStall = false
 
     package init(_ description: String) { self.description = description }
 
-    /// Another error, with what it has happened to. A stall stays one.
+    /// Wraps `cause` and prefixes its message with `subject`. Preserves `isStall`.
     package init(_ subject: String, _ cause: any Error) {
         description = "\(subject): \(cause)"
         isStall = (cause as? BenchmarkError)?.isStall == true
@@ -24,7 +24,7 @@ package struct BenchmarkError: Error, CustomStringConvertible, Sendable {
         stall("no reply for \(seconds) seconds with \(inFlightCount) requests in flight")
     }
 
-    /// A system call that failed, with its error in words.
+    /// Returns the error for a failed system call, including the `strerror` text.
     package static func system(_ call: String, _ subject: String, code: Int32 = errno) -> BenchmarkError {
         BenchmarkError("\(call) \(subject): \(String(cString: strerror(code))) (errno \(code))")
     }

@@ -11,8 +11,8 @@
 #define TEXT(number) #number
 #define NUMBER(name) TEXT(name)
 
-// A block is 40 runs of two or three lines, 23 lines apart: a hundred lines on fourteen pages. From the end of a run it goes on
-// 17 runs further, so all are passed before the first would come again.
+// A block has 40 runs of two or three cache lines, 23 lines apart, which is 100 lines on 14 pages. Each run jumps 17
+// runs ahead, modulo 40, so every run executes exactly once.
 #define RUN_BYTES 1472
 #define BLOCK_RUNS 40
 

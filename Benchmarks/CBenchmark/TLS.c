@@ -1,5 +1,5 @@
-// A client of TLS on the system's OpenSSL 3. The library is loaded when it is first needed, and the few declarations
-// stand here, so that the benchmarks build without OpenSSL's headers.
+// A TLS client built on the system's OpenSSL 3. The library is loaded on first use, and its functions are declared
+// here, so that the benchmarks build without OpenSSL's headers.
 #include "CBenchmark.h"
 
 #include <dlfcn.h>
@@ -36,7 +36,7 @@
 #define DECLARE(result, name, ...) static result (*name)(__VA_ARGS__);
 FUNCTIONS(DECLARE)
 
-// The numbers of openssl/ssl.h.
+// Constants from openssl/ssl.h.
 enum { CTRL_MODE = 33, CTRL_READ_AHEAD = 41, CTRL_VERSION_MIN = 123, CTRL_VERSION_MAX = 124 };
 enum { MODE_PARTIAL_WRITE = 1, MODE_MOVING_BUFFER = 2, FILE_PEM = 1, VERIFY_PEER = 1, VERSION_1_3 = 0x0304 };
 enum { ERROR_WANT_READ = 2, ERROR_WANT_WRITE = 3, ERROR_ZERO_RETURN = 6 };
@@ -46,7 +46,7 @@ int benchmark_tls_load(void) {
     if (!library) return 0;
 #define LOAD(result, name, ...) if (!(name = dlsym(library, #name))) return 0;
     FUNCTIONS(LOAD)
-    // OpenSSL writes without MSG_NOSIGNAL, and a server that died must be an error with words.
+    // OpenSSL writes without MSG_NOSIGNAL. A crashed server must cause an error message, not a SIGPIPE.
     signal(SIGPIPE, SIG_IGN);
     return 1;
 }
@@ -57,7 +57,7 @@ struct benchmark_tls_context *benchmark_tls_context_create(
     if (!context) return NULL;
     SSL_CTX_set_verify(context, VERIFY_PEER, NULL);
     SSL_CTX_ctrl(context, CTRL_MODE, MODE_PARTIAL_WRITE | MODE_MOVING_BUFFER, NULL);
-    // One system call for what has arrived, instead of two for each record.
+    // Read all available data with one system call, instead of two calls per record.
     SSL_CTX_ctrl(context, CTRL_READ_AHEAD, 1, NULL);
     int hasCipher = version == VERSION_1_3 ? SSL_CTX_set_ciphersuites(context, cipher)
                                            : SSL_CTX_set_cipher_list(context, OPENSSL_cipher_name(cipher));
@@ -84,7 +84,7 @@ void benchmark_tls_free(struct benchmark_tls *tls) { SSL_free(tls); }
 const char *benchmark_tls_failure(void) {
     const char *reason = ERR_reason_error_string(ERR_get_error());
     ERR_clear_error();
-    return reason ? reason : "the connection ended, or nothing came";
+    return reason ? reason : "the connection closed or timed out";
 }
 
 const char *benchmark_tls_version(struct benchmark_tls *tls) { return SSL_get_version(tls); }
@@ -93,7 +93,7 @@ const char *benchmark_tls_cipher(struct benchmark_tls *tls) {
     return SSL_CIPHER_standard_name(SSL_get_current_cipher(tls));
 }
 
-/// The result of a call that stopped after `doneCount` bytes, as a socket would give it.
+/// Converts an OpenSSL call that stopped after `doneCount` bytes into a socket-style result and errno.
 static long stopped(void *tls, size_t doneCount) {
     int error = SSL_get_error(tls, 0);
     ERR_clear_error();

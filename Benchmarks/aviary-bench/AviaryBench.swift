@@ -1,22 +1,25 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// The tool's entry: every subcommand is a file of its own.
+/// The entry point of the tool. Each subcommand has its own file.
 @main
 struct AviaryBench: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "aviary-bench",
-        abstract: "Measures Aviary beside what it is compared with and beside the floors of the machine.",
+        abstract: "Benchmark Aviary against ZooKeeper, etcd and this machine's baselines.",
         discussion: """
-            Every figure is a ratio, taken side by side in one run, in rounds that alternate between the servers; the \
-            floors of the disk and the loopback are measured in the same run and printed with it. Figures of two \
-            machines, or of two days, must not be compared.
+            Servers are compared within one run, in alternating rounds. The disk and loopback baselines are measured \
+            in the same run and printed with the results. Do not compare results from different machines or days.
 
-            Results go to standard output, progress to standard error. Temporary data lies in .aviary-bench/ below \
-            the working directory, or where --directory says; it must be a real disk, and needs a few gigabytes.
+            Results go to standard output, and progress goes to standard error. Temporary data is stored in \
+            .aviary-bench/ in the working directory, or in --directory. It needs a few gigabytes on a real disk.
 
-            Exit codes: 0 all is well; 1 something could not be measured, or a reply was wrong (nothing that was \
-            printed counts then); 2 a --require or a limit was not kept; 64 the command line was not understood.
+            Exit codes:
+              0   success
+              1   a measurement failed or a reply was wrong; discard all results
+              2   a --require bound or a limit was missed
+              3   recovery found that an acknowledged write was lost
+              64  invalid command line
             """,
         subcommands: [
             ServerCommand.self, ClusterCommand.self, ReadsCommand.self, EmbeddedCommand.self, RecoveryCommand.self,

@@ -7,42 +7,42 @@ extension Placement: ExpressibleByArgument {}
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Compares clusters of three servers on this machine: aviaryd, Apache ZooKeeper and etcd.",
+        abstract: "Compare aviaryd, Apache ZooKeeper and etcd clusters on this machine.",
         discussion: """
-            Starts three processes of each server, with fresh directories below --directory, on free ports of \
-            127.0.0.1, and ends them when the run is over. All of them share this machine's processors and its disk, and \
-            so does the load generator: the figures show how much work a write makes, not what three machines would do.
+            Starts three processes of each server on free ports of 127.0.0.1, with new directories under \
+            --directory, and stops them after the run. All processes and the load generator share this machine's \
+            CPUs and disk. The results therefore show the cost of a write, not the performance of three machines.
 
-            Servers, by name:
-              aviaryd           the release build beside this tool
-              zookeeper         Debian's package, with its own defaults
-              zookeeper-tuned   the same, tuned for this load (see --json);
-                                synced, like the others
-              etcd              Debian's etcd-server with its own defaults,
-                                for set, get, mixed and zipf; its reads are
+            Servers:
+              aviaryd           the aviaryd in this tool's directory
+              zookeeper         Debian's package with default settings
+              zookeeper-tuned   ZooKeeper tuned for this load (see --json);
+                                writes are still synced
+              etcd              Debian's etcd-server with default settings;
+                                supports set, get, mixed and zipf; reads are
                                 linearizable
-              NAME=PATH         another aviaryd, such as one built from
-                                an earlier commit
+              NAME=PATH         another aviaryd, such as an earlier build
               NAME=HOST:PORT,HOST:PORT,...
-                                a cluster that runs already
+                                a cluster that is already running
 
-            --connect says which replicas the connections go to: spread deals them out to all, the leader first, so \
-            that a single connection is one to the leader; leader and followers are what they say. Who leads is asked \
-            before every round (zk_server_state of mntr).
+            --connect selects the replicas that clients connect to. "spread" uses all replicas round-robin, starting \
+            with the leader, so a single connection goes to the leader. "leader" and "followers" use only those \
+            replicas. The leader is determined before every round, from zk_server_state in mntr.
 
-            A workload is KIND/CONNECTIONSxOUTSTANDING[/BYTES]: set/16x8/1024 keeps 8 sets of 1024 bytes in flight on \
-            each of 16 connections. Kinds, open loops, TLS, rounds, warm-up, checks \
-            and the first table are those of the command server, see help server. Where several ZooKeepers take part, \
-            the one that looks better counts, figure by figure, in the summary and in every --require without @NAME.
+            A workload is KIND/CONNECTIONSxOUTSTANDING[/BYTES]. For example, set/16x8/1024 keeps 8 sets of 1024 \
+            bytes in flight on each of 16 connections. See 'aviary-bench help server' for workload kinds, open \
+            loops, TLS, rounds, warm-up, validation and the first table. If a run has several ZooKeeper variants, \
+            the summary and every --require without @NAME use the best variant for each metric.
 
             \(ComparisonHelp.costs)
 
-            Behind the workloads every cluster is asked how often a read is old: a set through one replica is answered, and \
-            the znode is read through another one at once, in all pairs. --require-fresh holds it to ZooKeeper's share.
+            After the workloads, the command measures stale reads. For every pair of replicas, it sets a znode \
+            through one and reads it through the other as soon as the set is acknowledged. --require-fresh fails the \
+            run if reads are stale more often than with ZooKeeper.
 
-            How long the cluster pauses when its leader dies is measured by the command timeline.
+            To measure failover time, use 'aviary-bench timeline'.
 
-            The default, all workloads, takes about twenty minutes. Examples:
+            The default workloads take about twenty minutes. Examples:
               aviary-bench cluster
               aviary-bench cluster --workloads set/16x8 --seconds 2
               aviary-bench cluster --workloads set/1x1 --connect followers
@@ -52,18 +52,20 @@ struct ClusterCommand: ParsableCommand {
                   --require 'set/16x8:switches-per-write@zookeeper<=0.5'
             """)
 
-    @Option(help: "The servers, separated by commas.")
+    @Option(help: "Comma-separated servers to compare.")
     var servers = "aviaryd,zookeeper,zookeeper-tuned"
-    @Option(help: "The workloads, separated by commas.")
+    @Option(help: "Comma-separated workloads to run.")
     var workloads = Workload.canonicalOfCluster.map(\.description).joined(separator: ",")
-    @Option(help: "How many processes each cluster has.")
+    @Option(help: "Number of replicas in each cluster.")
     var replicas = 3
-    @Option(help: "Which replicas the connections go to: spread, leader or followers.")
+    @Option(help: "Replicas to connect to: spread, leader or followers.")
     var connect = Placement.spread
     @Option(
-        name: .customLong("fresh-reads"), help: "How many sets are read at once through another replica; 0 for none.")
+        name: .customLong("fresh-reads"), help: "Number of reads in the stale-read measurement; 0 skips it.")
     var freshReadCount = 3_000
-    @Flag(name: .customLong("require-fresh"), help: "More old answers than the better ZooKeeper gives are a failure.")
+    @Flag(
+        name: .customLong("require-fresh"),
+        help: "Exit with 2 if reads are stale more often than with the best ZooKeeper.")
     var mustBeFresh = false
     @OptionGroup var options: ComparisonOptions
     @OptionGroup var bounds: RequireOptions
@@ -72,9 +74,9 @@ struct ClusterCommand: ParsableCommand {
 
     func validate() throws {
         guard freshReadCount >= 0, !mustBeFresh || freshReadCount > 0 else {
-            throw ValidationError("--fresh-reads is a count, and --require-fresh needs one")
+            throw ValidationError("--fresh-reads must not be negative, and must be at least 1 with --require-fresh")
         }
-        guard replicas >= 2 else { throw ValidationError("a cluster has two processes at least") }
+        guard replicas >= 2 else { throw ValidationError("--replicas must be at least 2") }
         try validating(comparison)
     }
 
@@ -82,7 +84,8 @@ struct ClusterCommand: ParsableCommand {
         let recipes = try choice.recipes(
             servers, replicaCount: replicas, valueByteCount: options.valueByteCount)
         guard !recipes.contains(where: { $0.program == .floor }) else {
-            throw BenchmarkError("the floor is one process and no cluster: compare with it by the command server")
+            throw BenchmarkError(
+                "the floor server cannot run as a cluster; use 'aviary-bench server' to compare with it")
         }
         return ComparisonRun(
             title: "cluster", recipes: recipes, workloads: try options.workloads(workloads, for: recipes),

@@ -1,35 +1,40 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// What every subcommand understands.
+/// The options shared by the measuring subcommands.
 struct CommonOptions: ParsableArguments {
-    @Option(help: "Where temporary data lies; a real disk.")
+    @Option(help: "Directory for temporary data. Must be on a real disk.")
     var directory = ".aviary-bench"
     @Flag(help: "Print one JSON document instead of tables.")
     var json = false
     @Option(
         help: ArgumentHelp(
-            "Write index.html there: this run, beside the newest of each other kind.", valueName: "directory"))
+            """
+            Write an HTML report to index.html in this directory. It shows this run and the latest run of each \
+            other kind.
+            """, valueName: "directory"))
     var report: String?
-    @Option(help: ArgumentHelp("Append this run as one line of JSON; see help compare.", valueName: "file"))
+    @Option(help: ArgumentHelp("Append this run to a file as one JSON line; see 'help compare'.", valueName: "file"))
     var history: String?
-    @Option(help: "What report and history call this run: a commit, for example.")
+    @Option(help: "Label for this run in the report and history, such as a commit.")
     var label: String?
 
     func validate() throws {
-        guard ![directory, report, history].contains("") else { throw ValidationError("a path is not empty") }
+        guard ![directory, report, history].contains("") else {
+            throw ValidationError("--directory, --report and --history must not be empty")
+        }
     }
 
-    /// Makes the directory and returns its absolute path; fails now if the results could not be kept.
+    /// Creates the data directory and returns its absolute path. Fails early if the report or history is not writable.
     func prepareDirectory() throws -> String {
         if let report { _ = try ReportPage(directory: report) }
         if let history { try RunRecord.prepare(history) }
         return try ScratchDirectory.prepare(directory)
     }
 
-    /// Gives a run that is over to the script, the history and the report.
+    /// Writes a finished run to the JSON output, the report and the history, as the options request.
     ///
-    /// - Parameter members: what the command's JSON has beside the machine and the findings.
+    /// - Parameter members: the command's JSON members in addition to `machine` and `findings`.
     func publish(
         _ title: String, _ findings: Findings, _ machine: MachineDescription, _ members: [(String, JSONValue)] = []
     ) throws {
@@ -56,7 +61,7 @@ struct CommonOptions: ParsableArguments {
         try publish(title, findings, machine)
     }
 
-    /// Prints lines for people; nothing when a script reads.
+    /// Prints human-readable lines, unless `--json` is set.
     func print(_ lines: [String]) {
         guard !json else { return }
         for line in lines { Swift.print(line) }

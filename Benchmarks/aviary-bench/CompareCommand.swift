@@ -5,20 +5,22 @@ import BenchmarkSupport
 struct CompareCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "compare",
-        abstract: "Compares two files that --history wrote, figure by figure.",
+        abstract: "Compare the results in two --history files.",
         discussion: """
-            Of each figure the newest run in each file counts. It is better or worse when the medians differ by more \
-            than the tolerance and the rounds do not overlap. Times can be compared only on one machine, and are \
-            safer compared in one run: --servers aviaryd,before=PATH.
+            Uses the latest run of each result in each file. A result is better or worse only if the medians differ \
+            by more than the tolerance and the ranges of the rounds do not overlap.
+
+            Timings are comparable only on the same machine. It is more reliable to compare two builds in one run, \
+            with --servers aviaryd,before=PATH.
             """)
 
-    @Argument(help: "The earlier history.")
+    @Argument(help: "The earlier history file.")
     var before: String
-    @Argument(help: "The later one.")
+    @Argument(help: "The later history file.")
     var after: String
-    @Option(help: "How far two medians may differ and be the same.")
+    @Option(help: "Largest difference between medians, in percent, that counts as unchanged.")
     var tolerancePercent = 5.0
-    @Flag(help: "Exit with 2 when a figure is worse.")
+    @Flag(help: "Exit with 2 if any result is worse.")
     var requireNoWorse = false
     @Flag(help: "Print one JSON document instead of a table.")
     var json = false

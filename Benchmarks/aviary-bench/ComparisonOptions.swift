@@ -1,18 +1,18 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// What every comparison under load understands.
+/// The options shared by all load comparisons.
 struct ComparisonOptions: ParsableArguments {
     @OptionGroup var rounds: RoundOptions
-    @Option(help: "How many znodes are touched, at random and evenly: few are hot keys, many a spread load.")
+    @Option(help: "Number of znodes that requests choose from at random. A small number models hot keys.")
     var keys = 16
-    @Option(help: "How many components a path has.")
+    @Option(help: "Number of components in each path.")
     var depth = 3
-    @Option(name: .customLong("value-bytes"), help: "The size of a znode's value, unless a workload names its own.")
+    @Option(name: .customLong("value-bytes"), help: "Value size in bytes, unless the workload specifies one.")
     var valueByteCount = 100
-    @Option(help: "Threads of the load generator; it shares the processors with the servers.")
+    @Option(help: "Number of load generator threads. They share the CPUs with the servers.")
     var threads = 1
-    @Option(help: "Seed of the choice of keys.")
+    @Option(help: "Random seed for choosing keys.")
     var seed: UInt64 = 1
 
     func validate() throws {
@@ -21,7 +21,7 @@ struct ComparisonOptions: ParsableArguments {
         try validating { try KeySpace(keyCount: keys, depth: depth) }
     }
 
-    /// The workloads of a list, separated by commas, which all servers must be able to do.
+    /// Parses a comma-separated list of workloads, and checks that every server supports each one.
     func workloads(_ list: String, for recipes: [ServerRecipe]) throws -> [Workload] {
         let workloads = try list.split(separator: ",").map { try Workload(parsing: String($0)) }
         for workload in workloads { try workload.check(recipes, usualByteCount: valueByteCount) }

@@ -1,7 +1,7 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// One comparison from its start to its verdict: servers started, workloads run, tables and JSON printed, bounds judged.
+/// Runs one comparison: starts the servers, runs the workloads, prints tables or JSON, and evaluates the bounds.
 struct ComparisonRun {
     let title: String
     let recipes: [ServerRecipe]
@@ -11,11 +11,11 @@ struct ComparisonRun {
     let bounds: RequireOptions
     let common: CommonOptions
     let replicaCount: Int
-    /// How many reads of each cluster are made elsewhere than the write before them.
+    /// The number of reads per cluster in the stale-read measurement.
     var freshReadCount = 0
-    /// Whether more old answers than the best ZooKeeper gives are a failure.
+    /// Whether the run fails if reads are stale more often than with the best ZooKeeper.
     var mustBeFresh = false
-    /// Whether the summary is that of the reads, as shares of the first server's.
+    /// Whether the summary shows only reads, relative to the primary server.
     var comparesReads = false
 
     private struct Verdict {
@@ -30,7 +30,7 @@ struct ComparisonRun {
         }
     }
 
-    /// Exits with 2 when a bound is not kept.
+    /// Runs the comparison. Exits with 2 if a bound is missed.
     func run() throws {
         let directory = try common.prepareDirectory()
         let machine = MachineDescription(directory: directory)
@@ -42,7 +42,7 @@ struct ComparisonRun {
         defer { comparison.stop() }
         try comparison.prepare(recipes)
         let agreements = comparison.servers.compactMap { server in server.tlsAgreement.map { (server.name, $0) } }
-        if !agreements.isEmpty { common.print(agreements.map { "\($0): \($1), certificates on both sides" } + [""]) }
+        if !agreements.isEmpty { common.print(agreements.map { "\($0): \($1), mutual TLS" } + [""]) }
         var outcomes: [ServerComparison.Outcome] = []
         for workload in workloads {
             let outcome = try comparison.run(workload)
@@ -57,11 +57,11 @@ struct ComparisonRun {
         let freshness = freshReadCount > 0 ? try comparison.freshness(readCount: freshReadCount) : []
         if !freshness.isEmpty {
             common.print(
-                ["old answers, when a set through one replica is read at once through another one:"]
+                ["stale reads (a set on one replica, then an immediate get on another):"]
                     + zip(recipes, freshness).map { "  \($0.name): \($1.text)" } + [""])
         }
         common.print(
-            ["floors, measured before the rounds of each workload:"] + comparison.floors.lines.map { "  \($0)" })
+            ["baselines, measured before each workload:"] + comparison.floors.lines.map { "  \($0)" })
         let verdicts = try judge(outcomes, report)
         var findings = Findings()
         findings.notes = [headline] + agreements.map { "\($0): \($1)" } + comparison.floors.lines
@@ -87,11 +87,11 @@ struct ComparisonRun {
         if verdicts.contains(where: { !$0.holds }) || !isFresh { throw ExitCode(2) }
     }
 
-    /// Whether the first server gives no more old answers than the ZooKeeper that gives the fewest.
+    /// Returns true if the primary server's stale-read rate does not exceed that of the best ZooKeeper.
     private func isAsFresh(_ freshness: [Freshness], _ primary: Int) -> Bool {
         let others = zip(recipes, freshness).filter { $0.0.name.hasPrefix("zookeeper") }.map(\.1.staleShare)
         let isKept = others.min().map { freshness[primary].staleShare <= $0 } ?? false
-        common.print(["\(isKept ? "kept" : "NOT KEPT"): no more old answers than ZooKeeper"])
+        common.print(["\(isKept ? "met" : "MISSED"): no more stale reads than ZooKeeper"])
         return isKept
     }
 
@@ -100,9 +100,9 @@ struct ComparisonRun {
         let place =
             switch placement {
             case nil: ""
-            case .spread: ", connections to all replicas in turn, the leader first"
-            case .leader: ", connections to the leader alone"
-            case .followers: ", connections to the followers in turn"
+            case .spread: ", connections spread over all replicas, leader first"
+            case .leader: ", connections to the leader only"
+            case .followers: ", connections spread over the followers"
             }
         return "\(options.valueByteCount)-byte values, \(options.keys) znodes at depth \(options.depth),"
             + " \(options.rounds.count) rounds of \(options.rounds.seconds) s, \(shape)\(place)"
@@ -113,7 +113,7 @@ struct ComparisonRun {
             let figure = requirement.figure(in: outcomes, names: recipes.map(\.name), primary: report.primary)
             let verdict = Verdict(requirement: requirement, figure: figure)
             let shown = figure.map { Figures.ratio($0) } ?? "not measured"
-            common.print(["\(verdict.holds ? "kept" : "NOT KEPT"): \(requirement) (\(shown))"])
+            common.print(["\(verdict.holds ? "met" : "MISSED"): \(requirement) (\(shown))"])
             return verdict
         }
     }

@@ -1,26 +1,28 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// Measures what more processors would bring.
+/// Estimates how the server scales with more CPU cores.
 struct CoresCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cores",
-        abstract: "Shows what is left to the engine's loop when other loops have the clients' sockets.",
+        abstract: "Measure the engine thread's work when other event loops handle client sockets.",
         discussion: """
-            One aviaryd for each value of aviary.clientLoops. Its engine's loop has the first processor to itself; its \
-            other threads and the generator share the rest (by taskset). With few processors those limit the rate. With \
-            many the engine's loop does, and its time for a request says where; if loops were in each other's way, that \
-            time would grow with their number. A crossing is a batch of messages from one loop to another.
+            Starts one aviaryd for each value of aviary.clientLoops. taskset pins the engine thread to the first \
+            CPU, and the other threads and the load generator to the remaining CPUs.
+
+            With few CPUs, the other threads limit throughput. With many, the engine thread is the limit, and its \
+            CPU time per request predicts the maximum throughput. Contention between loops would make that time grow \
+            with the number of loops. A "crossing" is a batch of messages sent from one loop to another.
 
             Example:
               aviary-bench cores --server aviaryd-tls --workloads get/64x8
             """)
 
-    @Option(help: "aviaryd, aviaryd-tls or NAME=PATH.")
+    @Option(help: "Server to measure: aviaryd, aviaryd-tls or NAME=PATH.")
     var server = "aviaryd"
-    @Option(help: "The numbers of loops for clients, separated by commas.")
+    @Option(help: "Comma-separated numbers of client loops.")
     var loops = NumberList(0, 1, 2, 4)
-    @Option(help: "The workloads, separated by commas; see help server.")
+    @Option(help: "Comma-separated workloads to run; see 'help server'.")
     var workloads = "get/64x1,get/64x8,set/64x8"
     @OptionGroup var rounds: RoundOptions
     @OptionGroup var choice: ServerChoice
@@ -33,7 +35,7 @@ struct CoresCommand: ParsableCommand {
     func validate() throws {
         for count in loops.values { try check(count, in: 0...64, "--loops") }
         guard Set(loops.values).count == loops.values.count else {
-            throw ValidationError("--loops names a number twice")
+            throw ValidationError("--loops must not contain duplicates")
         }
         try validating { try parsedWorkloads() }
         guard (try? choice.recipe(server).isAviary) == true else {

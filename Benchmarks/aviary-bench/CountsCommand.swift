@@ -5,22 +5,22 @@ import BenchmarkSupport
 struct CountsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "counts",
-        abstract: "Counts syncs, bytes, wake-ups, allocations and system calls of aviaryd for each request.",
+        abstract: "Count aviaryd's syncs, bytes, wake-ups, allocations and system calls per request.",
         discussion: """
-            One client sends a fixed number of requests, one at a time. Syncs and bytes are those of the log, by \
-            mntr; wake-ups are voluntary context switches; allocations are counted by a small library that is \
-            compiled with cc; system calls by strace. Opening the session and reading the counters are shared out \
-            among the requests.
+            One client sends a fixed number of requests, one at a time. Syncs and bytes refer to the transaction log \
+            and come from mntr. Wake-ups are voluntary context switches. Allocations are counted by a small library \
+            that is compiled with cc, and system calls by strace. The averages include the cost of opening the \
+            session and reading the counters.
 
             Example:
               aviary-bench counts --limits Benchmarks/count-limits.txt
             """)
 
-    @Option(help: "How many requests of each kind a round has.")
+    @Option(help: "Number of requests of each kind per round.")
     var requests = 1000
-    @Option(help: "How many rounds.")
+    @Option(help: "Number of rounds.")
     var rounds = 3
-    @Option(help: "A file of lines such as 'set:syncs <= 1.1'; exit code 2 if a median does not keep one.")
+    @Option(help: "File of limits such as 'set:syncs <= 1.1'. Exit with 2 if a median misses one.")
     var limits: String?
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions

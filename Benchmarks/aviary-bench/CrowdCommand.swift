@@ -1,27 +1,28 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// Measures what many clients do at once.
+/// Measures bursts from many simultaneous clients.
 struct CrowdCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "crowd",
-        abstract: "Times connection storms, the fan-out of a watch, and re-attaching after a restart.",
+        abstract: "Measure connection storms, watch fan-out and reconnection after a restart.",
         discussion: """
-            Each time ends when the last client is served:
-              storm       all connect and ask for a new session, 2000 at a time
-              fan-out     all watch one znode; from the set to the last event
-              re-attach   the server is killed; from the start of its new process
-                          until all have their old sessions again
+            Each measurement ends when the last client has been served:
+              storm       all clients open new sessions, 2000 at a time
+              fan-out     all clients watch one znode; timed from the set to
+                          the last event
+              re-attach   the server is killed; timed from the start of the new
+                          process until all clients have resumed their sessions
 
-            Two rounds of storm and fan-out warm each server up. One thread plays all clients, so that handshakes of \
-            TLS are made one after another.
+            Each server is warmed up with two rounds of storm and fan-out. One thread runs all clients, so TLS \
+            handshakes are sequential.
             """)
 
-    @Option(help: "The servers, separated by commas; see help server.")
+    @Option(help: "Comma-separated servers to compare; see 'help server'.")
     var servers = "aviaryd,zookeeper"
-    @Option(help: "How many clients, separated by commas.")
+    @Option(help: "Comma-separated numbers of clients.")
     var connections = NumberList(100, 1000, 10_000)
-    @Option(help: "How many rounds.")
+    @Option(help: "Number of rounds.")
     var rounds = 5
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions

@@ -1,21 +1,25 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// Measures the floors of the disk.
+/// Measures the disk baselines.
 struct DiskCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "disk",
-        abstract: "Measures what a durable write costs here, by mode and by size.",
+        abstract: "Measure the latency of synced writes by sync mode and size.",
         discussion: """
-            One thread, one write after another, each durable before the next begins. Modes overwrite a file of 64 \
-            MiB that was filled with zeros and synced; "growing" appends to an empty one, as logs without prepared \
-            segments do. "disk B/write" is what the device was made to write for each write, by anybody: a file system \
-            that writes back whole large folios turns 4 KiB into half a megabyte unless O_DIRECT goes around it. Whether the device really keeps what it says it keeps cannot be measured from here.
+            One thread writes sequentially, and syncs each write before starting the next. Most modes overwrite a \
+            zero-filled, synced file of 64 MiB. The "growing" modes append to an empty file, like a log without \
+            preallocated segments.
+
+            "disk B/write" is the number of bytes written to the device per write, by all processes. Without \
+            O_DIRECT, a file system that writes back whole large folios can turn 4 KiB into 512 KiB.
+
+            This command cannot verify that the device really persists synced data.
             """)
 
-    @Option(help: "How long each mode and size is measured.")
+    @Option(help: "Seconds to measure each mode and size.")
     var seconds = 1.0
-    @Option(help: "The sizes, in bytes, separated by commas; multiples of 512 for O_DIRECT.")
+    @Option(help: "Comma-separated write sizes in bytes. O_DIRECT requires multiples of 512.")
     var sizes = "512,4096,16384,65536,262144,1048576"
     @OptionGroup var common: CommonOptions
 
@@ -23,7 +27,7 @@ struct DiskCommand: ParsableCommand {
         try check(seconds, in: 0.001...86_400, "--seconds")
         let counts = sizes.split(separator: ",").map { Int($0) ?? 0 }
         guard !counts.isEmpty, counts.allSatisfy({ $0 > 0 && $0 % 512 == 0 && $0 <= 16 << 20 }) else {
-            throw ValidationError("sizes are multiples of 512 up to 16 MiB, separated by commas")
+            throw ValidationError("--sizes must be comma-separated multiples of 512, up to 16 MiB")
         }
     }
 
@@ -41,7 +45,7 @@ struct DiskCommand: ParsableCommand {
                 let before = machine.writtenBytes()
                 let histogram = try DiskFloor.measure(
                     mode, byteCount: byteCount, directory: directory, nanoseconds: UInt64(seconds * 1e9))
-                // The file is filled with zeros within the measurement, before the writes: not theirs.
+                // Exclude the bytes of the initial zero fill, which happens inside the measured interval.
                 let filled = mode.isGrowing ? 0 : DiskFloor.fileByteCount
                 let written = machine.writtenBytes().flatMap { after in before.map { after - $0 } }
                 let perWrite = written.map { Double(max(0, Int($0) - filled)) / Double(max(1, histogram.count)) }

@@ -2,46 +2,54 @@ import ArgumentParser
 import Aviary
 import BenchmarkSupport
 
-/// Compares the embedded library with the floors under it.
+/// Compares the embedded library with its disk and LMDB baselines.
 struct EmbeddedCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "embedded",
-        abstract: "Compares the embedded library with bare writes and with raw LMDB.",
+        abstract: "Compare the embedded library with raw synced writes and raw LMDB.",
         discussion: """
-            Five ratios, each from rounds that alternate with their floor:
-              write1       time of a durable set by one writer / time of a bare durable 4 KiB write (p50 each)
-              write64-own  rate of 64 writers, each with a znode of its own / rate of a bare loop that makes the same \
-            bytes durable in groups of 32
-              write64      the same with writers that set all znodes at random: each set looks its znode up, and \
-            checkpoints rewrite most of the store
-              get-lmdb     gets from LMDB, the delta being empty / raw mdb_get of the same strings
-              get-delta    gets of znodes that were just written, from the delta / raw mdb_get
-            and two rates: get-lmdb-rate and get-delta-rate, in gets a second of one thread. Paths have three \
-            components, values 100 bytes, keys are chosen at random. The bare store beside them has tasks, a log and \
-            checkpoints into LMDB; only its lonely writer looks anything up. Bare writes with empty code between them, in \
-            lines of 64 bytes, show what it costs a lonely writer to fetch its instructions.
+            Reports five ratios, from rounds that alternate with their baselines:
+              write1       p50 of a set by a single writer / p50 of a raw synced
+                           4 KiB write
+              write64-own  throughput of 64 writers, each with its own znode /
+                           throughput of a raw loop that syncs the same bytes in
+                           groups of 32
+              write64      like write64-own, but writers set random znodes, so
+                           each set needs a lookup and checkpoints rewrite most
+                           of the store
+              get-lmdb     gets from LMDB with an empty delta / raw mdb_get of
+                           the same paths
+              get-delta    gets of recently written znodes from the delta / raw
+                           mdb_get
+
+            It also reports get-lmdb-rate and get-delta-rate, in gets per second on one thread. Paths have three \
+            components, values have 100 bytes by default, and keys are chosen at random.
+
+            For comparison, a minimal store has only tasks, a log and checkpoints into LMDB; it looks up keys only \
+            in the single-writer case. Raw writes with empty code between them, in 64-byte cache lines, show the \
+            cost of instruction fetch for a single writer.
 
             Example:
-              aviary-bench embedded --require 'write1<=1.3' --require 'write64>=0.7' \\
-                  --require 'write64-own>=0.7' --require 'get-lmdb>=0.4' \\
-                  --require 'get-delta-rate>=1000000'
+              aviary-bench embedded --require 'write1<=1.3' \\
+                  --require 'write64>=0.7' --require 'write64-own>=0.7' \\
+                  --require 'get-lmdb>=0.4' --require 'get-delta-rate>=1000000'
             """)
 
     static let names = ["write1", "write64-own", "write64", "get-lmdb", "get-delta", "get-lmdb-rate", "get-delta-rate"]
 
-    @Option(help: "How many znodes the tree has.")
+    @Option(help: "Number of znodes in the tree.")
     var keys = 100_000
-    @Option(name: .customLong("value-bytes"), help: "The size of a value.")
+    @Option(name: .customLong("value-bytes"), help: "Value size in bytes.")
     var valueByteCount = 100
-    @Option(help: "How many rounds.")
+    @Option(help: "Number of rounds.")
     var rounds = 5
-    @Option(help: "How long each part of a round is.")
+    @Option(help: "Seconds for each part of a round.")
     var seconds = 2.0
-    @Option(help: "How many writers write at once, where many do.")
+    @Option(help: "Number of concurrent writers in the write64 cases.")
     var writers = 64
-    @Option(name: .customLong("delta-keys"), help: "How many znodes are written before they are read from the delta.")
+    @Option(name: .customLong("delta-keys"), help: "Number of znodes to write and then read from the delta.")
     var deltaKeyCount = 10_000
-    @Option(help: "A bound to keep, such as 'write1<=1.3'; may be repeated.")
+    @Option(help: "Exit with 2 unless this bound is met, such as 'write1<=1.3'. Can be repeated.")
     var require: [String] = []
     @OptionGroup var common: CommonOptions
 
@@ -49,7 +57,13 @@ struct EmbeddedCommand: AsyncParsableCommand {
         try check(seconds, in: 0.001...86_400, "--seconds")
         guard 1000...10_000_000 ~= keys, rounds >= 1, writers >= 1, 1...keys ~= deltaKeyCount,
             8...1_000_000 ~= valueByteCount
-        else { throw ValidationError("1000 to 10,000,000 keys, values of 8 to 1,000,000 bytes, a round, a writer") }
+        else {
+            throw ValidationError(
+                """
+                --keys must be 1000 to 10,000,000, --delta-keys 1 to --keys, --value-bytes 8 to 1,000,000, and --rounds \
+                and --writers at least 1
+                """)
+        }
         try validating(bounds)
     }
 
@@ -68,7 +82,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
         let measurement = try EmbeddedMeasurement(
             directory: directory, keyCount: keys, valueByteCount: valueByteCount,
             nanoseconds: UInt64(seconds * 1e9), options: options)
-        Progress.say("making \(keys) znodes")
+        Progress.say("creating \(keys) znodes")
         try await measurement.prepare()
         let scratch = "\(directory)/lmdb-floor"
         defer {
@@ -121,13 +135,14 @@ struct EmbeddedCommand: AsyncParsableCommand {
         let used = Double(ProcessUsage.own.since(own).processorNanoseconds)
         figures.othersCPU.append(max(0, busy - used) / Double(monotonicNanoseconds() - startedAt))
         Progress.say(
-            "round \(round + 1)/\(rounds): one writer \(time(figures.oneWriter)) over \(time(figures.bareWrite)),"
-                + " \(writers) writers \(rate(figures.ownWriters)) (own) and \(rate(figures.manyWriters)) (all) over"
-                + " \(rate(figures.bareGroups)), gets"
+            "round \(round + 1)/\(rounds): 1 writer \(time(figures.oneWriter)) (raw \(time(figures.bareWrite))),"
+                + " \(writers) writers \(rate(figures.ownWriters)) (own znodes), \(rate(figures.manyWriters)) (all)"
+                + " against raw \(rate(figures.bareGroups)), gets"
                 + " \(rate(figures.storeGets)), delta \(rate(figures.deltaGets)), raw \(rate(figures.rawGets))")
     }
 
-    /// Puts every key that is read from the delta into it: sets go in batches, so this is quick.
+    /// Writes the keys that will be read from the delta. Each multiple of 1000 writes one concurrent batch; other keys
+    /// do nothing.
     private func fill(_ store: MetadataStore, _ measurement: EmbeddedMeasurement, _ key: Int) async throws {
         guard key % 1000 == 0 else { return }
         let value = LoadPlan.value(byteCount: valueByteCount)
@@ -139,10 +154,10 @@ struct EmbeddedCommand: AsyncParsableCommand {
         }
     }
 
-    /// A set as the log has it: 60 bytes of headers, the path, the value.
+    /// The size of a set in the transaction log: 60 bytes of headers, the path and the value.
     private var setByteCount: Int { 60 + 23 + valueByteCount }
 
-    /// 32 of them, rounded up to whole blocks.
+    /// The size of 32 sets, rounded up to whole blocks.
     private var groupByteCount: Int { (32 * setByteCount + 4095) & ~4095 }
 
     private func time(_ series: [LatencyHistogram]) -> String {
@@ -159,7 +174,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
             let figure = figures.spread(bound.name).median
             let holds = bound.holds(figure)
             isKept = isKept && holds
-            common.print(["\(holds ? "kept" : "NOT KEPT"): \(bound) (\(Figures.ratio(figure)))"])
+            common.print(["\(holds ? "met" : "MISSED"): \(bound) (\(Figures.ratio(figure)))"])
             verdicts.append(.object([("requirement", .string(bound.description)), ("holds", .boolean(holds))]))
         }
         try common.publish(

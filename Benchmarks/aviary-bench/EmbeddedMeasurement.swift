@@ -2,14 +2,14 @@ import Aviary
 import BenchmarkSupport
 import CoreTypes
 
-/// Measures the embedded library from inside this process, in rounds that alternate with the floors.
+/// Measures the embedded library in this process, in rounds that alternate with the baselines.
 struct EmbeddedMeasurement {
     let directory: String
     let keySpace: KeySpace
     let valueByteCount: Int
     let nanoseconds: UInt64
     let options: StoreOptions
-    /// Made beforehand, so that no look-up pays for building its string, here or in raw LMDB.
+    /// Precomputed, so that lookups in neither the store nor raw LMDB pay for building a string.
     let paths: [String]
     let composer: PathComposer
 
@@ -26,7 +26,7 @@ struct EmbeddedMeasurement {
 
     var storeDirectory: String { "\(directory)/embedded" }
 
-    /// Makes a store with all keys.
+    /// Creates a store that contains all keys.
     func prepare() async throws {
         ScratchDirectory.remove(storeDirectory)
         let store = try await MetadataStore.open(storeDirectory, options: options)
@@ -47,7 +47,7 @@ struct EmbeddedMeasurement {
         try await store.close()
     }
 
-    /// One writer: the latencies of durable sets, one after another, of random keys of a range.
+    /// Returns the latencies of a single writer that sets random keys in `keys`, one at a time.
     func oneWriter(_ store: MetadataStore, keys: Range<Int>, seed: UInt64) async throws -> LatencyHistogram {
         var histogram = LatencyHistogram()
         var generator = SplitMix64(seed: seed)
@@ -63,19 +63,19 @@ struct EmbeddedMeasurement {
         return histogram
     }
 
-    /// What many writers did together.
+    /// The combined results of concurrent writers.
     struct ManyWriters {
         var writeCount = 0
         var nanoseconds: UInt64 = 0
-        /// Of some of the writes.
+        /// The latencies of a sample of the writes.
         var latencies = LatencyHistogram()
 
         var rate: Double { Double(writeCount) * 1e9 / Double(max(nanoseconds, 1)) }
     }
 
-    /// Many writers, each with one durable set under way.
+    /// Runs `count` concurrent writers, each with one set in flight.
     ///
-    /// - Parameter isOwn: each sets a znode of its own, else all set random ones.
+    /// - Parameter isOwn: if true, each writer sets its own znode. Otherwise all writers set random znodes.
     func manyWriters(_ store: MetadataStore, count: Int, isOwn: Bool, seed: UInt64) async throws -> ManyWriters {
         let start = monotonicNanoseconds()
         return try await withThrowingTaskGroup(of: ManyWriters.self) { group in
@@ -94,7 +94,7 @@ struct EmbeddedMeasurement {
         }
     }
 
-    /// Sets random keys of a range, one after another, until the time is over.
+    /// Sets random keys in `keys`, one at a time, until the duration ends.
     private func oneOfMany(_ store: MetadataStore, keys: Range<Int>, seed: UInt64) async throws -> ManyWriters {
         var done = ManyWriters()
         var generator = SplitMix64(seed: seed)
@@ -113,11 +113,11 @@ struct EmbeddedMeasurement {
         return done
     }
 
-    /// Of so many writes of one of many writers the time of one is taken: the clock and the histogram of each would be a
-    /// seventh of what the load costs, and it shares its processors with the store.
+    /// Concurrent writers time only one write in this many. Timing every write would account for a seventh of the
+    /// load's CPU time, and the load shares its CPUs with the store.
     private static let writesPerSample = 8
 
-    /// Gets of random keys among the first so many, by one thread: how many a second.
+    /// Returns the gets per second of one thread that reads random keys among the first `keyCount`.
     func gets(_ store: MetadataStore, keyCount: Int, seed: UInt64) throws -> Double {
         var generator = SplitMix64(seed: seed)
         let startedAt = monotonicNanoseconds()

@@ -1,35 +1,35 @@
 import BenchmarkSupport
 
-/// What the rounds of the embedded library gave; every list has one value for each round.
+/// The results of the embedded benchmark. Each array has one element per round.
 struct EmbeddedRounds {
     var bareWrite: [LatencyHistogram] = []
     var oneWriter: [LatencyHistogram] = []
-    /// The same of `BareStore`.
+    /// The single-writer latencies of `BareStore`.
     var bareStoreWriter: [LatencyHistogram] = []
-    /// What `CodeFloor` gave.
+    /// The ratios measured by `CodeFloor`.
     var emptyCode: [[Double]] = []
-    /// Writes a second of the bare loop.
+    /// The writes per second of the raw group-write loop.
     var bareGroups: [Double] = []
-    /// The same of `BareStore`.
+    /// The writes per second of `BareStore` with concurrent writers.
     var bareStoreWriters: [Double] = []
     var manyWriters: [Double] = []
     var manyLatencies: [LatencyHistogram] = []
-    /// The same, each with a znode of its own.
+    /// The writes per second when each writer has its own znode.
     var ownWriters: [Double] = []
     var ownLatencies: [LatencyHistogram] = []
-    /// Durable writes of the log for each set, with many writers.
+    /// The transaction log syncs per set, with concurrent writers.
     var syncsPerWrite: [Double] = []
     var rawGets: [Double] = []
     var storeGets: [Double] = []
     var deltaGets: [Double] = []
-    /// Processors that the rest of the machine used.
+    /// The CPU cores used by other load on the machine.
     var othersCPU: [Double] = []
 
     private static func percentile(_ share: Double, _ series: [LatencyHistogram]) -> [Double] {
         series.map { Double($0.percentile(share)) }
     }
 
-    /// A figure by the name that `--require` knows.
+    /// Returns a result by its `--require` name.
     func spread(_ name: String) -> Spread {
         switch name {
         case "write1":
@@ -51,36 +51,36 @@ struct EmbeddedRounds {
         let parts = CodeFloor.lineCounts.enumerated().map { index, count in
             let ratio = Spread(emptyCode.map { $0[index] })
             return "\(Figures.ratio(ratio.median)) (\(Figures.ratio(ratio.lowest)) .. \(Figures.ratio(ratio.highest)))"
-                + " with \(count)"
+                + " with \(count) cache lines"
         }
-        return "a bare write with so many lines of empty code, beside one without: " + parts.joined(separator: ", ")
+        return "raw write latency with empty code, relative to none: " + parts.joined(separator: ", ")
     }
 
-    /// The table, and what must be known to read it.
+    /// Returns the result table and its notes.
     func lines(writerCount: Int) -> [String] {
         func time(_ share: Double, _ series: [LatencyHistogram]) -> String {
             Figures.time(Spread(Self.percentile(share, series)).median)
         }
         func rate(_ series: [Double]) -> String { Figures.rate(Spread(series).median) }
         let rows = [
-            ("write1", "durable set, 1 writer", time(0.5, oneWriter), time(0.99, oneWriter), time(0.5, bareWrite)),
+            ("write1", "synced set, 1 writer", time(0.5, oneWriter), time(0.99, oneWriter), time(0.5, bareWrite)),
             (
-                "write1-bare", "bare store, 1 writer", time(0.5, bareStoreWriter), time(0.99, bareStoreWriter),
+                "write1-bare", "minimal store, 1 writer", time(0.5, bareStoreWriter), time(0.99, bareStoreWriter),
                 time(0.5, bareWrite)
             ),
             (
-                "write64-own", "durable set, \(writerCount) writers, own znodes", rate(ownWriters),
+                "write64-own", "synced set, \(writerCount) writers, own znodes", rate(ownWriters),
                 time(0.99, ownLatencies), rate(bareGroups)
             ),
             (
-                "write64", "durable set, \(writerCount) writers, all znodes", rate(manyWriters),
+                "write64", "synced set, \(writerCount) writers, all znodes", rate(manyWriters),
                 time(0.99, manyLatencies), rate(bareGroups)
             ),
-            ("write64-bare", "bare store, \(writerCount) writers", rate(bareStoreWriters), "-", rate(bareGroups)),
+            ("write64-bare", "minimal store, \(writerCount) writers", rate(bareStoreWriters), "-", rate(bareGroups)),
             ("get-lmdb", "get from LMDB", rate(storeGets), "-", rate(rawGets)),
             ("get-delta", "get from the delta", rate(deltaGets), "-", rate(rawGets)),
         ]
-        var table = TextTable(["what", "Aviary", "p99", "floor", "ratio", "lowest", "highest"])
+        var table = TextTable(["case", "Aviary", "p99", "baseline", "ratio", "lowest", "highest"])
         for (name, what, own, tail, floor) in rows {
             let ratio = spread(name)
             table.add([
@@ -91,13 +91,13 @@ struct EmbeddedRounds {
         let syncs = Spread(syncsPerWrite).median
         var lines = [
             table.text,
-            "\(writerCount) writers, all znodes: \(Figures.decimal(syncs > 0 ? 1 / syncs : 0, 1)) sets to a durable write;"
-                + " bare write: p99 \(time(0.99, bareWrite))",
+            "\(writerCount) writers, all znodes: \(Figures.decimal(syncs > 0 ? 1 / syncs : 0, 1)) sets per sync;"
+                + " raw write: p99 \(time(0.99, bareWrite))",
             emptyCodeNote,
         ]
         let others = Spread(othersCPU).median
         if others > ServerComparison.Options().othersMax {
-            lines.append("note: others used \(Figures.decimal(others, 2)) processors: measure again on a quiet machine")
+            lines.append("note: other load used \(Figures.decimal(others, 2)) cores; repeat the run on an idle machine")
         }
         return lines
     }
@@ -121,7 +121,7 @@ struct EmbeddedRounds {
         return findings
     }
 
-    /// Everything, by round.
+    /// The per-round results as JSON.
     var json: JSONValue {
         func series(_ name: String, _ values: [Double]) -> (String, JSONValue) {
             (name, .array(values.map { .number($0) }))

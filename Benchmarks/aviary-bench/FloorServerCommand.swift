@@ -1,21 +1,22 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// Runs the bare server in the foreground.
+/// Runs the baseline server in the foreground.
 struct FloorServerCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "floor-server",
-        abstract: "Runs the bare server whose speed is the floor of this machine, until it is ended.",
+        abstract: "Run the minimal baseline server (\"floor\") until it is terminated.",
         discussion: """
-            It parses ZooKeeper's framing, makes writes durable in groups on a second thread (O_DIRECT|O_DSYNC over a \
-            zero-filled file of 256 MiB), and answers constants. It stores nothing and must not be used for anything.
+            The server parses ZooKeeper's framing, syncs writes in groups on a second thread (O_DIRECT|O_DSYNC on a \
+            zero-filled file of 256 MiB), and returns constant replies. It stores no data. Use it only for \
+            benchmarks.
             """)
 
-    @Option(help: "The port of 127.0.0.1 to listen on, 0 for a free one.")
+    @Option(help: "Port to listen on at 127.0.0.1; 0 selects a free port.")
     var port: UInt16 = 0
-    @Option(name: .customLong("value-bytes"), help: "The size of the constant value.")
+    @Option(name: .customLong("value-bytes"), help: "Size in bytes of the constant value that gets return.")
     var valueByteCount = 100
-    @Option(help: "Where the log's file is made; a real disk.")
+    @Option(help: "Directory for the log file. Must be on a real disk.")
     var directory = ".aviary-bench"
 
     func validate() throws { try check(valueByteCount, in: 0...Workload.valueByteCountMax, "--value-bytes") }

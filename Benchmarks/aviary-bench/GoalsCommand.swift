@@ -1,23 +1,25 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// Measures every goal of speed.
+/// Measures all performance goals.
 struct GoalsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "goals",
-        abstract: "Measures the project's goals of speed, and prints each figure beside its goal.",
+        abstract: "Measure the project's performance goals, and report which are met.",
         discussion: """
             Parts:
-              server      one server beside the floor; its bytes beside ZooKeeper
-              cluster     three servers beside ZooKeeper, and their old values
-              snapshot    1000 sets a second during checkpoints and snapshots
-              size        a large tree beside one of 10,000 znodes
-              re-attach   see help crowd
-              embedded    see help embedded
-              slow-disk   see help slow-disk
+              server      a standalone server compared with the floor server,
+                          and its bytes written compared with ZooKeeper
+              cluster     three servers compared with ZooKeeper, including
+                          stale reads
+              snapshot    1000 sets per second during checkpoints and snapshots
+              size        a large tree compared with one of 10,000 znodes
+              re-attach   see 'help crowd'
+              embedded    see 'help embedded'
+              slow-disk   see 'help slow-disk'
 
-            The goals are meant for the defaults and two processors. That takes more than an hour, half of it for \
-            slow disks.
+            The goals assume the default options and two CPUs. A full run takes more than an hour, half of it for \
+            slow-disk.
 
             Example:
               aviary-bench goals server cluster --seconds 2 --report report
@@ -30,15 +32,16 @@ struct GoalsCommand: AsyncParsableCommand {
         case slowDisk = "slow-disk"
     }
 
-    @Argument(help: "Which goals; all when none is named.")
+    @Argument(help: "Parts to measure. (default: all)")
     var parts: [Part] = []
-    @Option(help: "The size of the large tree; snapshots are of a tenth of it, the embedded store has a hundredth.")
+    @Option(
+        help: "Number of znodes in the large tree. The snapshot part uses a tenth, and the embedded part a hundredth.")
     var znodes = 10_000_000
-    @Option(help: "How many clients re-attach.")
+    @Option(help: "Number of clients in the re-attach part.")
     var connections = 1000
-    @Flag(inversion: .prefixedNo, help: "Whether a tuned ZooKeeper takes part too; the better one counts.")
+    @Flag(inversion: .prefixedNo, help: "Also measure a tuned ZooKeeper, and compare with the better variant.")
     var tuned = true
-    @Flag(help: "Exit with 2 when a goal is not kept.")
+    @Flag(help: "Exit with 2 if any goal is missed.")
     var requireAll = false
     @OptionGroup var disks: SlowDiskOptions
     @OptionGroup var rounds: RoundOptions
@@ -56,16 +59,17 @@ struct GoalsCommand: AsyncParsableCommand {
         var findings = try experiment.floorOfTails()
         for part in Part.allCases where parts.isEmpty || parts.contains(part) {
             let found = try await measure(part, experiment)
-            // All parts take an hour, which may be cut short.
+            // Print each part's goals immediately, because the user may interrupt the hour-long run.
             for goal in found.goals { Progress.say(goal.line) }
             findings.add(found)
         }
-        if rounds.count < 5 { findings.notes.append("fewer than five rounds prove no goal") }
+        if rounds.count < 5 { findings.notes.append("fewer than five rounds are not enough to confirm a goal") }
         try common.show((["goals"] + parts.map(\.rawValue)).joined(separator: " "), findings)
         if requireAll && !findings.goals.allSatisfy(\.holds) { throw ExitCode(2) }
     }
 
-    /// Nothing is awaited while a server runs, since that ends with the thread that started it.
+    /// Measures one part. It must not suspend while a server runs, because the server is killed when the thread that
+    /// started it exits.
     private func measure(_ part: Part, _ experiment: Experiment) async throws -> Findings {
         switch part {
         case .server: try experiment.goalsOfOneServer()

@@ -1,29 +1,30 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// Measures the floors of LMDB.
+/// Measures the LMDB baselines.
 struct LMDBCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "lmdb",
-        abstract: "Measures raw LMDB: gets and puts with keys and rows like those of the store.",
+        abstract: "Measure raw LMDB gets and puts with keys and rows like the store's.",
         discussion: """
-            One thread, LMDB's C interface, fully synced commits. Two kinds of keys: the whole path, which finds a \
-            znode with one look-up, and (parent, name), which needs one for each component of a path.
+            Uses LMDB's C interface from one thread, with fully synced commits. Two key layouts are measured: the \
+            full path, which finds a znode with one lookup, and (parent, name), which needs one lookup per path \
+            component.
             """)
 
-    @Option(help: "How many rows.")
+    @Option(help: "Number of rows.")
     var keys = 1_000_000
     @Option(
-        name: .customLong("row-bytes"), help: "The size of a row's value: 100 bytes of data and what is known of it.")
+        name: .customLong("row-bytes"), help: "Row size in bytes. The default models 100 bytes of data plus metadata.")
     var rowByteCount = 140
-    @Option(help: "How long each figure is measured.")
+    @Option(help: "Seconds to measure each operation.")
     var seconds = 2.0
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
         try check(seconds, in: 0.001...86_400, "--seconds")
         guard 1...50_000_000 ~= keys, 1...2000 ~= rowByteCount else {
-            throw ValidationError("1 to 50,000,000 keys, rows of 1 to 2000 bytes")
+            throw ValidationError("--keys must be 1 to 50,000,000, and --row-bytes 1 to 2000")
         }
     }
 
@@ -36,7 +37,7 @@ struct LMDBCommand: ParsableCommand {
         var findings = Findings()
         var rows: [JSONValue] = []
         for style in LMDBFloor.KeyStyle.allCases {
-            Progress.say("\(style.rawValue)")
+            Progress.say("measuring key layout \(style.rawValue)")
             let scratch = "\(directory)/lmdb-floor"
             defer { ScratchDirectory.remove(scratch) }
             let floor = try LMDBFloor(style, directory: scratch, keyCount: keys, rowByteCount: rowByteCount)

@@ -1,4 +1,4 @@
 import Glibc
 
-/// Makes sure that what was printed is seen now, also through a pipe.
+/// Flushes standard output, which is buffered when it is a pipe.
 func flushOutput() { fflush(nil) }

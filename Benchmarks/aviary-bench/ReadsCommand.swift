@@ -1,41 +1,42 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// Compares the ways to read what is newest with reads that may be old.
+/// Compares linearizable reads with local reads, which may be stale.
 struct ReadsCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reads",
-        abstract: "Compares what a read costs that must not be old: aviaryd, Apache ZooKeeper and etcd.",
+        abstract: "Compare the cost of linearizable reads in aviaryd, Apache ZooKeeper and etcd.",
         discussion: """
-            A server that answers a read by itself may be behind. One that must not be has to ask the others, or to \
-            hold a lease. This command starts three processes for each way, on free ports of 127.0.0.1, and loads them \
-            in turn. Rounds, warm-up and the tables of each workload are those of the command cluster.
+            A local read can be stale. To avoid that, a server must contact other replicas or hold a lease. This \
+            command starts a three-process cluster for each method on free ports of 127.0.0.1, and loads the \
+            clusters in alternating rounds. Rounds, warm-up and the per-workload tables are the same as for \
+            'aviary-bench cluster'.
 
-            Servers, by name:
-              local             aviaryd as it comes: a read may be old
+            Servers:
+              local             aviaryd with default settings; reads can be stale
               read-index        aviaryd with aviary.linearizableReads=true
-              lease             the same with aviary.leaseMilliseconds
+              lease             read-index plus aviary.leaseMilliseconds
               zookeeper         Debian's package; a sync and a get are sent
                                 together and count as one read
-              zookeeper-tuned   the same, tuned (see --json)
-              etcd              Debian's etcd-server with its own defaults:
-                                linearizable ranges of one key, over gRPC
+              zookeeper-tuned   the same with tuned settings (see --json)
+              etcd              Debian's etcd-server with default settings;
+                                linearizable single-key ranges over gRPC
 
-            ZooKeeper's leader answers a sync without asking whether it still leads, so it promises less than \
-            read-index and etcd. Every answer of etcd is checked: key, whole value, and a revision no older than any \
-            that was seen before. An aviaryd that ignores one of the settings fails the run.
+            ZooKeeper's leader answers a sync without confirming its leadership, so its guarantee is weaker than \
+            that of read-index and etcd. Every etcd response is validated: the key, the full value, and a revision \
+            no older than any seen before. The run fails if aviaryd ignores one of the settings.
 
-            A workload is KIND/CONNECTIONSxOUTSTANDING[/BYTES], of the kind get or mixed (nine gets to one set). \
-            Connections are dealt out to all three, the leader first: get/1x1 is a client of the leader, and with \
-            --connect followers one of a follower. ZooKeeper's protocol answers a connection in order, so that a get \
-            waits for the set before it; etcd's does not.
+            A workload is KIND/CONNECTIONSxOUTSTANDING[/BYTES], where KIND is get or mixed (nine gets for each set). \
+            Connections are spread over all three replicas, starting with the leader. get/1x1 therefore reads from \
+            the leader, or from a follower with --connect followers. The ZooKeeper protocol replies in order, so a \
+            get waits for an earlier set on its connection. In etcd it does not.
 
-            The last table ("reads" in --json, with times in nanoseconds) has the reads alone: the medians of the \
-            rounds, and the medians of their shares of local, round by round. Without local, shares are of the first \
-            aviaryd, or else of the first server. A --require bounds local's figure divided by another's: the one below \
-            wants 80 % of local's rate for leases.
+            The last table ("reads" in --json, with times in nanoseconds) covers only reads. It shows the medians of \
+            the rounds, and the medians of the per-round ratios to local. If local is not measured, the reference is \
+            the first aviaryd, or else the first server. --require bounds local's result divided by another \
+            server's. The last example requires lease reads to reach 80 % of local throughput.
 
-            The default takes about ten minutes. Examples:
+            The default run takes about ten minutes. Examples:
               aviary-bench reads
               aviary-bench reads --workloads get/1x1 --connect followers
               aviary-bench reads --servers local,lease --seconds 2 \\
@@ -44,13 +45,13 @@ struct ReadsCommand: ParsableCommand {
 
     private static let replicaCount = 3
 
-    @Option(help: "The servers, separated by commas.")
+    @Option(help: "Comma-separated servers to compare.")
     var servers = "local,read-index,lease,zookeeper,etcd"
-    @Option(help: "The workloads, separated by commas.")
+    @Option(help: "Comma-separated workloads to run.")
     var workloads = "get/1x1,get/16x8,mixed/16x8"
-    @Option(help: "Which replicas the connections go to: spread, leader or followers.")
+    @Option(help: "Replicas to connect to: spread, leader or followers.")
     var connect = Placement.spread
-    @Option(help: "How long a lease lasts.")
+    @Option(help: "Lease duration for the lease server, in milliseconds.")
     var leaseMilliseconds = 250
     @OptionGroup var options: ComparisonOptions
     @OptionGroup var bounds: RequireOptions
@@ -58,19 +59,20 @@ struct ReadsCommand: ParsableCommand {
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
-        guard leaseMilliseconds >= 1 else { throw ValidationError("--lease-milliseconds is at least 1") }
+        guard leaseMilliseconds >= 1 else { throw ValidationError("--lease-milliseconds must be at least 1") }
         try validating(comparison)
     }
 
     private func comparison() throws -> ComparisonRun {
         let names = servers.split(separator: ",").map(String.init)
         guard !names.isEmpty, Set(names).count == names.count else {
-            throw BenchmarkError("name at least one server, and none twice")
+            throw BenchmarkError("--servers must list at least one server, without duplicates")
         }
         let recipes = try (names.filter { $0 == "local" } + names.filter { $0 != "local" }).map(recipe)
         let workloads = try options.workloads(workloads, for: recipes)
         guard !workloads.isEmpty, workloads.allSatisfy({ $0.kind == .get || $0.kind == .mixed }) else {
-            throw BenchmarkError("name workloads that read, get or mixed; writes are compared by the command cluster")
+            throw BenchmarkError(
+                "--workloads must list get or mixed workloads; use 'aviary-bench cluster' to compare writes")
         }
         return ComparisonRun(
             title: "reads", recipes: recipes, workloads: workloads, placement: connect, options: options,
@@ -94,7 +96,7 @@ struct ReadsCommand: ParsableCommand {
         case "etcd": recipe.program = .etcd(path: choice.etcd)
         default:
             throw BenchmarkError(
-                "'\(name)' is not a server: local, read-index, lease, zookeeper, zookeeper-tuned or etcd")
+                "'\(name)' is not a server: use local, read-index, lease, zookeeper, zookeeper-tuned or etcd")
         }
         return recipe
     }

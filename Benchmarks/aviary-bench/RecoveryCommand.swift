@@ -1,42 +1,46 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// Measures how soon a killed server serves again.
+/// Measures crash recovery time.
 struct RecoveryCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recovery",
-        abstract: "Loads a million znodes, kills the server during writes, and times the way back to the first read.",
+        abstract: "Load a million znodes, kill the server during writes, and time its recovery.",
         discussion: """
-            The time runs from starting the process to the first reply to a get on a new session. The page cache \
-            stays warm, as it does when a process dies and the machine does not. While sets are sent before the kill \
-            the tool keeps, for each znode, the version that was acknowledged last; after every restart all znodes \
-            are asked for theirs, and one that is missing or older ends the run with exit code 3.
+            Recovery time runs from the start of the process to the first reply to a get on a new session. The page \
+            cache stays warm, as it does after a process crash.
 
-            Memory is VmRSS with its parts RssAnon and RssFile, as /proc tells them: after the load, before each kill, \
-            right after the first read, after every znode was looked at, and idle for 4 s after that. Clean pages of \
-            the store's file count as RssFile while they are read; the kernel can take them at any time.
+            Before each kill, the tool records the last acknowledged version of each znode. After each restart, it \
+            checks every znode, and exits with 3 if one is missing or has an older version.
+
+            Memory is VmRSS from /proc, split into RssAnon and RssFile. It is sampled after the load, before each \
+            kill, after the first read, after verifying all znodes, and after a further 4 s of idle time. Clean \
+            pages of the store's file count as RssFile once they are read, but the kernel can reclaim them at any \
+            time.
 
             Examples:
               aviary-bench recovery
               aviary-bench recovery --servers aviaryd,zookeeper --rounds 5
-              aviary-bench recovery --znodes 10000000 --require-first-read 0.5 --require-resident 250
+              aviary-bench recovery --znodes 10000000 \\
+                  --require-first-read 0.5 --require-resident 250
             """)
 
-    @Option(help: "The servers, one after another: aviaryd, zookeeper, zookeeper-tuned.")
+    @Option(help: "Comma-separated servers, measured one at a time: aviaryd, zookeeper, zookeeper-tuned.")
     var servers = "aviaryd"
-    @Option(help: "How many znodes are loaded.")
+    @Option(help: "Number of znodes to load.")
     var znodes = 1_000_000
-    @Option(name: .customLong("value-bytes"), help: "The size of a znode's value.")
+    @Option(name: .customLong("value-bytes"), help: "Value size in bytes.")
     var valueByteCount = 100
-    @Option(help: "How often each server is killed.")
+    @Option(help: "Number of times to kill each server.")
     var rounds = 3
-    @Option(help: "How long sets are sent before each kill.")
+    @Option(help: "Seconds of write load before each kill.")
     var seconds = 5.0
-    @Option(name: .customLong("require-first-read"), help: "The most seconds to the first read, in any round.")
+    @Option(
+        name: .customLong("require-first-read"), help: "Exit with 2 if any recovery takes more than this many seconds.")
     var firstReadSecondsMax: Double?
     @Option(
         name: .customLong("require-resident"),
-        help: "The most MiB of VmRSS, after the load, after any restart, and when idle.")
+        help: "Exit with 2 if VmRSS exceeds this many MiB after the load, after a restart, or when idle.")
     var residentMebibytesMax: Double?
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
@@ -45,14 +49,14 @@ struct RecoveryCommand: ParsableCommand {
         try check(seconds, in: 0.1...86_400, "--seconds")
         try check(valueByteCount, in: 0...Workload.valueByteCountMax, "--value-bytes")
         guard 1000...KeySpace.keyCountMax ~= znodes, rounds >= 1 else {
-            throw ValidationError("1000 to \(KeySpace.keyCountMax) znodes, a round")
+            throw ValidationError("--znodes must be 1000 to \(KeySpace.keyCountMax), and --rounds at least 1")
         }
         try validating(recipes)
     }
 
     private func recipes() throws -> [ServerRecipe] {
         try choice.ownTrees(servers).map { recipe in
-            if recipe.tls != nil { throw BenchmarkError("recovery is measured without TLS") }
+            if recipe.tls != nil { throw BenchmarkError("recovery does not support TLS; use servers without -tls") }
             return recipe
         }
     }
@@ -94,13 +98,17 @@ struct RecoveryCommand: ParsableCommand {
             "\(recipe.name): loaded at \(Figures.rate(measurement.loadRate)); memory after the load:"
                 + " \(memory(measurement.memoryAfterLoad))"
         ])
-        var table = TextTable(["kill", "first read", "sets before", "rate", "before", "restarted", "all read", "idle"])
+        var table = TextTable([
+            "round", "first read", "acknowledged sets", "rate", "RSS before kill", "after restart", "after verifying",
+            "idle",
+        ])
         var documents: [JSONValue] = []
         var times: [Double] = []
         var resident = [measurement.memoryAfterLoad.residentBytes]
         for number in 0..<rounds {
             let round = try measurement.round(seed: UInt64(number + 1))
-            Progress.say("\(recipe.name): killed, first read after \(Figures.time(Double(round.firstReadNanoseconds)))")
+            Progress.say(
+                "\(recipe.name): restarted, first read after \(Figures.time(Double(round.firstReadNanoseconds)))")
             times.append(Double(round.firstReadNanoseconds) / 1e9)
             resident += [round.memoryAfterRestart.residentBytes, round.memoryWhenIdle.residentBytes]
             table.add([
@@ -118,7 +126,7 @@ struct RecoveryCommand: ParsableCommand {
         common.print([
             table.text,
             "first read: median \(Figures.decimal(spread.median, 3)) s, worst \(Figures.decimal(spread.highest, 3)) s;"
-                + " every acknowledged set of \(znodes) znodes was there each time", "",
+                + " all acknowledged sets on \(znodes) znodes survived every restart", "",
         ])
         let mebibytes = Double(resident.max() ?? 0) / 1_048_576
         var isKept = true
@@ -135,7 +143,7 @@ struct RecoveryCommand: ParsableCommand {
     private func judge(_ what: String, _ figure: Double, _ most: Double, _ unit: String) -> Bool {
         let holds = figure <= most
         common.print([
-            "\(holds ? "kept" : "NOT KEPT"): \(what) at most \(most) \(unit) (\(Figures.decimal(figure, 3)) \(unit))"
+            "\(holds ? "met" : "MISSED"): \(what) at most \(most) \(unit) (\(Figures.decimal(figure, 3)) \(unit))"
         ])
         return holds
     }

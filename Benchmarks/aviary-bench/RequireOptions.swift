@@ -1,9 +1,13 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// The bounds that a comparison of workloads must keep.
+/// The bounds that a load comparison must meet.
 struct RequireOptions: ParsableArguments {
-    @Option(help: "A bound to keep, such as 'set/16x8:rate>=3'; may be repeated. Ratios are to ZooKeeper, or @NAME.")
+    @Option(
+        help: """
+            Exit with 2 unless this bound is met, such as 'set/16x8:rate>=3'. Bounds apply to the ratio to ZooKeeper, \
+            or to the server given by @NAME. Can be repeated.
+            """)
     var require: [String] = []
 
     func validate() throws { try validating(requirements) }

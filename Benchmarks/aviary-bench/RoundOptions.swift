@@ -1,15 +1,15 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// How often and how long something is measured.
+/// The number and duration of measurement rounds.
 struct RoundOptions: ParsableArguments {
-    @Option(name: .customLong("rounds"), help: "How many rounds each server has for each workload.")
+    @Option(name: .customLong("rounds"), help: "Number of rounds per server and workload.")
     var count = 5
-    @Option(help: "How long a round is.")
+    @Option(help: "Duration of each round, in seconds.")
     var seconds = 5.0
-    @Option(name: .customLong("warm-up-seconds"), help: "When to stop waiting for a steady rate.")
+    @Option(name: .customLong("warm-up-seconds"), help: "Maximum time to wait for steady throughput.")
     var warmUpSecondsMax = 60.0
-    @Option(help: "How often a round is made again, at most, when others used the processors.")
+    @Option(help: "Maximum number of times to repeat a round that other CPU load disturbed.")
     var repeats = 2
 
     func validate() throws {

@@ -7,31 +7,32 @@ extension Growth: ExpressibleByArgument {}
 struct ScaleCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "scale",
-        abstract: "Measures rate, latency, memory and disk while something grows.",
+        abstract: "Measure throughput, latency, memory and disk use at increasing sizes.",
         discussion: """
-            What grows, and its sizes unless others are given:
-              znodes     10,000 to 10,000,000, all of them under the load
-              children   100 to 100,000 of one parent, likewise
-              sessions   10 to 5,000 idle ones beside the load
-              watches    1,000 to 1,000,000 of one session, which never fire
-              bytes      16 to 1,000,000 in a value
+            Dimensions and their default sizes:
+              znodes     10,000 to 10,000,000 znodes, all used by the workload
+              children   100 to 100,000 children of one parent, all used by the
+                         workload
+              sessions   10 to 5,000 idle sessions in addition to the workload
+              watches    1,000 to 1,000,000 watches of one session; none fires
+              bytes      values of 16 to 1,000,000 bytes
 
-            Each size has new servers. "memory" is VmRSS, "disk" what the directory takes after the rounds, logs \
-            included. etcd can take part for znodes, and for bytes up to 16,000.
+            Each size uses new servers. "memory" is VmRSS, and "disk" is the size of the server's directory after \
+            the rounds, including logs. etcd supports only znodes, and bytes up to 16,000.
 
-            Examples; the second gives less memory than the tree needs:
+            Examples (the second limits memory to less than the tree's size):
               aviary-bench scale watches --report report
               aviary-bench scale znodes --servers aviaryd \\
                   --wrapper 'systemd-run --user --scope -p MemoryMax=512M'
             """)
 
-    @Argument(help: "What grows.")
+    @Argument(help: "Dimension to scale.")
     var growth = Growth.znodes
-    @Option(help: "The sizes, separated by commas.")
+    @Option(help: "Comma-separated sizes to measure.")
     var sizes: NumberList?
-    @Option(help: "The servers, separated by commas; see help server.")
+    @Option(help: "Comma-separated servers to compare; see 'help server'.")
     var servers = "aviaryd,zookeeper"
-    @Option(help: "The workload.")
+    @Option(help: "Workload to run at each size.")
     var workload = "mixed/16x8"
     @OptionGroup var options: ComparisonOptions
     @OptionGroup var choice: ServerChoice
@@ -49,11 +50,16 @@ struct ScaleCommand: ParsableCommand {
     private func parsed() throws -> ([ServerRecipe], Workload) {
         let recipes = try choice.recipes(servers, replicaCount: 1, valueByteCount: options.valueByteCount)
         for recipe in recipes where !recipe.isOwnTree && !(recipe.isEtcd && [.znodes, .bytes].contains(growth)) {
-            throw BenchmarkError("\(recipe.name) cannot take part when \(growth.rawValue) grow")
+            throw BenchmarkError(
+                "\(recipe.name) is not supported for scaling \(growth.rawValue); remove it from --servers")
         }
         let workload = try Workload(parsing: workload)
         guard workload.valueByteCount == nil, workload.childCount == nil else {
-            throw BenchmarkError("\(workload) has znodes of its own: name one that is no list and has no size")
+            throw BenchmarkError(
+                """
+                cannot scale \(workload), which uses its own znodes; choose a workload other than list, without \
+                /BYTES
+                """)
         }
         try workload.check(recipes, usualByteCount: growth == .bytes ? counts.reduce(0, max) : options.valueByteCount)
         return (recipes, workload)

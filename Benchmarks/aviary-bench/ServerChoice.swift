@@ -3,24 +3,25 @@ import BenchmarkSupport
 
 extension TLSVersion: ExpressibleByArgument {}
 
-/// Which program a server's name stands for.
+/// Maps server names to the programs to start.
 struct ServerChoice: ParsableArguments {
-    @Option(help: "The aviaryd to start; the one beside this tool when left out.")
+    @Option(help: "Path of the aviaryd to start. (default: the one in this tool's directory)")
     var aviaryd: String?
     @Option(
         name: .customLong("aviaryd-argument"), parsing: .unconditionalSingleValue,
-        help: "A further argument for aviaryd; may be repeated.")
+        help: "Additional argument for aviaryd. Can be repeated.")
     var aviarydArguments: [String] = []
-    @Option(help: "The version of TLS for the servers whose names end in -tls.")
+    @Option(help: "TLS version for servers whose names end in -tls.")
     var tlsVersion = TLSVersion.v13
-    @Option(help: "The etcd to start.")
+    @Option(help: "Path of the etcd to start.")
     var etcd = "/usr/bin/etcd"
-    @Option(help: "Words before each server's command, of a program that becomes the server: 'taskset -c 1'.")
+    @Option(help: "Command prefix that execs each server, such as 'taskset -c 1'.")
     var wrapper: String?
 
-    /// The recipes for a list of names, separated by commas, each of them for so many replicas; the floor has one.
+    /// Returns the recipes for a comma-separated list of names, each with `replicaCount` replicas. The baseline server
+    /// always has one.
     func recipes(_ list: String, replicaCount: Int, valueByteCount: Int) throws -> [ServerRecipe] {
-        // `NAME=HOST:PORT,HOST:PORT` holds commas of its own: what looks like an address belongs to the name before it.
+        // `NAME=HOST:PORT,HOST:PORT` contains commas itself, so an address belongs to the preceding name.
         var words: [String] = []
         for word in list.split(separator: ",").map(String.init) {
             if let last = words.last, last.contains("="), word.contains(":"), !word.contains("=") {
@@ -31,7 +32,7 @@ struct ServerChoice: ParsableArguments {
         }
         var recipes = try words.map { try recipe($0) }
         guard !recipes.isEmpty, Set(recipes.map(\.name)).count == recipes.count else {
-            throw BenchmarkError("name at least one server, and none twice")
+            throw BenchmarkError("--servers must list at least one server, without duplicates")
         }
         for index in recipes.indices {
             recipes[index].valueByteCount = valueByteCount
@@ -40,12 +41,16 @@ struct ServerChoice: ParsableArguments {
         return recipes
     }
 
-    /// The same for a command that kills or configures its servers, and needs their sessions.
+    /// Like `recipes`, for commands that kill or configure their servers and need sessions. Accepts only an aviaryd or
+    /// ZooKeeper that this tool starts.
     func ownTrees(_ list: String, replicaCount: Int = 1) throws -> [ServerRecipe] {
         let recipes = try recipes(list, replicaCount: replicaCount, valueByteCount: 0)
         for recipe in recipes where !recipe.isOwnTree {
             throw BenchmarkError(
-                "\(recipe.name) cannot take part: only an aviaryd or a ZooKeeper that this tool starts")
+                """
+                \(recipe.name) is not supported by this command; use an aviaryd or ZooKeeper that this tool \
+                starts
+                """)
         }
         return recipes
     }
@@ -60,9 +65,13 @@ struct ServerChoice: ParsableArguments {
     private func bareRecipe(_ text: String) throws -> ServerRecipe {
         if let equals = text.firstIndex(of: "=") {
             let (name, place) = (String(text[..<equals]), String(text[text.index(after: equals)...]))
-            // The name is also that of a directory, which is emptied.
+            // The name is also used for a directory that gets emptied, so it must not be a path.
             guard !name.isEmpty, !name.hasPrefix("."), !name.contains("/"), !place.isEmpty else {
-                throw BenchmarkError("'\(text)' is not a server: write a plain name before =, and a place behind it")
+                throw BenchmarkError(
+                    """
+                    '\(text)' is not a server: use NAME=PATH or NAME=HOST:PORT, with a plain name that has no / or \
+                    leading dot
+                    """)
             }
             if place.contains("/") {
                 var recipe = ServerRecipe(name: name, program: .aviaryd(path: place, arguments: aviarydArguments))
@@ -70,7 +79,7 @@ struct ServerChoice: ParsableArguments {
                 return recipe
             }
             guard !name.hasSuffix("-tls") else {
-                throw BenchmarkError("TLS is measured only with servers that this tool starts")
+                throw BenchmarkError("TLS is supported only for servers that this tool starts")
             }
             let addresses = try place.split(separator: ",").map { try ServerAddress(parsing: String($0)) }
             return ServerRecipe(name: name, program: .running(addresses))
@@ -89,7 +98,10 @@ struct ServerChoice: ParsableArguments {
             return ServerRecipe(name: text, program: .aviaryd(path: path, arguments: aviarydArguments))
         default:
             throw BenchmarkError(
-                "'\(text)' is not a server: aviaryd, zookeeper, zookeeper-tuned, one of these with -tls, etcd, floor,"
+                """
+                '\(text)' is not a server: use aviaryd, zookeeper, zookeeper-tuned (each also with -tls), etcd, \
+                floor,
+                """
                     + " NAME=PATH or NAME=HOST:PORT")
         }
     }

@@ -1,42 +1,47 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// Compares single servers under load.
+/// Compares standalone servers under load.
 struct ServerCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "server",
-        abstract: "Compares servers under load: aviaryd, Apache ZooKeeper, etcd, the bare floor, or any address.",
+        abstract: "Compare standalone servers: aviaryd, Apache ZooKeeper, etcd, a baseline or any address.",
         discussion: """
-            Servers, by name:
-              aviaryd           the release build beside this tool
-              zookeeper         Debian's package, with its own defaults
-              zookeeper-tuned   the same, tuned for this load (see --json)
+            Servers:
+              aviaryd           the aviaryd in this tool's directory
+              zookeeper         Debian's package with default settings
+              zookeeper-tuned   ZooKeeper tuned for this load (see --json)
               aviaryd-tls, zookeeper-tls, zookeeper-tuned-tls, NAME-tls=PATH
-                                the same over TLS, with certificates on both
-                                sides, one version and one cipher for all
-              floor             a bare server; see help floor-server
-              etcd              Debian's etcd-server with its own defaults,
-                                for set, get, mixed and zipf; its reads are
+                                the same servers with mutual TLS, all using one
+                                version and one cipher
+              floor             a minimal baseline; see 'help floor-server'
+              etcd              Debian's etcd-server with default settings;
+                                supports set, get, mixed and zipf; reads are
                                 linearizable
-              NAME=PATH         another aviaryd, such as one built from
-                                an earlier commit
+              NAME=PATH         another aviaryd, such as an earlier build
               NAME=HOST:PORT[,HOST:PORT...]
-                                one that runs already; connections are
-                                dealt out to the addresses
+                                a server that is already running; connections
+                                are spread over the addresses
 
             \(ComparisonHelp.workloads)
 
-            Each server is warmed up for each workload until its rate is steady. Every reply is checked: in order, \
-            no error, right length, zxids that do not go back, a set's Stat, a get's key; whole values on a sample.
+            For each workload, each server is warmed up until its throughput is steady. Every reply is validated: \
+            its order, error code and length, that zxids never decrease, the Stat of a set, and the key of a get. \
+            Full values are validated on a sample.
 
-            "p50" and so on are latencies as a client sees them, from just before the send to just after the \
-            receive. "+-" is half the distance between the best and the worst round. "server CPU" and "generator \
-            CPU" are in processors, "others CPU" is what the rest of the machine used or its host took away; a round in \
-            which that was more than 0.2 is made again, twice at most. "slowest 0.1 s" is the rate in the worst tenth of a second of a round.
+            The first table shows throughput ("rate") and these columns:
+              +-             half the range between the best and worst round
+              p50 to max     client latency, from just before the send to just
+                             after the receive
+              slowest 0.1 s  throughput in the worst 100 ms of a round
+              server CPU     cores used by the server
+              generator CPU  cores used by the load generator
+              other CPU      cores used by other processes or taken by the host;
+                             a round above 0.2 is repeated (see --repeats)
 
             \(ComparisonHelp.costs)
 
-            Several servers that are one cluster are compared by the command cluster.
+            To compare clusters, use 'aviary-bench cluster'.
 
             Examples:
               aviary-bench server
@@ -49,9 +54,9 @@ struct ServerCommand: ParsableCommand {
               aviary-bench server --servers mine=127.0.0.1:2181,floor --json
             """)
 
-    @Option(help: "The servers, separated by commas.")
+    @Option(help: "Comma-separated servers to compare.")
     var servers = "aviaryd,zookeeper,floor"
-    @Option(help: "The workloads, separated by commas.")
+    @Option(help: "Comma-separated workloads to run.")
     var workloads = Workload.canonical.map(\.description).joined(separator: ",")
     @OptionGroup var options: ComparisonOptions
     @OptionGroup var bounds: RequireOptions

@@ -1,19 +1,20 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// Measures how well writes are grouped on slow disks.
+/// Measures group commit on slow disks.
 struct SlowDiskCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "slow-disk",
-        abstract: "Adds a delay to each durable write, and compares with fixed ways of grouping writes.",
+        abstract: "Add a delay to each sync, and compare group commit with fixed waits.",
         discussion: """
-            The delay comes from a small library that is compiled with cc and loaded into each server. A writer is a \
-            connection with one set in flight. The fixed policies are aviaryd's with aviary.groupWaitMicroseconds: a \
-            group that could be written waits a fixed time for more. The first server is compared with the best of \
-            them, case by case.
+            A small library, compiled with cc and preloaded into each server, adds the delay. Each writer is a \
+            connection with one set in flight.
+
+            The fixed-wait servers are aviaryd with aviary.groupWaitMicroseconds, which makes each group wait a \
+            fixed time for more writes. In each case, the first server is compared with the best fixed wait.
             """)
 
-    @Option(help: "The servers, separated by commas; see help server.")
+    @Option(help: "Comma-separated servers to compare; see 'help server'.")
     var servers = "aviaryd"
     @OptionGroup var disks: SlowDiskOptions
     @OptionGroup var rounds: RoundOptions

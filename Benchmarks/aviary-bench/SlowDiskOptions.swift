@@ -1,13 +1,13 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// The cases of slow disks.
+/// The cases of the slow-disk benchmark.
 struct SlowDiskOptions: ParsableArguments {
-    @Option(help: "What slow disks add to a durable write, separated by commas.")
+    @Option(help: "Comma-separated delays to add to each sync.")
     var delayMicroseconds = NumberList(100, 1000, 10_000)
-    @Option(help: "How many write to a slow disk at once, separated by commas.")
+    @Option(help: "Comma-separated numbers of concurrent writers on the slow disk.")
     var writers = NumberList(1, 8, 64, 512)
-    @Option(help: "The fixed waits, as shares of the delay, separated by commas.")
+    @Option(help: "Comma-separated fixed group-commit waits, as percentages of the delay.")
     var waitPercents = NumberList(0, 5, 20, 50)
 
     func validate() throws {

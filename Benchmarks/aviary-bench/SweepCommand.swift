@@ -5,28 +5,28 @@ import BenchmarkSupport
 struct SweepCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sweep",
-        abstract: "Finds the highest rate at which the p99 stays within a bound.",
+        abstract: "Find the highest throughput at which the p99 latency stays within a bound.",
         discussion: """
-            A closed loop shows what each server can do. Open loops then go up to that in even steps, and the step in \
-            which the bound is lost is halved several times. Latencies count from when a request was due. A rate is \
-            kept when, in the median of its rounds, the p99 is within the bound and 98 % are answered before the \
-            round ends.
+            A closed loop first measures each server's maximum throughput. Open loops then approach it in even \
+            steps, and the step in which the bound is exceeded is bisected. Latency is measured from each request's \
+            scheduled time. A rate passes if, in the median of its rounds, the p99 is within the bound and 98 % of \
+            requests are answered before the round ends.
 
             Example:
               aviary-bench sweep --workload mixed/16x64 --p99-milliseconds 2
             """)
 
-    @Option(help: "The servers, separated by commas; see help server.")
+    @Option(help: "Comma-separated servers to compare; see 'help server'.")
     var servers = "aviaryd,zookeeper"
-    @Option(help: "The workload, without a rate.")
+    @Option(help: "Workload to run, without @RATE.")
     var workload = "set/16x64"
-    @Option(name: .customLong("p99-milliseconds"), help: "The bound.")
+    @Option(name: .customLong("Upper bound for the p99 latency."), help: "The bound.")
     var p99Milliseconds = 5.0
-    @Option(help: "How many even steps.")
+    @Option(help: "Number of evenly spaced rates to try.")
     var steps = 6
-    @Option(help: "How often a step is halved.")
+    @Option(help: "Number of bisection steps.")
     var halvings = 3
-    @Option(help: "How many processes each server has.")
+    @Option(help: "Number of replicas of each server.")
     var replicas = 1
     @OptionGroup var options: ComparisonOptions
     @OptionGroup var choice: ServerChoice
@@ -44,7 +44,7 @@ struct SweepCommand: ParsableCommand {
         let recipes = try choice.recipes(servers, replicaCount: replicas, valueByteCount: options.valueByteCount)
         let workload = try Workload(parsing: workload)
         guard workload.ratePerSecond == nil, !workload.kind.grows else {
-            throw BenchmarkError("name a workload without a rate, which neither creates nor deletes")
+            throw BenchmarkError("--workload must not have @RATE, and must not be create, sequential or delete")
         }
         try workload.at(1).check(recipes, usualByteCount: options.valueByteCount)
         return (recipes, workload)

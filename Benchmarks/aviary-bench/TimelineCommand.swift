@@ -5,35 +5,37 @@ import BenchmarkSupport
 struct TimelineCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "timeline",
-        abstract: "Follows the throughput through checkpoints, a snapshot, or the death of a leader.",
+        abstract: "Measure throughput over time, across checkpoints and a failover or snapshot.",
         discussion: """
-            After a third of each round the leader of a cluster is killed. Clients are at the followers, and those \
-            that are dropped ask for new sessions every 10 ms. With --replicas 1 aviaryd takes a snapshot instead, by \
-            the aviaryctl beside it. "longest pause" is the longest time in which no client had a reply.
+            A third of the way into each round, the cluster's leader is killed. Clients connect to the followers, \
+            and disconnected clients try to open new sessions every 10 ms. With --replicas 1, aviaryd takes a \
+            snapshot instead, using the aviaryctl in its directory. "longest pause" is the longest interval in which \
+            no client received a reply.
 
-            --report draws the last round, with aviaryd's checkpoints, and --json has its points.
+            --report charts the last round with aviaryd's checkpoints, and --json includes its data points.
 
             Example:
               aviary-bench timeline --keys 100000 --seconds 15 --report report
             """)
 
-    @Option(help: "The servers, separated by commas; see help server.")
+    @Option(help: "Comma-separated servers to compare; see 'help server'.")
     var servers = "aviaryd,zookeeper"
-    @Option(help: "The workload, without a rate.")
+    @Option(help: "Workload to run, without @RATE.")
     var workload = "set/16x8"
-    @Option(help: "How many processes each server has.")
+    @Option(help: "Number of replicas of each server.")
     var replicas = 3
     @OptionGroup var options: ComparisonOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
-        guard replicas == 1 || 3...9 ~= replicas else { throw ValidationError("--replicas is 1, or 3 to 9") }
+        guard replicas == 1 || 3...9 ~= replicas else { throw ValidationError("--replicas must be 1, or 3 to 9") }
         try validating {
             _ = try choice.ownTrees(servers)
             let workload = try Workload(parsing: workload)
             guard workload.ratePerSecond == nil, !workload.kind.grows, options.threads == 1 else {
-                throw BenchmarkError("a timeline is of one thread, in a closed loop that neither creates nor deletes")
+                throw BenchmarkError(
+                    "timeline needs --threads 1 and a workload without @RATE that is not create, sequential or delete")
             }
         }
     }

@@ -1,18 +1,18 @@
 import ArgumentParser
 import BenchmarkSupport
 
-/// Makes what `body` throws a mistake of the command line, with its exit code.
+/// Converts a `BenchmarkError` thrown by `body` into a usage error, which exits with 64.
 func validating<Value>(_ body: () throws -> Value) throws {
     do { _ = try body() } catch let error as BenchmarkError { throw ValidationError(error.description) }
 }
 
 func check<Value: Comparable>(_ value: Value, in range: ClosedRange<Value>, _ option: String) throws {
     guard range.contains(value) else {
-        throw ValidationError("\(option) is \(range.lowerBound) to \(range.upperBound), not \(value)")
+        throw ValidationError("\(option) must be between \(range.lowerBound) and \(range.upperBound), not \(value)")
     }
 }
 
-/// Different whole numbers, separated by commas.
+/// A comma-separated list of distinct integers.
 struct NumberList: ExpressibleByArgument {
     let values: [Int]
 

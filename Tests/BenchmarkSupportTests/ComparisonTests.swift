@@ -4,7 +4,7 @@ import Testing
 
 @Suite("comparisons")
 struct ComparisonTests {
-    /// A round of so many writes and reads at one latency, which cost 1000 ns of processor time each, in one second.
+    /// Returns a one-second round in which every request has the same latency and costs 1000 ns of CPU time.
     private static func round(
         writes: UInt64, reads: UInt64 = 0, latency: UInt64 = 100, counters: [String: Double] = [:]
     ) -> RoundFigures {
@@ -38,7 +38,7 @@ struct ComparisonTests {
         }
     }
 
-    @Test("costs are divided by the writes, and by the reads where nothing is written")
+    @Test("costs are per write, or per read for a read-only workload")
     func costs() {
         let mixed = Self.round(writes: 10, reads: 90, counters: ["zk_log_group_count": 5, "zk_cnt_fsynctime": 7])
         let expected: [RoundFigures.Metric: Double] = [
@@ -52,7 +52,7 @@ struct ComparisonTests {
         #expect(Self.round(writes: 0).value(.timePerWrite) == 0)
     }
 
-    @Test("among several references the one that looks best counts")
+    @Test("ratios use the best of several references")
     func worstRatio() {
         let outcome = Self.outcome([
             [Self.round(writes: 120, latency: 100)], [Self.round(writes: 40, latency: 50)],
@@ -63,7 +63,7 @@ struct ComparisonTests {
         #expect(outcome.worstRatio(.rate, of: 0, to: []) == nil)
     }
 
-    @Test("a required counter is the one of that name, in the round in which it moved least")
+    @Test("a counter requirement uses the named counter's smallest increase in any round")
     func requiredCounter() throws {
         let outcome = Self.outcome([
             [
@@ -77,7 +77,7 @@ struct ComparisonTests {
         }
     }
 
-    @Test("the summary has the better ZooKeeper, figure by figure")
+    @Test("the summary uses the best ZooKeeper variant for each metric")
     func summary() {
         let outcome = Self.outcome([
             [Self.round(writes: 120, latency: 100)], [Self.round(writes: 40, latency: 50)],
@@ -92,7 +92,7 @@ struct ComparisonTests {
         #expect(ComparisonReport(Self.recipes(["aviaryd"])).summary([Self.outcome([[Self.round(writes: 1)]])]) == nil)
     }
 
-    @Test("the table of costs shows each server that was started here")
+    @Test("the cost table lists only servers that the tool started")
     func costTable() {
         let mine = Self.round(writes: 10, counters: ["zk_log_group_count": 5])
         var foreign = mine
@@ -105,7 +105,7 @@ struct ComparisonTests {
         #expect(row == ["aviaryd", "1.0", "us", "2.00", "3.00", "4.00", "500", "B", "600", "B", "0.50", "2.0"])
     }
 
-    @Test("sizes of values are prepared once each, that of the run first")
+    @Test("each value size is prepared once, starting with the default size")
     func sizes() {
         var options = ServerComparison.Options()
         options.workloads = [

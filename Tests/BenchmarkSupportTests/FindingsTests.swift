@@ -5,7 +5,7 @@ import Testing
 
 @Suite("findings")
 struct FindingsTests {
-    @Test("a ratio without a divisor keeps no goal")
+    @Test("a goal is missed if its ratio has no divisor")
     func goals() {
         var findings = Findings()
         for divisors in [[], [0], [1], [4.0]] { findings.judge("p50", of: [2], to: divisors, .atMost(1)) }
@@ -13,17 +13,17 @@ struct FindingsTests {
         #expect(findings.goals.map(\.holds) == [false, false, false, true])
     }
 
-    @Test("a goal that is missed says whether the bare program misses it too")
+    @Test("a missed goal reports whether the baseline misses it too")
     func bare() {
         func verdict(_ measured: Double?, _ limit: Goal.Limit, bare: Double) -> String {
             Goal("p50", measured.map { Spread([$0]) }, limit, bare: Spread([bare])).verdict
         }
-        #expect([1, 2].map { verdict(3, .atMost(1), bare: $0) } == ["NOT KEPT", "NOT KEPT, nor bare"])
-        #expect([3, 2].map { verdict(1, .atLeast(3), bare: $0) } == ["NOT KEPT", "NOT KEPT, nor bare"])
-        #expect(verdict(1, .atMost(1), bare: 2) == "kept" && verdict(nil, .atMost(1), bare: 2) == "NOT KEPT")
+        #expect([1, 2].map { verdict(3, .atMost(1), bare: $0) } == ["MISSED", "MISSED, also by baseline"])
+        #expect([3, 2].map { verdict(1, .atLeast(3), bare: $0) } == ["MISSED", "MISSED, also by baseline"])
+        #expect(verdict(1, .atMost(1), bare: 2) == "met" && verdict(nil, .atMost(1), bare: 2) == "MISSED")
     }
 
-    @Test("the newest run counts, and rounds that overlap are no change")
+    @Test("history comparison uses the latest run, and treats overlapping rounds as unchanged")
     func histories() throws {
         func run(_ rounds: Double...) -> RunRecord {
             var findings = Findings()
@@ -37,14 +37,14 @@ struct FindingsTests {
         #expect(verdicts == [.same, .worse, .same, .better])
     }
 
-    @Test("every value has a place on its axis", arguments: [[0], [1], [0.003, 0.2], [0, 1000, 7e9]], [false, true])
+    @Test("every value falls within its axis", arguments: [[0], [1], [0.003, 0.2], [0, 1000, 7e9]], [false, true])
     func axes(values: [Double], isLogarithmic: Bool) {
         let scale = AxisScale(Chart.Axis("", .count, isLogarithmic: isLogarithmic), values: values)
         #expect(values.allSatisfy { 0...1.000_001 ~= scale.place($0) })
         #expect(2...10 ~= scale.ticks.count)
     }
 
-    @Test("the pause between a run that broke off and the next one counts")
+    @Test("the gap between an interrupted run and the next counts as a pause")
     func pause() {
         var (first, second) = (LoadResult(), LoadResult())
         for moment: UInt64 in [10, 30] { first.count(1, after: moment) }

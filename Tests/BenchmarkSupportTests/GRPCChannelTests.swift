@@ -8,7 +8,7 @@ struct GRPCChannelTests {
         [0, UInt8(payload.count >> 8), UInt8(payload.count & 255), kind, flags, 0, 0, 0, stream] + payload
     }
 
-    @Test("headers that were sent before are sent by their numbers")
+    @Test("repeated headers are sent by HPACK index")
     func headers() throws {
         var channel = GRPCChannel()
         for method in ["/a", "/b"] { _ = try channel.call(method, []) }
@@ -18,7 +18,7 @@ struct GRPCChannelTests {
         #expect(channel.output == headers + frame(0, flags: 1, stream: 5, [0, 0, 0, 0, 1, 7]))
     }
 
-    @Test("answers come in any order, cut anywhere; settings and pings are acknowledged")
+    @Test("responses may be reordered and split anywhere, and settings and pings are acknowledged")
     func answers() throws {
         let ping: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
         let frames = [
@@ -37,7 +37,7 @@ struct GRPCChannelTests {
         }
     }
 
-    @Test("a message waits until the server has room, and the server is given room")
+    @Test("the client respects the send window and replenishes the receive window")
     func windows() throws {
         var channel = GRPCChannel()
         for _ in 0..<5 { _ = try channel.call("/a", [UInt8](repeating: 0, count: 16_000)) }
@@ -50,7 +50,7 @@ struct GRPCChannelTests {
         #expect(channel.output == frame(8, [0, 0x80, 0, 0]))
     }
 
-    @Test("a failed call, half a message, a reset, a farewell and another protocol are errors")
+    @Test("a failed call, a truncated message, RST_STREAM, GOAWAY and HTTP/1.1 are errors")
     func failures() {
         let end = frame(1, flags: 5, stream: 1)
         let half = frame(0, stream: 1, [0, 0, 0, 0, 2, 8]) + end

@@ -47,7 +47,7 @@ struct LatencyHistogramTests {
         for share in [0.1, 0.5, 0.999] { #expect(left.percentile(share) == both.percentile(share)) }
     }
 
-    @Test("of no values everything is zero")
+    @Test("an empty histogram reports zeros")
     func empty() {
         let histogram = LatencyHistogram()
         #expect(histogram.percentile(0.5) == 0)

@@ -9,7 +9,7 @@ struct LoadRunTests {
         LoadPlan(addresses: [server.address], keySpace: try KeySpace(keyCount: keyCount), choice: .pass(.get))
     }
 
-    @Test("right replies are counted, and whole values compared on a sample")
+    @Test("correct replies are counted, and full values are validated on a sample")
     func rightReplies() throws {
         let server = try ScriptedServer { number, xid in
             ScriptedServer.reply(xid: xid, body: ScriptedServer.value(key: number - 1, byteCount: 100))
@@ -22,7 +22,7 @@ struct LoadRunTests {
         #expect(result.sampledCount == 3)
     }
 
-    @Test("a server that gives no more replies is a stall, which says how many are awaited")
+    @Test("a server that stops replying causes a stall error with the number of requests in flight")
     func stall() throws {
         let server = try ScriptedServer { number, xid in
             guard number <= 3 else { return [] }
@@ -36,7 +36,7 @@ struct LoadRunTests {
         #expect(stall?.description.contains("with 1 requests in flight") == true)
     }
 
-    @Test("silence when a session is closed is a stall too, so that a comparison may make the round again")
+    @Test("an unanswered closeSession is also a stall, so that a comparison can repeat the round")
     func stallAtTheEnd() throws {
         let server = try ScriptedServer(answersClose: false) { number, xid in
             ScriptedServer.reply(xid: xid, body: ScriptedServer.value(key: number - 1, byteCount: 100))
@@ -46,21 +46,21 @@ struct LoadRunTests {
         let stall = #expect(throws: BenchmarkError.self) { try LoadRun.run(plan) }
         server.finish()
         #expect(stall?.isStall == true)
-        #expect(stall?.description == "closing a session: no reply in time")
+        #expect(stall?.description == "closing a session: timed out waiting for a reply")
     }
 
-    /// What is wrong with the 64th reply, and a word of the message that must name it.
+    /// Faults to inject into the 64th reply, each with a phrase that the error message must contain.
     static let faults: [(String, @Sendable (Int32) -> [UInt8]?)] = [
         ("xid", { ScriptedServer.reply(xid: $0 + 1, body: ScriptedServer.value(key: 63, byteCount: 100)) }),
         ("error -101", { ScriptedServer.reply(xid: $0, error: -101) }),
         ("bytes", { ScriptedServer.reply(xid: $0, body: ScriptedServer.value(key: 63, byteCount: 99)) }),
         ("another key", { ScriptedServer.reply(xid: $0, body: ScriptedServer.value(key: 62, byteCount: 100)) }),
         (
-            "time went back",
+            "the zxid decreased",
             { ScriptedServer.reply(xid: $0, zxid: 0, body: ScriptedServer.value(key: 63, byteCount: 100)) }
         ),
         (
-            "other bytes",
+            "differs from the one written",
             { xid in
                 var body = ScriptedServer.value(key: 63, byteCount: 100)
                 body[90] ^= 1
@@ -68,10 +68,10 @@ struct LoadRunTests {
             }
         ),
         ("closed", { _ in nil }),
-        ("stream is broken", { _ in [0x7f, 0xff, 0xff, 0xff] + [UInt8](repeating: 0, count: 20) }),
+        ("stream is corrupt", { _ in [0x7f, 0xff, 0xff, 0xff] + [UInt8](repeating: 0, count: 20) }),
     ]
 
-    @Test("one wrong reply fails the run and is named", arguments: 0..<8)
+    @Test("a single wrong reply fails the run with a specific error", arguments: 0..<8)
     func wrongReplies(fault: Int) throws {
         let (word, bytes) = Self.faults[fault]
         let server = try ScriptedServer { number, xid in
@@ -85,7 +85,7 @@ struct LoadRunTests {
         #expect(error?.description.contains(word) == true, "\(error?.description ?? "no error")")
     }
 
-    @Test("a set whose Stat shows another write fails the run")
+    @Test("a set whose Stat reflects another write fails the run")
     func wrongStat() throws {
         let server = try ScriptedServer { _, xid in
             var stat = [UInt8](repeating: 0, count: 68)
@@ -99,7 +99,7 @@ struct LoadRunTests {
         #expect(error?.description.contains("Stat") == true)
     }
 
-    @Test("against the floor server every choice ends with every request answered")
+    @Test("every load type completes all its requests against the baseline server")
     func floorServer() throws {
         let directory = "/tmp/aviary-bench-test-\(getpid())"
         try ScratchDirectory.make(directory)
@@ -145,7 +145,8 @@ struct LoadRunTests {
     }
 }
 
-/// Lets one thread wait for another; unchecked, because the kernel orders the reads and writes of a pipe.
+/// Lets one thread wait for another. The unchecked conformance is safe because the kernel orders the reads and writes
+/// of a pipe.
 final class Semaphore: @unchecked Sendable {
     private var ends: (Int32, Int32) = (0, 0)
 

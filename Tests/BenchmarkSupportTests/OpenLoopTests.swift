@@ -4,7 +4,7 @@ import Testing
 
 @Suite("open loop")
 struct OpenLoopTests {
-    @Test("a request is counted as due from its moment on, and not before", arguments: [1, 7, 1000, 333_333])
+    @Test("a request becomes due exactly at its scheduled time", arguments: [1, 7, 1000, 333_333])
     func schedule(rate: Int) {
         let schedule = Schedule(startedAt: 500, ratePerSecond: rate, connectionCount: 3)
         for number in 1..<200 {
@@ -14,10 +14,10 @@ struct OpenLoopTests {
         }
     }
 
-    @Test("a server that is behind is charged with the wait of every request that was due")
+    @Test("latencies include the wait of every scheduled request when the server falls behind")
     func behind() throws {
         let server = try ScriptedServer { number, xid in
-            // The first answer takes longer than the whole window.
+            // The first reply takes longer than the whole run.
             let end = monotonicNanoseconds() + 100_000_000
             while number == 1 && monotonicNanoseconds() < end {}
             return ScriptedServer.reply(xid: xid, body: [UInt8](repeating: 0, count: 68))
@@ -32,7 +32,7 @@ struct OpenLoopTests {
         #expect(result.latencies.percentile(0) >= 50_000_000)
     }
 
-    @Test("the search ends at the highest rate that is kept", arguments: [0, 30, 617, 1000, 1400])
+    @Test("the search finds the highest rate that meets the bound", arguments: [0, 30, 617, 1000, 1400])
     func search(limit: Int) {
         var search = RateSearch(capacityPerSecond: 1000, stepCount: 4)
         for _ in 0..<20 {

@@ -2,7 +2,7 @@ import Testing
 
 @testable import BenchmarkSupport
 
-@Suite("which replicas connections go to")
+@Suite("connection placement")
 struct PlacementTests {
     private let addresses = [UInt16(1), 2, 3].map { ServerAddress(host: "127.0.0.1", port: $0) }
 
@@ -10,7 +10,7 @@ struct PlacementTests {
         placement.choose(among: addresses, states: states)?.map(\.port)
     }
 
-    @Test("the leader comes first, the followers in their order")
+    @Test("the leader comes first, and the followers keep their order")
     func order() {
         let states = ["follower", "leader", "follower"]
         #expect(ports(.spread, states) == [2, 1, 3])
@@ -28,7 +28,7 @@ struct PlacementTests {
         for placement in Placement.allCases { #expect(ports(placement, states) == nil) }
     }
 
-    @Test("the state is the whole value of one line")
+    @Test("the server state is parsed from its mntr line")
     func state() {
         let text = "zk_version\t3.9\nzk_server_state\tfollower\nzk_znode_count\t5\n"
         #expect(Placement.state(inMonitor: text) == "follower")

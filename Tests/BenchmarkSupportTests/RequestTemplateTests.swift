@@ -4,9 +4,9 @@ import ZooKeeperWire
 
 @testable import BenchmarkSupport
 
-@Suite("requests made beforehand")
+@Suite("request templates")
 struct RequestTemplateTests {
-    @Test("eight digits of any number")
+    @Test("any number is formatted as eight digits")
     func digits() {
         var generator = SplitMix64(seed: 3)
         let edges: [UInt32] = [0, 9, 10, 99, 100, 999, 9999, 10_000, 99_999, 12_345_678, 99_999_999]
@@ -18,7 +18,7 @@ struct RequestTemplateTests {
         }
     }
 
-    /// The frame that the house's own encoder makes of the same request.
+    /// Returns the frame that Aviary's own encoder produces for the same request.
     private func expected(_ operation: Operation, xid: Int32, path: String, value: [UInt8]) -> [UInt8] {
         let body = ByteBuilder()
         body.append(bigEndian: xid)
@@ -38,7 +38,7 @@ struct RequestTemplateTests {
     }
 
     @Test(
-        "patched, they are what the house's own encoder makes",
+        "patched templates match the output of Aviary's encoder",
         arguments: [Operation.create, .delete, .exists, .get, .set])
     func patching(operation: Operation) throws {
         for (depth, byteCount) in [(1, 100), (2, 8), (3, 100), (3, 7), (3, 0), (5, 1024)] {
@@ -59,7 +59,7 @@ struct RequestTemplateTests {
         }
     }
 
-    @Test("requests that are sent once are the same")
+    @Test("one-off requests match the output of Aviary's encoder")
     func onceOnly() {
         for operation in [Operation.create, .delete, .exists, .get, .set] {
             let got = SessionFrames.request(operation, xid: 3, path: "/a/b", value: [1, 2])
@@ -67,7 +67,7 @@ struct RequestTemplateTests {
         }
     }
 
-    @Test("a Stat's fields stand where they are looked for")
+    @Test("the Stat field offsets match the encoded layout")
     func statOffsets() {
         var stat = Stat()
         stat.mzxid = 0x0102_0304_0506
@@ -85,7 +85,7 @@ struct RequestTemplateTests {
         }
     }
 
-    @Test("paths have the depth that was asked for, a thousand keys to a directory")
+    @Test("paths have the requested depth, with a thousand keys per directory")
     func paths() throws {
         #expect(try KeySpace(keyCount: 5, depth: 1).path(3) == "/bench-k00000003")
         #expect(try KeySpace(keyCount: 5, depth: 2).path(3) == "/bench/k00000003")
@@ -103,7 +103,7 @@ struct RequestTemplateTests {
         #expect(throws: BenchmarkError.self) { try KeySpace(keyCount: 1, depth: 0) }
     }
 
-    @Test("a path that is put together is the one that the key has")
+    @Test("PathComposer produces the same paths as KeySpace")
     func composedPaths() throws {
         for depth in 1...5 {
             let space = try KeySpace(keyCount: KeySpace.keyCountMax, depth: depth)
@@ -114,7 +114,7 @@ struct RequestTemplateTests {
         }
     }
 
-    @Test("a granted session is told from a refused one and from bytes that are neither")
+    @Test("a granted session is decoded, and a refusal or a malformed response is rejected")
     func grants() throws {
         let frame = ByteBuilder()
         let password = SessionPassword(high: 1, low: 2)

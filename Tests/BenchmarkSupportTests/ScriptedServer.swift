@@ -2,13 +2,13 @@ import Glibc
 
 @testable import BenchmarkSupport
 
-/// A server for one connection that answers each request with the bytes that a script gives for it.
+/// A single-connection server that replies to each request with the bytes that a closure returns.
 final class ScriptedServer {
     let address: ServerAddress
     private let thread: WorkerThread
 
     /// - Parameters:
-    ///   - answersClose: false if the request to close the session is met with silence.
+    ///  - answersClose: false to leave the `closeSession` request unanswered.
     ///   - reply: the whole reply frame for the n-th request (from 1), given its xid; nil closes the connection.
     init(answersClose: Bool = true, _ reply: @escaping (_ number: Int, _ xid: Int32) -> [UInt8]?) throws {
         let (listener, port) = try Listener.open(port: 0)

@@ -4,7 +4,7 @@ import Testing
 
 @Suite("simple client")
 struct SimpleClientTests {
-    @Test("a request that is left until the next one comes is followed by a ping")
+    @Test("the client sends a ping when a request goes unanswered")
     func ping() throws {
         let server = try ScriptedServer { number, xid in
             number == 1 ? [] : (number == 2 ? ScriptedServer.reply(xid: 1) : []) + ScriptedServer.reply(xid: xid)

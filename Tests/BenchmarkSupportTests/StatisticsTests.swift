@@ -4,7 +4,7 @@ import Testing
 
 @Suite("statistics over rounds")
 struct StatisticsTests {
-    @Test("the median of an even count lies between the middle two")
+    @Test("the median of an even count is the mean of the middle two values")
     func medians() {
         #expect(Spread([3, 1, 2]) == Spread([1, 2, 3]))
         #expect(Spread([3, 1, 2]).median == 2)
@@ -14,7 +14,7 @@ struct StatisticsTests {
         #expect(Spread([90, 100, 120]).relativeHalfWidth == 0.15)
     }
 
-    @Test("a ratio is taken round by round, so that a slow moment on both sides cancels out")
+    @Test("ratios are computed per round, so that a slowdown on both sides cancels out")
     func pairedRatios() {
         let ratio = Spread.ratio(of: [400, 40, 410], to: [100, 10, 100])
         #expect(ratio.median == 4)

@@ -16,14 +16,14 @@ struct SyncedReadTests {
         return try LoadRun.run(plan)
     }
 
-    @Test("a pair counts as one read")
+    @Test("a sync and its get count as one read")
     func pairs() throws {
         let result = try run { ScriptedServer.reply(xid: $0) }
         #expect(result.completedCount == 20)
         #expect(result.reads.count == 20)
     }
 
-    @Test("a sync that fails, or that its read overtakes, fails the run", arguments: [true, false])
+    @Test("the run fails if a sync fails or its get is answered first", arguments: [true, false])
     func wrongSync(isAnswered: Bool) {
         let error = #expect(throws: BenchmarkError.self) {
             try run { isAnswered ? ScriptedServer.reply(xid: $0, error: -4) : [] }

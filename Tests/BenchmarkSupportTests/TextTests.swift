@@ -2,9 +2,9 @@ import Testing
 
 @testable import BenchmarkSupport
 
-@Suite("texts read and written")
+@Suite("parsing and formatting")
 struct TextTests {
-    @Test("processor time is found behind a program's name, whatever that is")
+    @Test("CPU time is parsed after any process name")
     func processorTicks() {
         let fields = "S 1 2 3 4 5 6 7 8 9 10 120 34 0 0 20"
         #expect(ProcessUsage.processorTicks(inStat: "77 (java) \(fields)") == 154)
@@ -13,7 +13,7 @@ struct TextTests {
         #expect(ProcessUsage.own.residentBytes > 0)
     }
 
-    @Test("the machine's use leaves out idle and waiting time, and tells what the host took")
+    @Test("machine CPU use excludes idle and iowait time, and reports steal time")
     func processorUse() {
         let use = ProcessorUse(stat: "cpu  10 1 5 1000 50 2 3 7 0 0\ncpu0 1 1 1\n", ticksPerSecond: 100)
         #expect(use.busyNanoseconds == 210_000_000)
@@ -21,7 +21,7 @@ struct TextTests {
         #expect(ProcessorUse(stat: "", ticksPerSecond: 100) == ProcessorUse(stat: "cpu 1 2", ticksPerSecond: 100))
     }
 
-    @Test("the innermost mount above a directory counts")
+    @Test("the innermost mount that contains a directory is chosen")
     func mounts() {
         let text = """
             /dev/a / ext4 rw 0 0
@@ -34,13 +34,13 @@ struct TextTests {
         #expect(MachineDescription.findMount(of: "/tmp/database", in: text) == "tmpfs tmpfs (rw,nosuid)")
     }
 
-    @Test("counters of mntr are the lines that hold a number")
+    @Test("only numeric mntr lines become counters")
     func counters() {
         let text = "zk_version\t3.8.0\nzk_num_alive_connections\t3\nzk_avg_latency\t0.5\n\n"
         #expect(MeasuredServer.parseCounters(text) == ["zk_num_alive_connections": 3, "zk_avg_latency": 0.5])
     }
 
-    @Test("counters of several replicas are added up, but for averages and extremes")
+    @Test("replica counters are summed, except for averages, extremes and percentiles")
     func countersOfReplicas() {
         let sum = MeasuredServer.sum([
             ["zk_log_group_count": 3, "zk_avg_latency": 0.5, "zk_max_fsynctime_us": 7, "zk_p99_fsynctime_us": 5],
@@ -49,7 +49,7 @@ struct TextTests {
         #expect(sum == ["zk_log_group_count": 7, "zk_leader_only": 2])
     }
 
-    @Test("transfers are what /proc/PID/io calls them")
+    @Test("I/O counts are parsed from /proc/PID/io")
     func transfers() {
         var usage = ProcessUsage()
         usage.readTransfers("rchar: 9\nwchar: 8\nsyscr: 7\nsyscw: 6\nread_bytes: 5\nwrite_bytes: 4\n")
@@ -61,7 +61,7 @@ struct TextTests {
         #expect(difference.readCallCount == 5 && difference.writeCallCount == 1)
     }
 
-    @Test("workloads and addresses read back as they are written, and nonsense is refused")
+    @Test("workloads and addresses round-trip, and invalid text is rejected")
     func parsing() throws {
         for workload in Workload.canonical + Workload.canonicalOfCluster {
             #expect(try Workload(parsing: workload.description) == workload)
@@ -80,7 +80,7 @@ struct TextTests {
         }
     }
 
-    @Test("requirements say what is compared, and bounds are kept or not")
+    @Test("requirements are parsed and evaluated")
     func requirements() throws {
         let rate = try Requirement(parsing: "set/16x8:rate >= 3")
         #expect(rate.workload == Workload(.set, 16, 8))
@@ -96,7 +96,7 @@ struct TextTests {
         }
     }
 
-    @Test("figures have the digits that matter")
+    @Test("numbers are formatted with their significant digits")
     func figures() {
         #expect(Figures.time(950) == "950 ns")
         #expect(Figures.time(1_250) == "1.3 us")
@@ -133,7 +133,7 @@ struct TextTests {
 }
 
 extension TextTests {
-    @Test("a bound names a figure that there is, and is kept at its value")
+    @Test("a bound must name a known result, and is inclusive")
     func bounds() throws {
         let most = try Bound(parsing: "write1 <= 1.3", names: ["write1"])
         #expect(most.holds(1.3) && !most.holds(1.31))

@@ -1,11 +1,11 @@
-/// A bound on a figure that has a name: `write1<=1.3`.
+/// A bound on a named result, such as `write1<=1.3`.
 package struct Bound: Sendable, CustomStringConvertible {
     package let description: String
     package let name: String
     package let isMinimum: Bool
     package let value: Double
 
-    /// - Parameter names: the figures that there are.
+    /// - Parameter names: the valid result names.
     package init(parsing text: String, names: [String]) throws {
         let compact = text.filter { $0 != " " }
         let sign = compact.firstIndex { $0 == "<" || $0 == ">" } ?? compact.endIndex
@@ -14,7 +14,7 @@ package struct Bound: Sendable, CustomStringConvertible {
             let value = Double(rest.dropFirst(2))
         else {
             throw BenchmarkError(
-                "'\(text)' is not a bound: write NAME>=NUMBER or NAME<=NUMBER with a name of"
+                "'\(text)' is not a bound: use NAME>=NUMBER or NAME<=NUMBER, where NAME is one of"
                     + " \(names.joined(separator: ", "))")
         }
         name = String(compact[..<sign])
@@ -23,6 +23,6 @@ package struct Bound: Sendable, CustomStringConvertible {
         description = text
     }
 
-    /// True when a figure keeps the bound.
+    /// Returns true if `figure` satisfies the bound.
     package func holds(_ figure: Double) -> Bool { isMinimum ? figure >= value : figure <= value }
 }

@@ -1,12 +1,12 @@
-/// The reads alone, without the writes beside them, as shares of those of the first server.
+/// Reports read performance only, excluding concurrent writes, relative to the primary server.
 extension ComparisonReport {
     private static let readMetrics: [RoundFigures.Metric] = [.readRate, .readP50, .readP99]
 
-    /// One row for each workload and server.
+    /// Returns a table with one row for each workload and server.
     package func readsText(_ outcomes: [ServerComparison.Outcome]) -> String {
         let base = names[primary]
         var table = TextTable(
-            ["reads of", "server", "rate", "of \(base)", "in the rounds", "p50", "x \(base)", "p99", "x \(base)"],
+            ["workload", "server", "read rate", "of \(base)", "range", "p50", "x \(base)", "p99", "x \(base)"],
             leftCount: 2)
         func percent(_ share: Double) -> String { Figures.decimal(share * 100, 1) }
         for outcome in outcomes {
@@ -23,7 +23,7 @@ extension ComparisonReport {
         return table.text
     }
 
-    /// The same rows for scripts.
+    /// Returns the rows of `readsText` as JSON.
     package func readsJSON(_ outcomes: [ServerComparison.Outcome]) -> JSONValue {
         .array(outcomes.flatMap { outcome in names.indices.map { readsJSON(outcome, server: $0) } })
     }

@@ -1,7 +1,7 @@
-/// Writes the outcomes of a comparison down, for people and for scripts.
+/// Formats the outcomes of a comparison as text or JSON.
 package struct ComparisonReport {
     let names: [String]
-    /// The server that the others are compared with: the first one that is neither ZooKeeper nor the floor.
+    /// The index of the server that the others are compared with: the first aviaryd, or else the first server.
     package let primary: Int
     private let recipes: [ServerRecipe]
 
@@ -11,7 +11,8 @@ package struct ComparisonReport {
         primary = recipes.firstIndex(where: \.isAviary) ?? 0
     }
 
-    /// Whose figures are divided by whose: the primary's by all others', and so those of the first server with TLS.
+    /// The pairs of servers whose ratios are reported. The primary and the first TLS server are each compared with
+    /// every other server.
     private var pairs: [(server: Int, reference: Int)] {
         let secure = recipes.firstIndex { $0.tls != nil }.flatMap { $0 == primary ? nil : $0 }
         return [primary, secure].compactMap { $0 }.flatMap { server in
@@ -19,11 +20,11 @@ package struct ComparisonReport {
         }
     }
 
-    /// The table of one workload, the ratios and their bars.
+    /// Returns the result table, bar chart and ratios of one workload.
     package func text(_ outcome: ServerComparison.Outcome) -> String {
         var table = TextTable([
             outcome.workload.description, "rate", "+-", "p50", "p99", "p99.9", "max", "slowest 0.1 s", "server CPU",
-            "generator CPU", "others CPU", "RSS",
+            "generator CPU", "other CPU", "RSS",
         ])
         for (index, rounds) in outcome.rounds.enumerated() {
             func spread(_ metric: RoundFigures.Metric) -> Spread { Spread(rounds.map { $0.value(metric) }) }
@@ -64,34 +65,34 @@ package struct ComparisonReport {
         return lines + notes(outcome).map { "  note: \($0)" }
     }
 
-    /// What speaks against trusting the figures.
+    /// Returns warnings about conditions that make the results unreliable.
     func notes(_ outcome: ServerComparison.Outcome) -> [String] {
         var lines: [String] = []
         for (name, rounds) in zip(names, outcome.rounds) where rounds.contains(where: { $0.result.unsent.count > 0 }) {
-            lines.append("\(name) did not keep up with the rate: its latencies are at least those shown")
+            lines.append("\(name) could not sustain the request rate, so its latencies are lower bounds")
         }
         for (index, count) in outcome.repeatCounts.enumerated() where count > 0 {
-            lines.append("\(count) disturbed rounds of \(names[index]) were made again")
+            lines.append("\(count) rounds of \(names[index]) were repeated because of other CPU load")
         }
         for (index, count) in outcome.stallCounts.enumerated() where count > 0 {
-            lines.append("\(names[index]) gave no more replies \(count) times; those runs were made again")
+            lines.append("\(names[index]) stopped replying \(count) times; those runs were repeated")
         }
         for (index, rounds) in outcome.rounds.enumerated() {
             let others = Spread(rounds.map { $0.value(.othersCPU) + $0.value(.stolenCPU) }).median
             if others > ServerComparison.Options().othersMax {
                 lines.append(
-                    "others used \(Figures.decimal(others, 2)) processors during the rounds of \(names[index]):"
-                        + " measure again on a quiet machine")
+                    "other load used \(Figures.decimal(others, 2)) cores during the rounds of \(names[index]);"
+                        + " repeat the run on an idle machine")
             }
         }
         for (index, warmUp) in outcome.warmUps.enumerated() where !warmUp.isSteady {
             lines.append(
-                "\(names[index]) was not steady after \(Figures.decimal(warmUp.seconds, 0)) s of warm-up")
+                "\(names[index]) had no steady throughput after \(Figures.decimal(warmUp.seconds, 0)) s of warm-up")
         }
         return lines
     }
 
-    /// Counters worth a line: what the server's disk and background work did during the rounds.
+    /// Substrings that select the counters to report: those for disk activity and background work.
     private static let interesting = ["checkpoint", "recycle", "segment", "sync", "group", "snapshot", "log_bytes"]
 
     private func counterLines(_ outcome: ServerComparison.Outcome) -> [String] {
@@ -110,7 +111,7 @@ package struct ComparisonReport {
         }
     }
 
-    /// All rounds of all workloads.
+    /// Returns every round of every workload as JSON.
     package func json(_ outcomes: [ServerComparison.Outcome]) -> JSONValue {
         .array(
             outcomes.map { outcome in
@@ -181,7 +182,7 @@ package struct ComparisonReport {
     }
 }
 
-/// What explains the rates: the work that each request made for the machine.
+/// Reports the cost of each request in CPU time, system calls and disk writes.
 extension ComparisonReport {
     private static let titles: [RoundFigures.Metric: String] = [
         .timePerWrite: "CPU", .switchesPerWrite: "switches", .readCallsPerWrite: "read calls",
@@ -189,7 +190,7 @@ extension ComparisonReport {
         .syncsPerWrite: "log syncs",
     ]
 
-    /// The table of costs, for the servers whose processes are known.
+    /// Returns the cost table. It covers only the servers that this tool started.
     func costLines(_ outcome: ServerComparison.Outcome) -> [String] {
         let request = outcome.workload.kind.writes ? "write" : "read"
         let others = [.mixed, .zipf].contains(outcome.workload.kind) ? " and its nine reads" : ""
@@ -219,9 +220,10 @@ extension ComparisonReport {
     }
 }
 
-/// All workloads of a run in one table.
+/// Summarizes all workloads of a run in one table.
 extension ComparisonReport {
-    /// The first server beside ZooKeeper, the better of several for each figure; nil when no ZooKeeper took part.
+    /// Compares the primary server with ZooKeeper, using the best ZooKeeper variant for each metric. Returns nil if the
+    /// run has no ZooKeeper.
     package func summary(_ outcomes: [ServerComparison.Outcome]) -> String? {
         let references = names.indices.filter { $0 != primary && names[$0].hasPrefix("zookeeper") }
         guard !references.isEmpty else { return nil }

@@ -1,6 +1,7 @@
-/// The floors of the machine, measured several times in a run: p50 in nanoseconds.
+/// The machine's baseline latencies in nanoseconds, sampled several times during a run. Values are medians unless named
+/// otherwise.
 package struct FloorFigures: Sendable {
-    /// The ways of a durable 4 KiB write that are measured.
+    /// The methods of syncing a 4 KiB write that are measured.
     package static let modes: [DiskFloor.Mode] = [.directSynchronous, .synchronous, .fdatasync]
 
     package private(set) var writes: [[Double]] = modes.map { _ in [] }
@@ -9,7 +10,7 @@ package struct FloorFigures: Sendable {
 
     package init() {}
 
-    /// Measures everything once more, for `nanoseconds` each.
+    /// Adds one sample of each baseline, measuring each for `nanoseconds`.
     package mutating func measure(directory: String, nanoseconds: UInt64) throws {
         for (index, mode) in Self.modes.enumerated() {
             let histogram = try DiskFloor.measure(
@@ -23,7 +24,7 @@ package struct FloorFigures: Sendable {
     package var lines: [String] {
         var lines = Self.modes.indices.map { index in
             let p50 = Spread(writes[index])
-            return "durable 4 KiB write, \(Self.modes[index].rawValue): p50 \(Figures.time(p50.median))"
+            return "synced 4 KiB write, \(Self.modes[index].rawValue): p50 \(Figures.time(p50.median))"
                 + " [\(Figures.time(p50.lowest)) .. \(Figures.time(p50.highest))],"
                 + " p99 \(Figures.time(Spread(writesP99[index]).median))"
         }

@@ -1,19 +1,20 @@
-/// How often an answer is old: a set through one replica is answered, and at once the znode is read through another one.
+/// Measures how often reads are stale. As soon as one replica acknowledges a set, the znode is read from another
+/// replica.
 ///
-/// Nobody promises that such a read is new, without a `sync` before it; but programs that hand work to one another live
-/// by it, and whatever makes a cluster quick can cost it.
+/// Such a read may legally be stale unless a `sync` precedes it. However, applications that pass work to each other
+/// rely on it being fresh, and throughput optimizations can make stale reads more frequent.
 package struct Freshness: Sendable {
     package private(set) var readCount = 0
-    /// How much later than its first reading the new value was there, of each read that was old, in nanoseconds.
+    /// For each stale read, the nanoseconds from its start until a read returned the new value.
     package private(set) var delays: [Double] = []
 
     package init() {}
 
     package var staleCount: Int { delays.count }
-    /// From 0 to 1.
+    /// The fraction of reads that were stale, from 0 to 1.
     package var staleShare: Double { readCount == 0 ? 0 : Double(staleCount) / Double(readCount) }
 
-    /// Sets and reads through every pair of replicas, both ways.
+    /// Writes and reads through every ordered pair of replicas.
     mutating func measure(_ server: MeasuredServer, readsPerPair: Int) throws {
         guard server.addresses.count > 1 else { return }
         let path = "/bench-freshness"
@@ -29,7 +30,7 @@ package struct Freshness: Sendable {
             }
         }
         let clients = try server.place(nil).map { try SimpleClient($0) }
-        // Who has been answered for a create has the znode.
+        // A reply to a create, even "node exists", proves that the client's replica has the znode.
         for client in clients { try client.ensure(path) }
         try measure(clients, readsPerPair) { writer, value in
             try writer.perform(.set, path: path, value: value)
@@ -54,7 +55,11 @@ package struct Freshness: Sendable {
                 if try read(reader) == value[...] { continue }
                 while try read(reader) != value[...] {
                     guard monotonicNanoseconds() - start < 30_000_000_000 else {
-                        throw BenchmarkError("a set was not seen at another address within 30 s: is it one cluster?")
+                        throw BenchmarkError(
+                            """
+                            a write did not reach another server within 30 s; check that all addresses belong to \
+                            one cluster
+                            """)
                     }
                 }
                 delays.append(Double(monotonicNanoseconds() - start))
@@ -66,7 +71,7 @@ package struct Freshness: Sendable {
         let share = "\(Figures.decimal(staleShare * 100, 2)) % of \(readCount)"
         guard !delays.isEmpty else { return share }
         let spread = Spread(delays)
-        return "\(share), \(Figures.time(spread.median)) late (\(Figures.time(spread.highest)) at most)"
+        return "\(share), median lag \(Figures.time(spread.median)), maximum \(Figures.time(spread.highest))"
     }
 
     package var json: JSONValue {

@@ -1,13 +1,14 @@
-/// Which replicas of a cluster the generator's connections go to.
+/// Selects the replicas that the load generator connects to.
 package enum Placement: String, Sendable, CaseIterable {
-    /// All of them in turn, the leader first: a single connection goes to the leader.
+    /// All replicas round-robin, starting with the leader. A single connection therefore goes to the leader.
     case spread
     case leader
     case followers
 
-    /// The addresses to deal connections out to, or nil while the states show no leader, or no follower to go to.
+    /// Returns the addresses to distribute connections over. Returns nil unless one replica leads and all others
+    /// follow, or if a follower is needed and there is none.
     ///
-    /// - Parameter states: what each replica says of itself, in the order of `addresses`.
+    /// - Parameter states: the state that each replica reports, in the order of `addresses`.
     package func choose(among addresses: [ServerAddress], states: [String]) -> [ServerAddress]? {
         let known = Array(zip(addresses, states))
         let leaders = known.filter { $0.1 == "leader" }.map(\.0)
@@ -20,7 +21,7 @@ package enum Placement: String, Sendable, CaseIterable {
         }
     }
 
-    /// What a replica is, by its answer to `mntr`: `leader`, `follower`, or something else while it has no part.
+    /// Extracts the replica's state from `mntr` output: `leader`, `follower`, or another value while it has no role.
     package static func state(inMonitor text: String) -> String? {
         for line in text.split(separator: "\n") {
             let parts = line.split(separator: "\t")

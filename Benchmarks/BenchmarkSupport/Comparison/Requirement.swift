@@ -1,8 +1,10 @@
-/// A bound that a run must keep: `set/16x8:rate>=3` wants at least three times ZooKeeper's rate.
+/// A bound that a run must meet. For example, `set/16x8:rate>=3` requires at least three times ZooKeeper's throughput.
 ///
-/// The figure is the median over rounds of the ratio between the first server and the one named behind `@` (default:
-/// every ZooKeeper that took part, the better of which counts). `counter(NAME)` is no ratio: the least that the
-/// counter of this name, with or without `zk_` before it, moved in one round; 0 if there is none.
+/// The bounded value is the median of the per-round ratios between the primary server and the server named after `@`.
+/// The default reference is the best ZooKeeper variant in the run.
+///
+/// `counter(NAME)` is not a ratio. It is the counter's smallest increase in any round, or 0 if the counter does not
+/// exist. The `zk_` prefix of the name is optional.
 package struct Requirement: Sendable, CustomStringConvertible {
     package enum Subject: Sendable, Equatable {
         case ratio(RoundFigures.Metric)
@@ -12,7 +14,7 @@ package struct Requirement: Sendable, CustomStringConvertible {
     package let description: String
     package let workload: Workload
     package let subject: Subject
-    /// The server that is compared with; nil means all that are called `zookeeper...`.
+    /// The name of the reference server. Nil selects every server whose name starts with `zookeeper`.
     package let reference: String?
     package let isMinimum: Bool
     package let bound: Double
@@ -20,16 +22,16 @@ package struct Requirement: Sendable, CustomStringConvertible {
     package init(parsing text: String) throws {
         func wrong(_ what: String) -> BenchmarkError {
             BenchmarkError(
-                "'\(text)' is not a requirement (\(what)); write WORKLOAD:METRIC>=NUMBER or <=, for example"
+                "'\(text)' is not a requirement (\(what)); use WORKLOAD:METRIC>=NUMBER or <=, for example"
                     + " set/16x8:rate>=3, set/1x1:p50@floor<=1.2 or set/64x32:counter(checkpoint_count)>=3")
         }
         let compact = text.filter { $0 != " " }
-        guard let colon = compact.firstIndex(of: ":") else { throw wrong("no colon behind the workload") }
+        guard let colon = compact.firstIndex(of: ":") else { throw wrong("no colon after the workload") }
         workload = try Workload(parsing: String(compact[..<colon]))
         let rest = compact[compact.index(after: colon)...]
         guard let sign = rest.firstIndex(where: { $0 == ">" || $0 == "<" }) else { throw wrong("no >= or <=") }
         guard rest[sign...].dropFirst().first == "=", let bound = Double(rest[sign...].dropFirst(2)) else {
-            throw wrong("no number behind >= or <=")
+            throw wrong("no number after >= or <=")
         }
         let parts = rest[..<sign].split(separator: "@", omittingEmptySubsequences: false)
         guard let name = parts.first, parts.count <= 2 else { throw wrong("no metric") }
@@ -39,17 +41,17 @@ package struct Requirement: Sendable, CustomStringConvertible {
         } else if let metric = RoundFigures.Metric(rawValue: String(name)) {
             subject = .ratio(metric)
         } else {
-            throw wrong("metrics are \(RoundFigures.Metric.allCases.map(\.rawValue).joined(separator: ", "))")
+            throw wrong("valid metrics are \(RoundFigures.Metric.allCases.map(\.rawValue).joined(separator: ", "))")
         }
         self.bound = bound
         isMinimum = rest[sign] == ">"
         description = text
     }
 
-    /// True when a value keeps the bound.
+    /// Returns true if `value` satisfies the bound.
     package func holds(_ value: Double) -> Bool { isMinimum ? value >= bound : value <= bound }
 
-    /// The figure, or nil when the run does not contain it.
+    /// Returns the measured value, or nil if the run did not measure it.
     package func figure(in outcomes: [ServerComparison.Outcome], names: [String], primary: Int) -> Double? {
         guard let outcome = outcomes.first(where: { $0.workload == workload }) else { return nil }
         switch subject {

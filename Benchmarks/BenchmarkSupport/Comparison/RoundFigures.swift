@@ -1,20 +1,20 @@
-/// What one round of one workload on one server gave.
+/// The results of one round of one workload on one server.
 package struct RoundFigures: Sendable {
     package var result: LoadResult
-    /// What the server's processes used during the round; nothing is known of a server that was not started here.
+    /// The resources that the server's processes used during the round. Nil if this tool did not start the server.
     package var server: ProcessUsage?
-    /// What this process used, the generator above all.
+    /// The resources that this process used, mostly for the load generator.
     package var generator: ProcessUsage
-    /// Processor time of everybody else on the machine, the kernel's own threads included.
+    /// The CPU time of all other processes, including kernel threads.
     package var othersNanoseconds: UInt64
-    /// Processor time that the host gave to other machines.
+    /// Steal time: CPU time that the host gave to other virtual machines.
     package var stolenNanoseconds: UInt64
-    /// Bytes that the disk was made to write, by anybody.
+    /// The bytes written to the device by all processes.
     package var diskBytes: UInt64?
-    /// How far each counter of the server moved, all its replicas together.
+    /// The change in each server counter, summed over the replicas.
     package var counters: [String: Double]
 
-    /// The figures that are compared, all of one round.
+    /// The per-round metrics that servers are compared by.
     package enum Metric: String, Sendable, CaseIterable {
         case rate, p50, p99, p999, max, slowest
         case readRate = "read-rate"
@@ -24,7 +24,7 @@ package struct RoundFigures: Sendable {
         case generatorCPU = "generator-cpu"
         case othersCPU = "others-cpu"
         case stolenCPU = "stolen-cpu"
-        // What a write costs, all replicas together.
+        // Costs per write, summed over the replicas.
         case timePerWrite = "cpu-per-write"
         case switchesPerWrite = "switches-per-write"
         case readCallsPerWrite = "read-calls-per-write"
@@ -39,7 +39,7 @@ package struct RoundFigures: Sendable {
             .diskBytesPerWrite, .syncsPerWrite,
         ]
 
-        /// True for latencies and costs: the smaller of two is the better one.
+        /// True for latencies and costs, where lower is better.
         package var isSmallerBetter: Bool {
             switch self {
             case .p50, .p99, .p999, .max, .readP50, .readP99: true
@@ -51,18 +51,18 @@ package struct RoundFigures: Sendable {
         }
     }
 
-    /// How many requests the costs are divided by: the writes, or the reads of a load without writes.
+    /// The number of requests that costs are divided by: the writes, or the reads of a read-only workload.
     package var costDivisor: Double {
         Double(max(1, result.writes.count > 0 ? result.writes.count : result.reads.count))
     }
 
-    /// How often the replicas made their logs durable, as they count it: `aviaryd` its groups, the others their syncs.
+    /// The number of transaction log syncs that the replicas report: groups for `aviaryd`, and fsyncs for the others.
     package var syncCount: Double {
         counters["zk_log_group_count"] ?? counters["zk_cnt_fsynctime"] ?? counters[MeasuredServer.etcdSyncCounter] ?? 0
     }
 
-    /// Rates in requests a second, latencies in nanoseconds, processor use in processors, costs in nanoseconds, calls
-    /// and bytes; costs that are not known are zero.
+    /// Returns the value of a metric. Rates are in requests per second, latencies in nanoseconds and CPU use in cores.
+    /// Costs are in nanoseconds, calls or bytes, and are zero if unknown.
     package func value(_ metric: Metric) -> Double {
         var all: LatencyHistogram { result.latencies }
         let elapsed = Double(max(1, result.elapsedNanoseconds))

@@ -1,10 +1,11 @@
 import Glibc
 
-/// Runs workloads on several servers side by side, in rounds that alternate between them, so that whatever happens to
-/// the machine happens to all of them.
+/// Runs workloads on several servers in alternating rounds, so that changes in the machine's speed affect all servers
+/// equally.
 ///
-/// For each workload every server is first warmed up until its rate is steady. Before each round the file systems
-/// are synced and the server is waited for until it is idle, so that no round pays for what another left behind.
+/// For each workload, every server is first warmed up until its throughput is steady. Before each round, the comparison
+/// syncs the file systems and waits for the server to become idle, so that no round pays for work left over from an
+/// earlier one.
 package final class ServerComparison {
     package struct Options: Sendable {
         package var workloads = Workload.canonical
@@ -14,19 +15,19 @@ package final class ServerComparison {
         package var depth = 3
         package var valueByteCount = 100
         package var threadCount = 1
-        /// Which replicas the connections go to; nil when the servers have one address, or their order is meant.
+        /// The replicas to connect to. Nil uses all addresses in their given order.
         package var placement: Placement?
         package var warmUpSecondsMax = 60.0
-        /// A round during which others used more than `othersMax` processors is made again, so many times at most.
+        /// The maximum number of times to repeat a round in which other load used more than `othersMax` cores.
         package var repeatCountMax = 2
         package var othersMax = 0.2
         package var seed: UInt64 = 1
-        /// Whether the floors of the machine are measured before each workload.
+        /// Whether to measure the disk and loopback baselines before each workload.
         package var measuresFloors = false
 
         package init() {}
 
-        /// The sizes of value that occur, that of the run first.
+        /// The distinct value sizes of the run, starting with the default size.
         var valueByteCounts: [Int] {
             workloads.reduce(into: [valueByteCount]) { sizes, workload in
                 if let size = workload.valueByteCount, !sizes.contains(size) { sizes.append(size) }
@@ -34,30 +35,30 @@ package final class ServerComparison {
         }
     }
 
-    /// The rounds of one workload, by server in the order of `servers`.
+    /// The results of one workload. Each array is indexed like `servers`.
     package struct Outcome: Sendable {
         package var workload: Workload
         package var rounds: [[RoundFigures]]
-        /// How many seconds each server was warmed up, and whether its rate was steady in the end.
+        /// Each server's warm-up time, and whether its throughput became steady.
         package var warmUps: [(seconds: Double, isSteady: Bool)]
-        /// Rounds that were made again because others were at work, by server.
+        /// For each server, the number of rounds repeated because of other CPU load.
         package var repeatCounts: [Int]
-        /// Runs that were made again because the server gave no more replies, by server.
+        /// For each server, the number of runs repeated because it stopped replying.
         package var stallCounts: [Int]
 
-        /// The ratio of one server's figures to another's, round by round.
+        /// Returns the per-round ratios of `server` to `reference` for one metric.
         package func ratio(_ metric: RoundFigures.Metric, of server: Int, to reference: Int) -> Spread {
             Spread.ratio(of: rounds[server].map { $0.value(metric) }, to: rounds[reference].map { $0.value(metric) })
         }
 
-        /// The median ratio to the one among several references that looks best; nil when there is none.
+        /// Returns the median ratio to the best-performing reference, or nil if `references` is empty.
         package func worstRatio(_ metric: RoundFigures.Metric, of server: Int, to references: [Int]) -> Double? {
             let ratios = references.map { ratio(metric, of: server, to: $0).median }
             return metric.isSmallerBetter ? ratios.max() : ratios.min()
         }
     }
 
-    /// How long a server that may stall is waited for, and how often it may during one workload.
+    /// The stall timeout for a server that is allowed to stall, and the maximum number of stalls per workload.
     private static let stallSeconds: UInt64 = 5
     private static let stallCountMax = 20
 
@@ -68,14 +69,15 @@ package final class ServerComparison {
     private let directory: String
     private let disk: MachineDescription
 
-    /// - Parameter directory: an absolute path on a real disk; the servers' data and the floors' files lie in it.
+    /// - Parameter directory: an absolute path on a real disk, for the servers' data and the baseline files.
     package init(_ options: Options, directory: String) {
         self.options = options
         self.directory = directory
         disk = MachineDescription(directory: directory)
     }
 
-    /// Each size of value has keys of its own, since a get of one size must not find another; and so has each list.
+    /// Returns the keys for a workload. Each value size has separate keys, because a get checks the size of the value.
+    /// Each list size also has separate keys.
     private func keySpace(on server: MeasuredServer, valueByteCount size: Int, childCount: Int?) throws -> KeySpace {
         if let childCount { return try KeySpace(root: "bench-list-\(childCount)", keyCount: childCount, depth: 2) }
         let root = size == options.valueByteCount ? "bench" : "bench-\(size)"
@@ -84,7 +86,7 @@ package final class ServerComparison {
 
     deinit { stop() }
 
-    /// Starts the servers and makes the keys on each.
+    /// Starts the servers and creates the keys on each.
     package func prepare(_ recipes: [ServerRecipe]) throws {
         for recipe in recipes {
             Progress.say("starting \(recipe.name)")
@@ -92,7 +94,10 @@ package final class ServerComparison {
             servers.append(server)
             stallCounts.append(0)
             Progress.say(
-                "making \(recipe.keyCount ?? options.keyCount) znodes on \(recipe.name) at \(server.addresses[0])")
+                """
+                creating \(recipe.keyCount ?? options.keyCount) znodes on \(recipe.name) at \
+                \(server.addresses[0])
+                """)
             let lists: [(Int, Int?)] = Set(options.workloads.compactMap(\.childCount)).sorted().map { (0, $0) }
             for (size, childCount) in options.valueByteCounts.map({ ($0, Int?.none) }) + lists {
                 let keys = try keySpace(on: server, valueByteCount: size, childCount: childCount)
@@ -101,7 +106,7 @@ package final class ServerComparison {
         }
     }
 
-    /// Ends the servers that were started and removes their data.
+    /// Stops the servers that this tool started and removes their data.
     package func stop() {
         for server in servers { server.stop() }
         servers = []
@@ -109,7 +114,7 @@ package final class ServerComparison {
 
     /// Warms up and runs the rounds of one workload.
     ///
-    /// - Parameter afterRound: is called whenever all servers have had a round.
+    /// - Parameter afterRound: called each time all servers have completed a round.
     package func run(_ workload: Workload, afterRound: () throws -> Void = {}) throws -> Outcome {
         var outcome = Outcome(
             workload: workload, rounds: servers.map { _ in [] }, warmUps: [], repeatCounts: servers.map { _ in 0 },
@@ -129,14 +134,14 @@ package final class ServerComparison {
         return outcome
     }
 
-    /// How often each cluster answers with what is old; the clusters take turns.
+    /// Measures the stale-read rate of each cluster, in alternating rounds.
     ///
-    /// - Parameter readCount: how many reads each cluster has, about.
+    /// - Parameter readCount: the approximate number of reads per cluster.
     package func freshness(readCount: Int) throws -> [Freshness] {
         var found = servers.map { _ in Freshness() }
         for _ in 0..<options.roundCount {
             for (index, server) in servers.enumerated() {
-                Progress.say("reading elsewhere what was written, \(server.name)")
+                Progress.say("measuring stale reads on \(server.name)")
                 let pairCount = max(1, server.addresses.count * (server.addresses.count - 1))
                 let readsPerPair = max(1, readCount / options.roundCount / pairCount)
                 try again(server) {
@@ -147,7 +152,7 @@ package final class ServerComparison {
         return found
     }
 
-    /// Does `body`, which loads the server, once more if that stops answering and may.
+    /// Runs `body`, and retries it after a stall if the server is allowed to stall.
     private func again<Result>(
         _ server: MeasuredServer, _ body: () throws -> Result
     ) throws -> Result {
@@ -159,12 +164,12 @@ package final class ServerComparison {
                     stallCounts[index] < Self.stallCountMax
                 else { throw stall }
                 stallCounts[index] += 1
-                Progress.say("\(stall); once more, with new sessions")
+                Progress.say("\(stall); retrying with new sessions")
             }
         }
     }
 
-    /// One round, made again while others take the processors away.
+    /// Runs one round. Repeats it, up to `repeatCountMax` times, if other load used too much CPU time.
     func undisturbed(
         _ server: MeasuredServer, _ workload: Workload, round: Int, repeatCount: inout Int
     ) throws -> RoundFigures {
@@ -178,15 +183,15 @@ package final class ServerComparison {
                 "\(workload) round \(round + 1)/\(options.roundCount) \(server.name):"
                     + " \(Figures.rate(figures.value(.rate))), p50 \(Figures.time(figures.value(.p50))),"
                     + " p99 \(Figures.time(figures.value(.p99)))"
-                    + (isDisturbed ? ", disturbed: others used \(Figures.decimal(others, 2)) processors" : ""))
+                    + (isDisturbed ? ", disturbed: other load used \(Figures.decimal(others, 2)) cores" : ""))
             if !isDisturbed || attempt >= options.repeatCountMax { return figures }
             repeatCount += 1
         }
-        throw BenchmarkError("unreachable: the loop above has no end")
+        throw BenchmarkError("unreachable: the retry loop exits only by returning")
     }
 
     func warmUp(_ server: MeasuredServer, _ workload: Workload) throws -> (seconds: Double, isSteady: Bool) {
-        // The rate of an open loop is steady however cold the server is.
+        // Warm up with a closed loop, because an open loop has a steady rate even on a cold server.
         var workload = workload
         workload.ratePerSecond = nil
         var steadiness = Steadiness(windowCount: server.recipe.needsLongWarmUp ? 5 : 3, tolerance: 0.1)
@@ -232,7 +237,7 @@ package final class ServerComparison {
             if let before = counters[name], before != value { moved[name] = value - before }
         }
         if try server.place(options.placement) != place {
-            Progress.say("\(server.name) changed its leader during the round")
+            Progress.say("\(server.name): leader changed during the round")
         }
         let used = usageAfter.since(usage)
         let generator = ownAfter.since(own)
@@ -240,13 +245,13 @@ package final class ServerComparison {
         let known = Int64(clamping: used.processorNanoseconds + generator.processorNanoseconds)
         return RoundFigures(
             result: result, server: server.processes.isEmpty ? nil : used, generator: generator,
-            // What a server that was not started here uses cannot be told from what others use.
+            // The CPU time of an external server cannot be distinguished from other load.
             othersNanoseconds: server.processes.isEmpty ? 0 : UInt64(max(0, busy - known)),
             stolenNanoseconds: machineAfter.stolenNanoseconds - machine.stolenNanoseconds,
             diskBytes: writtenAfter.flatMap { after in written.map { after - $0 } }, counters: moved)
     }
 
-    /// The generator's plan for one round.
+    /// Returns the load plan for one round.
     func plan(_ server: MeasuredServer, _ workload: Workload, at place: [ServerAddress]) throws -> LoadPlan {
         let size = workload.valueByteCount ?? options.valueByteCount
         let keys = try keySpace(on: server, valueByteCount: size, childCount: workload.childCount)
@@ -261,7 +266,7 @@ package final class ServerComparison {
         return plan
     }
 
-    /// One run of the generator; `atStart` and `atEnd` are called around what is measured of it.
+    /// Runs the load generator once. Calls `atStart` and `atEnd` around the measured interval.
     private func load(
         _ server: MeasuredServer, _ workload: Workload, at place: [ServerAddress], nanoseconds: UInt64, seed: UInt64,
         atStart: () -> Void = {}, atEnd: () -> Void = {}

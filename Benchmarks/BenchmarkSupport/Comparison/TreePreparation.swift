@@ -1,9 +1,9 @@
-/// Makes the znodes that a workload needs.
+/// Creates the znodes that a workload needs.
 package enum TreePreparation {
-    /// How many connections and requests are used where nothing is measured.
+    /// The concurrency used for setup and verification.
     static let shape = (connections: 8, outstanding: 64)
 
-    /// Makes the keys of a space, with their values, on a server that may have them already.
+    /// Creates the keys of `keySpace` with their values, and overwrites them if any already exist.
     package static func fill(_ keySpace: KeySpace, on server: MeasuredServer, valueByteCount: Int) throws {
         try makeDirectories(keySpace, count: keySpace.directoryCount, on: server)
         var plan = LoadPlan(addresses: server.addresses, keySpace: keySpace, choice: .pass(.create))
@@ -19,7 +19,8 @@ package enum TreePreparation {
         }
     }
 
-    /// Makes the first directories of a space and what is above them; etcd has none.
+    /// Creates the first `count` directories of `keySpace` and their ancestors. Does nothing for etcd, which has no
+    /// directories.
     static func makeDirectories(_ keySpace: KeySpace, count: Int, on server: MeasuredServer) throws {
         guard !server.recipe.isEtcd, let address = server.addresses.first else { return }
         let client = try SimpleClient(address)
@@ -28,7 +29,8 @@ package enum TreePreparation {
         try client.close()
     }
 
-    /// Deletes what a growing workload made: each delete must succeed, so each acknowledged create is there.
+    /// Deletes the znodes that a growing workload created. Every delete must succeed, which verifies that every
+    /// acknowledged create took effect.
     static func sweep(_ result: LoadResult, of plan: LoadPlan, run: (LoadPlan) throws -> LoadResult) throws
         -> LoadResult
     {
@@ -38,7 +40,7 @@ package enum TreePreparation {
         let swept = try run(cleanup)
         let expected = result.createdCounts.reduce(0, +)
         guard Int(swept.completedCount) == expected else {
-            throw BenchmarkError("\(expected) znodes were created, and \(swept.completedCount) of them deleted again")
+            throw BenchmarkError("\(expected) znodes were created, but \(swept.completedCount) were deleted")
         }
         let client = try SimpleClient(plan.addresses[0])
         for path in (plan.keySpace.ancestors + (0..<plan.connectionCount).map(plan.keySpace.directoryPath)).reversed() {

@@ -1,32 +1,34 @@
-/// What is asked of a server, and in which shape: `set/16x8` is sets over 16 connections with 8 in flight each,
-/// `set/16x8/1024` the same with values of 1024 bytes, `set/16x8@5000` 5000 a second with at most 8 in flight on each.
+/// A request type and its concurrency.
+///
+/// `set/16x8` keeps 8 sets in flight on each of 16 connections. `set/16x8/1024` uses 1024-byte values. `set/16x8@5000`
+/// sends 5000 sets per second, with at most 8 in flight per connection.
 package struct Workload: Sendable, Equatable, CustomStringConvertible {
     package enum Kind: String, Sendable, CaseIterable {
         case set, get
         /// Nine gets to one set.
         case mixed
-        /// The same, of a few popular keys and many rare ones.
+        /// Like `mixed`, but keys follow a Zipf distribution.
         case zipf
         case exists, list, multi, create, sequential, delete
 
-        /// True for those that make their znodes themselves, and delete them again.
+        /// True for kinds that create their own znodes and delete them afterwards.
         package var grows: Bool { self == .create || self == .sequential || self == .delete }
         var writes: Bool { self != .get && self != .exists && self != .list }
     }
 
     package static let valueByteCountMax = 64 << 20
     package static let ratePerSecondMax = 10_000_000
-    /// With the longest key it fits into one frame of HTTP/2.
+    /// The largest value that fits into one HTTP/2 frame together with the longest key.
     private static let etcdValueByteCountMax = 16_000
 
     package var kind: Kind
     package var connectionCount: Int
     package var outstandingCount: Int
-    /// The size of a value; nil for the size that the run gives to all workloads.
+    /// The value size, or nil to use the run's default size.
     package var valueByteCount: Int?
-    /// How many children a list has; nil for other kinds.
+    /// The number of children to list. Nil for kinds other than `list`.
     package var childCount: Int?
-    /// That of an open loop.
+    /// The request rate of an open loop, or nil for a closed loop.
     package var ratePerSecond: Int?
 
     package init(_ kind: Kind, _ connectionCount: Int, _ outstandingCount: Int, valueByteCount: Int? = nil) {
@@ -36,7 +38,7 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
         self.valueByteCount = valueByteCount
     }
 
-    /// Reads `set/16x8` and `set/16x8/1024`, as `description` writes it.
+    /// Parses the format of `description`, such as `set/16x8` or `set/16x8/1024`.
     package init(parsing text: String) throws {
         let halves = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
         let parts = halves[0].split(separator: "/", omittingEmptySubsequences: false)
@@ -49,30 +51,30 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
         else {
             let kinds = Kind.allCases.map(\.rawValue).joined(separator: ", ")
             throw BenchmarkError(
-                "'\(text)' is not a workload: write KIND/CONNECTIONSxOUTSTANDING, or the same with /BYTES of a value (8"
-                    + " to 1,000,000) behind it, with a kind of \(kinds), for example set/16x8 or set/16x8/1024")
+                "'\(text)' is not a workload: use KIND/CONNECTIONSxOUTSTANDING[/BYTES], such as set/16x8 or"
+                    + " set/16x8/1024; BYTES is 8 to 1,000,000, and KIND is one of \(kinds)")
         }
         self.init(kind, connections, outstanding, valueByteCount: kind == .list ? nil : size)
         if kind == .list { childCount = size ?? 100 }
         guard halves.count == 2 else { return }
         guard let rate = Int(halves[1]), 1...Self.ratePerSecondMax ~= rate, !kind.grows else {
             throw BenchmarkError(
-                "'\(text)' is not a workload: behind @ stand 1 to \(Self.ratePerSecondMax) requests a second, of a"
-                    + " kind that neither creates nor deletes")
+                "'\(text)' is not a workload: the rate after @ must be 1 to \(Self.ratePerSecondMax) per second,"
+                    + " and create, sequential and delete do not accept a rate")
         }
         ratePerSecond = rate
     }
 
-    /// The same as an open loop.
+    /// Returns this workload as an open loop with the given rate.
     package func at(_ ratePerSecond: Int) -> Workload {
         var open = self
         open.ratePerSecond = ratePerSecond
         return open
     }
 
-    /// Throws unless all servers can be given this work.
+    /// Throws unless every server supports this workload.
     ///
-    /// - Parameter usualByteCount: the size of a value that the run gives to all workloads.
+    /// - Parameter usualByteCount: the run's default value size.
     package func check(_ recipes: [ServerRecipe], usualByteCount: Int) throws {
         let getsValues = [.get, .mixed, .zipf].contains(kind)
         if recipes.contains(where: \.isEtcd) {
@@ -80,16 +82,23 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
                 max(usualByteCount, valueByteCount ?? 0) <= Self.etcdValueByteCountMax
             else {
                 throw BenchmarkError(
-                    "\(self): etcd is sent set, get, mixed and zipf, in a closed loop, with values of"
-                        + " \(Self.etcdValueByteCountMax) bytes at most: leave it out with --servers")
+                    """
+                    cannot run \(self): etcd supports only closed loops of set, get, mixed and zipf, with \
+                    values of
+                    """
+                        + " up to \(Self.etcdValueByteCountMax) bytes; remove etcd from --servers")
             }
         }
         guard recipes.contains(where: { $0.program == .floor }) else { return }
         if getsValues && valueByteCount != nil {
-            throw BenchmarkError("the floor answers values of one size: give it by --value-bytes, not by a workload")
+            throw BenchmarkError(
+                """
+                the floor server returns values of one size only; set it with --value-bytes instead of in the \
+                workload
+                """)
         }
         if [.list, .multi, .sequential].contains(kind) || valueByteCount ?? usualByteCount > 260_000 {
-            throw BenchmarkError("the floor does not answer \(self): leave it out with --servers")
+            throw BenchmarkError("the floor server does not support \(self); remove floor from --servers")
         }
     }
 
@@ -98,13 +107,13 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
         return "\(kind.rawValue)/\(connectionCount)x\(outstandingCount)\(size)\(ratePerSecond.map { "@\($0)" } ?? "")"
     }
 
-    /// What is run when nothing is asked for: the rows of the design's table for one server.
+    /// The default workloads for a standalone server.
     package static let canonical = [
         Workload(.set, 1, 1), Workload(.set, 16, 8), Workload(.set, 64, 32), Workload(.get, 16, 8),
         Workload(.mixed, 16, 8), Workload(.create, 16, 8),
     ]
 
-    /// What is run on a cluster when nothing is asked for: small and large sets, gets and both, in three shapes.
+    /// The default workloads for a cluster: small sets, large sets, gets and a mix, each at three concurrency levels.
     package static let canonicalOfCluster = [(1, 1), (16, 8), (64, 32)].flatMap { connections, outstanding in
         [
             Workload(.set, connections, outstanding), Workload(.set, connections, outstanding, valueByteCount: 1024),
@@ -112,7 +121,7 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
         ]
     }
 
-    /// The generator's plan for it.
+    /// Returns the load plan for this workload.
     func plan(addresses: [ServerAddress], keySpace: KeySpace) throws -> LoadPlan {
         let choice: LoadPlan.Choice =
             switch kind {
@@ -126,7 +135,7 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
             }
         var space = keySpace
         if kind.grows {
-            // A name for each run: a sequence begins at 0, and a run that broke off is in nobody's way.
+            // Use a new root for each run, so that sequence numbers start at 0 and an aborted run causes no conflicts.
             let root = "bench-" + String(monotonicNanoseconds() / 1_000_000, radix: 36)
             space = try KeySpace(root: root, keyCount: KeySpace.keyCountMax, depth: max(3, keySpace.depth))
             space.isSequential = kind == .sequential

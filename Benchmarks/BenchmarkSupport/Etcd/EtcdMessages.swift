@@ -1,6 +1,6 @@
-/// The requests of a load on etcd, and the checks of their answers. The numbers of fields are those of etcd's `rpc.proto`.
+/// Builds etcd requests and validates their responses. Field numbers come from etcd's `rpc.proto`.
 ///
-/// Keys and values are the paths and values that the other servers get.
+/// Keys and values are identical to the paths and values sent to the other servers.
 struct EtcdMessages {
     static let range = "/etcdserverpb.KV/Range"
     static let put = "/etcdserverpb.KV/Put"
@@ -14,7 +14,7 @@ struct EtcdMessages {
         template = LoadPlan.value(byteCount: valueByteCount)
     }
 
-    /// A range of one key, which is linearizable since it does not ask for less, or a put.
+    /// Returns a single-key range request, which is linearizable by default, or a put request.
     func request(key: Int, isRead: Bool) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(64)
@@ -23,25 +23,27 @@ struct EtcdMessages {
         return bytes
     }
 
-    /// Checks an answer and returns its revision.
+    /// Validates a response and returns its revision.
     ///
-    /// - Parameter known: the newest revision that any server had shown when the request was made.
+    /// - Parameter known: the highest revision seen from any server when the request was sent.
     func check(_ answer: ProtobufMessage, key: Int, isRead: Bool, known: UInt64) throws -> UInt64 {
         func wrong(_ what: String) -> BenchmarkError {
             BenchmarkError("wrong reply: \(isRead ? "get" : "set") \(paths.path(key)): the reply \(what)")
         }
         let revision = try answer.part(1).number(3)
         guard isRead ? revision >= known : revision > known else {
-            throw wrong("has revision \(revision) after \(known): time went back")
+            throw wrong("has revision \(revision) after \(known): the revision did not advance as required")
         }
         guard isRead else { return revision }
         let pair = try answer.part(2)
-        guard try pair.part(1).bytes.elementsEqual(paths.path(key).utf8) else { throw wrong("lacks that key") }
-        guard try pair.part(5).bytes == value(key)[...] else { throw wrong("has other bytes than were written") }
+        guard try pair.part(1).bytes.elementsEqual(paths.path(key).utf8) else { throw wrong("lacks the requested key") }
+        guard try pair.part(5).bytes == value(key)[...] else {
+            throw wrong("has a value that differs from the one written")
+        }
         return revision
     }
 
-    /// What a member is, by its answer to `status`, in the words of `mntr`.
+    /// Returns the member's state from a `status` response, using the state names of `mntr`.
     static func state(_ answer: ProtobufMessage) throws -> String {
         let (member, leader) = (try answer.part(1).number(2), try answer.number(4))
         return leader == 0 ? "looking" : leader == member ? "leader" : "follower"

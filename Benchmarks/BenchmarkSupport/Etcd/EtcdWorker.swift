@@ -2,9 +2,9 @@ internal import CBenchmark
 import CoreTypes
 import Glibc
 
-/// One thread of the load generator for etcd: the closed loop of `LoadWorker`, for answers that come in any order.
+/// One load generator thread for etcd. It runs a closed loop like `LoadWorker`, but accepts responses in any order.
 ///
-/// It knows random gets and sets, and a pass over all keys.
+/// It supports random gets and sets, and a single pass over all keys.
 final class EtcdWorker {
     private struct Request {
         var key: Int
@@ -16,19 +16,19 @@ final class EtcdWorker {
     private let plan: LoadPlan
     private let messages: EtcdMessages
     private let connections: [EtcdConnection]
-    /// By connection, then by stream.
+    /// The requests in flight, indexed by connection and then by stream.
     private var inFlight: [[Int: Request]]
     private var inFlightCount = 0
-    /// Where each connection is in a pass.
+    /// The next key of each connection during a pass.
     private var nextKeys: [Int]
     private var generator: SplitMix64
     private var revision: UInt64 = 0
     private var result = LoadResult()
     private var failure: (any Error)?
 
-    /// Runs a plan to its end.
+    /// Runs a plan to completion.
     static func run(_ plan: LoadPlan, atStart: () -> Void, atEnd: () -> Void) throws -> LoadResult {
-        guard !plan.hasOwnDirectories else { throw BenchmarkError("etcd is measured with gets and sets alone") }
+        guard !plan.hasOwnDirectories else { throw BenchmarkError("etcd supports only get and set workloads") }
         let count = min(plan.threadCount, plan.connectionCount)
         let workers = try (0..<count).map { number in
             try EtcdWorker(plan, plan.connectionCount * number / count..<plan.connectionCount * (number + 1) / count)
@@ -89,7 +89,7 @@ final class EtcdWorker {
 
     private func accept(_ answer: ProtobufMessage, stream: Int, on index: Int, at now: UInt64) throws {
         guard let request = inFlight[index].removeValue(forKey: stream) else {
-            throw BenchmarkError("wrong reply: nothing was asked on stream \(stream)")
+            throw BenchmarkError("wrong reply: no request is in flight on stream \(stream)")
         }
         inFlightCount -= 1
         let shown = try messages.check(answer, key: request.key, isRead: request.isRead, known: request.knownRevision)
@@ -102,7 +102,7 @@ final class EtcdWorker {
         }
     }
 
-    /// Sends up to `wanted` requests, and whatever the channel owes the server.
+    /// Sends up to `wanted` requests, together with any pending control frames.
     private func send(_ wanted: Int, on index: Int) throws {
         var streams: [Int] = []
         while streams.count < wanted, let request = next(on: index) {

@@ -1,8 +1,9 @@
-/// The client's side of gRPC over HTTP/2 (RFC 9113), for calls of one small message each way. Bytes go in and come out;
-/// the socket is the caller's.
+/// A gRPC client over HTTP/2 (RFC 9113) for unary calls with small messages. It performs no I/O; the caller owns the
+/// socket.
 ///
-/// Headers are sent as gRPC's own clients send them, once in full and then by their numbers (RFC 7541), so that the server
-/// has no more work than usual. The server's headers are not read: a call that fails ends without a message.
+/// Like standard gRPC clients, it sends each header in full once and by HPACK index afterwards (RFC 7541), so the
+/// server does no extra work. It does not decode the server's headers, and detects a failed call by its missing
+/// message.
 struct GRPCChannel {
     private enum Frame: UInt8 {
         case data = 0
@@ -20,20 +21,20 @@ struct GRPCChannel {
     private static let isPadded: UInt8 = 8
     private static let headerByteCount = 9
     private static let payloadByteCountMax = 16_384
-    /// Before a message stand a byte that says whether it is compressed, and its length.
+    /// Each message is preceded by a compression flag byte and a four-byte length.
     private static let prefixByteCount = 5
-    /// How much the server may send beyond what has been taken.
+    /// The flow-control window: the bytes that the server may send beyond those already consumed.
     static let receiveWindow = 1 << 24
 
-    /// What is to be sent; the caller empties it.
+    /// The bytes to send. The caller empties this buffer.
     var output = Array("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".utf8)
     private var input: [UInt8] = []
     private var nextStream = 1
     private var sendWindow = 65_535
     private var takenByteCount = 0
-    /// The values of the headers that the server remembers, the newest first.
+    /// The header values in the server's HPACK dynamic table, newest first.
     private var remembered: [String] = []
-    /// Messages that wait until the server has room.
+    /// Messages that wait for space in the send window.
     private var waiting: ArraySlice<(stream: Int, message: [UInt8])> = []
     private var answers: [Int: [UInt8]] = [:]
 
@@ -42,14 +43,14 @@ struct GRPCChannel {
         grant(Self.receiveWindow)
     }
 
-    /// Begins a call and returns the number that its answer will have.
+    /// Starts a call and returns its stream ID.
     mutating func call(_ method: String, _ message: [UInt8]) throws -> Int {
         guard Self.prefixByteCount + message.count <= Self.payloadByteCountMax else {
             throw BenchmarkError("a message of \(message.count) bytes does not fit into one frame")
         }
         let stream = nextStream
         nextStream += 2
-        var block: [UInt8] = [0x83, 0x86]  // POST and http, which every server knows by these numbers
+        var block: [UInt8] = [0x83, 0x86]  // `:method: POST` and `:scheme: http` in HPACK's static table
         appendHeader(":path", method, to: &block)
         appendHeader(":authority", "localhost", to: &block)
         appendHeader("content-type", "application/grpc", to: &block)
@@ -61,7 +62,7 @@ struct GRPCChannel {
         return stream
     }
 
-    /// Takes bytes of the server, cut anywhere, and returns the answers of the calls that they end.
+    /// Consumes received bytes, which may be split anywhere, and returns the responses that they complete.
     mutating func receive(_ bytes: ArraySlice<UInt8>) throws -> [(stream: Int, message: ProtobufMessage)] {
         input += bytes
         var ended: [(stream: Int, message: ProtobufMessage)] = []
@@ -69,7 +70,7 @@ struct GRPCChannel {
         while input.count - start >= Self.headerByteCount {
             let length = Self.number(input[start..<start + 3])
             guard length <= Self.payloadByteCountMax else {
-                throw BenchmarkError("the server announced a frame of \(length) bytes: this is not gRPC")
+                throw BenchmarkError("invalid frame length \(length): the server does not speak gRPC")
             }
             let end = start + Self.headerByteCount + length
             guard end <= input.count else { break }
@@ -89,7 +90,7 @@ struct GRPCChannel {
     private mutating func take(_ frame: Frame, flags: UInt8, stream: Int, _ payload: ArraySlice<UInt8>) throws {
         switch frame {
         case .data:
-            guard flags & Self.isPadded == 0 else { throw BenchmarkError("padded frames are not understood") }
+            guard flags & Self.isPadded == 0 else { throw BenchmarkError("padded HTTP/2 frames are not supported") }
             answers[stream, default: []] += payload
             takenByteCount += payload.count
             if takenByteCount >= Self.receiveWindow / 2 {
@@ -103,27 +104,27 @@ struct GRPCChannel {
         case .windowUpdate where stream == 0:
             sendWindow += Self.number(payload.prefix(4))
             sendWaiting()
-        // Without an error it only follows an answer that is whole.
+        // A reset without an error code only follows a complete response, so it can be ignored.
         case .reset where Self.number(payload) != 0:
-            throw BenchmarkError("the server broke a call off, with error \(Self.number(payload)) of HTTP/2")
+            throw BenchmarkError("the server reset a call with HTTP/2 error \(Self.number(payload))")
         case .goAway:
             let code = Self.number(payload.dropFirst(4).prefix(4))
-            throw BenchmarkError("the server ends the connection, with error \(code) of HTTP/2")
+            throw BenchmarkError("the server is closing the connection with HTTP/2 error \(code)")
         case .headers, .settings, .ping, .windowUpdate, .reset: break
         }
     }
 
     private mutating func answer(_ stream: Int) throws -> ProtobufMessage {
         guard let bytes = answers.removeValue(forKey: stream) else {
-            throw BenchmarkError("the server answered a call with an error; has it lost its leader?")
+            throw BenchmarkError("the server returned an error for a call; the cluster may have lost its leader")
         }
         guard Self.number(bytes.prefix(Self.prefixByteCount)) == bytes.count - Self.prefixByteCount else {
-            throw BenchmarkError("an answer is not one whole message without compression")
+            throw BenchmarkError("a response is not a single, complete, uncompressed message")
         }
         return ProtobufMessage(bytes: bytes[Self.prefixByteCount...])
     }
 
-    /// Names and values are shorter than 127 bytes, and too few for the server to forget one.
+    /// Assumes that names and values are shorter than 127 bytes, and too few to be evicted from the dynamic table.
     private mutating func appendHeader(_ name: String, _ value: String, to block: inout [UInt8]) {
         if let index = remembered.firstIndex(of: value) { return block.append(0x80 | UInt8(62 + index)) }
         remembered.insert(value, at: 0)

@@ -1,15 +1,16 @@
-/// A message of Protocol Buffers, read where it lies. Only numbers and runs of bytes are known: etcd uses no more.
+/// A Protocol Buffers message, decoded in place. Supports only varint and length-delimited fields, which are all that
+/// etcd uses.
 struct ProtobufMessage {
     let bytes: ArraySlice<UInt8>
 
-    /// Writes a field that is a run of bytes.
+    /// Appends a length-delimited field.
     static func append(field: UInt64, _ value: some Collection<UInt8>, to bytes: inout [UInt8]) {
         append(field << 3 | 2, to: &bytes)
         append(UInt64(value.count), to: &bytes)
         bytes.append(contentsOf: value)
     }
 
-    /// Seven bits to a byte, the lowest first; the eighth says that more follow.
+    /// Appends a varint: seven bits per byte, least significant first, with the high bit set if more bytes follow.
     private static func append(_ number: UInt64, to bytes: inout [UInt8]) {
         var rest = number
         while rest >= 0x80 {
@@ -19,10 +20,10 @@ struct ProtobufMessage {
         bytes.append(UInt8(rest))
     }
 
-    /// The number in a field; zero when it is left out.
+    /// Returns the value of a varint field, or zero if the field is absent.
     func number(_ field: UInt64) throws -> UInt64 { try find(tag: field << 3).number }
 
-    /// The bytes or the message in a field; empty when it is left out.
+    /// Returns the bytes or nested message of a field, which are empty if the field is absent.
     func part(_ field: UInt64) throws -> ProtobufMessage {
         ProtobufMessage(bytes: bytes[try find(tag: field << 3 | 2).range])
     }
@@ -31,10 +32,14 @@ struct ProtobufMessage {
         var position = bytes.startIndex
         while position < bytes.endIndex {
             let tag = try readNumber(at: &position)
-            guard tag & 7 == 0 || tag & 7 == 2 else { throw BenchmarkError("a message has a field of an unknown type") }
+            guard tag & 7 == 0 || tag & 7 == 2 else {
+                throw BenchmarkError("a protobuf message has a field of an unsupported wire type")
+            }
             let number = try readNumber(at: &position)
             let length = tag & 7 == 2 ? Int(clamping: number) : 0
-            guard length <= bytes.endIndex - position else { throw BenchmarkError("a message ends within a field") }
+            guard length <= bytes.endIndex - position else {
+                throw BenchmarkError("a protobuf message has a truncated field")
+            }
             if tag == wanted { return (number, position..<position + length) }
             position += length
         }
@@ -51,6 +56,6 @@ struct ProtobufMessage {
             if byte < 0x80 { return number }
             shift += 7
         }
-        throw BenchmarkError("a message has a number without an end")
+        throw BenchmarkError("a protobuf message has an unterminated varint")
     }
 }

@@ -1,11 +1,11 @@
 import Glibc
 
 extension Experiment {
-    /// The time of the engine's loop for a request, with so many loops for clients beside it. This process keeps off the first
-    /// processor from then on.
+    /// Measures the engine loop's CPU time per request for each number of client loops. Afterwards, this process
+    /// remains excluded from the first CPU.
     package func cores(loopCounts: [Int], workloads: [Workload]) throws -> Findings {
         let processors = MachineDescription.allowedProcessors
-        guard processors.count > 1 else { throw BenchmarkError("this takes two processors at least") }
+        guard processors.count > 1 else { throw BenchmarkError("this benchmark needs at least two CPUs") }
         let variants = loopCounts.map { count in
             var recipe = recipes[0]
             recipe.name = "loops-\(count)"
@@ -39,7 +39,7 @@ extension Experiment {
     }
 }
 
-/// The thread of an aviaryd that drives its engine: the first event loop that it starts.
+/// The thread that drives the engine of an aviaryd, which is the first event loop that it starts.
 private struct EngineThread {
     static let figures: [(name: String, unit: Figure.Unit)] = [
         ("CPU each", .nanoseconds), ("engine's CPU each", .nanoseconds), ("its reads and writes", .count),
@@ -49,14 +49,14 @@ private struct EngineThread {
     private let server: MeasuredServer
     private let folder: String
 
-    /// Gives it the first processor, and the rest to the server's other threads and to this process.
+    /// Pins the engine thread to the first CPU, and the server's other threads and this process to the remaining CPUs.
     init(of server: MeasuredServer, pinnedAmong processors: [Int]) throws {
         let process = "/proc/\(server.processes[0])"
-        // They are listed in the order of their starts.
+        // The kernel lists threads in creation order.
         let thread = ProcessUsage.threads(of: process).first {
             TextFile.read("\(process)/task/\($0)/comm")?.hasPrefix("NIO-ELT") == true
         }
-        guard let thread else { throw BenchmarkError("\(server.name) has no event loop") }
+        guard let thread else { throw BenchmarkError("\(server.name) has no event loop thread") }
         (self.server, folder) = (server, "\(process)/task/\(thread)")
         let rest = processors.dropFirst().map(String.init).joined(separator: ",")
         for words in [
@@ -67,7 +67,7 @@ private struct EngineThread {
         }
     }
 
-    /// The sums of `figures` so far.
+    /// Returns the running totals, in the order of `figures`.
     func look() -> [Double] {
         var usage = ProcessUsage()
         usage.readTransfers(TextFile.read("\(folder)/io") ?? "")

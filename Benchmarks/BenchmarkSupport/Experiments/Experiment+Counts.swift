@@ -1,17 +1,19 @@
-/// What one request makes aviaryd do, in counts that do not depend on the speed of the machine: a fixed number of
-/// requests, one at a time, so that time decides nothing about which of them share a write.
+/// Counts the work that aviaryd does per request, independently of the machine's speed. It sends a fixed number of
+/// requests one at a time, so timing cannot affect batching.
 extension Experiment {
     private static let countedOperations: [Operation] = [.create, .set, .get, .exists, .delete]
     private static let countNames = ["syncs", "log-bytes", "wake-ups", "allocations", "system-calls"]
 
-    /// Reads lines such as `set:syncs <= 1.1`; a comment begins with `#`.
+    /// Reads limits such as `set:syncs <= 1.1`, one per line. `#` starts a comment.
     package static func countLimits(at path: String) throws -> [Bound] {
         guard let text = TextFile.read(path) else { throw BenchmarkError.system("read", path) }
         let names = countedOperations.flatMap { operation in countNames.map { "\(operation):\($0)" } }
         let lines = text.split(whereSeparator: \.isNewline).map { $0.prefix { $0 != "#" } }.filter {
             !$0.allSatisfy(\.isWhitespace)
         }
-        guard !lines.isEmpty else { throw BenchmarkError("\(path) has no limit") }
+        guard !lines.isEmpty else {
+            throw BenchmarkError("\(path) has no limits; add lines such as 'set:syncs <= 1.1'")
+        }
         return try lines.map { try Bound(parsing: String($0), names: names) }
     }
 
@@ -21,14 +23,15 @@ extension Experiment {
         var findings = try count(on: interposer.loaded(into: recipes[0]), requestCount) { server in
             let counters = server.counters()
             guard let syncs = counters["zk_log_group_count"], let bytes = counters["zk_log_written_bytes"] else {
-                throw BenchmarkError("mntr does not tell of the log")
+                throw BenchmarkError("mntr does not report zk_log_group_count and zk_log_written_bytes")
             }
             return [
                 ("syncs", syncs), ("log-bytes", bytes), ("wake-ups", Double(server.usage().wakeUpCount)),
                 ("allocations", Double(try interposer.count(of: server))),
             ]
         }
-        // Another process, since one that is traced is woken for each call. With -D it stays the child of this one.
+        // Trace a separate server process, because tracing adds wake-ups to every system call. With -D, the server
+        // remains a child of this process.
         var traced = recipes[0]
         let tracePath = "\(directory)/\(traced.name)/trace"
         traced.wrapper += [
@@ -36,10 +39,12 @@ extension Experiment {
         ]
         findings.add(
             try count(on: traced, requestCount) { _ in
-                // With raw arguments each call has one opening parenthesis right behind its name.
+                // With raw arguments, each call has exactly one opening parenthesis directly after its name.
                 let trace = (TextFile.read(tracePath) ?? "").utf8
                 let count = zip(trace, trace.dropFirst()).count { $1 == UInt8(ascii: "(") && $0 != UInt8(ascii: " ") }
-                guard count > 0 else { throw BenchmarkError("strace sees no system calls: may it trace here?") }
+                guard count > 0 else {
+                    throw BenchmarkError("strace recorded no system calls; check that ptrace is permitted")
+                }
                 return [("system-calls", Double(count))]
             })
         findings.goals = limits.map { limit in
@@ -49,7 +54,7 @@ extension Experiment {
         return findings
     }
 
-    /// - Parameter look: the counts so far, by name.
+    /// - Parameter look: returns the running totals by name.
     private func count(
         on recipe: ServerRecipe, _ requestCount: Int, look: (MeasuredServer) throws -> [(String, Double)]
     ) throws -> Findings {

@@ -1,9 +1,10 @@
 extension Experiment {
-    /// Times, until the last of many clients is served: new sessions, a change that all watch, the way back after a kill.
+    /// Measures the time until the last of many clients is served, for a connection storm, a watch fan-out, and
+    /// reconnection after a kill.
     package func crowd(counts: [Int]) throws -> Findings {
         try configured(Crowd.settings).withServers(for: []) { comparison, findings in
             let places = counts.map { (subject: "\($0) connections", x: $0) }
-            // Restarts come last, since they make a Java machine cold again.
+            // Restarts run last, because they discard the JVM's warm-up.
             for (measure, warmUpCount) in [(stormAndFanOut, 2), (restart, 0)] {
                 for (subject, count) in places {
                     for (round, index) in turns(of: recipes.count, roundCount: warmUpCount + options.roundCount) {

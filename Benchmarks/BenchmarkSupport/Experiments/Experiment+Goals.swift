@@ -1,14 +1,16 @@
-/// The project's goals of speed, each with the measurement that it is judged by. The first recipe is aviaryd.
+/// Measures the project's performance goals. The first recipe must be aviaryd.
 extension Experiment {
     private typealias Row = (workload: Workload, figure: String, references: [ServerRecipe], limit: Goal.Limit)
 
     private var zooKeepers: [ServerRecipe] { Array(recipes.dropFirst()) }
 
-    /// Bare durable writes, while the processors are idle and while threads of the lowest priority keep all of them busy. A virtual
-    /// machine whose disk is served out of its own share of the host is stopped for milliseconds then: no busy server has a shorter tail.
+    /// Measures raw synced writes, both with idle CPUs and while lowest-priority threads keep every CPU busy.
+    ///
+    /// If the host charges disk I/O to a virtual machine's CPU share, it pauses a busy machine for milliseconds. No
+    /// busy server can then have a lower tail latency than these writes.
     package func floorOfTails() throws -> Findings {
         var findings = Findings()
-        Progress.say("bare durable writes, with idle and with busy processors")
+        Progress.say("measuring raw synced writes with idle and busy CPUs")
         for (_, index) in turns(of: 2, roundCount: options.roundCount) {
             let stop = StopFlag()
             var threads: [WorkerThread] = []
@@ -35,7 +37,8 @@ extension Experiment {
         return findings
     }
 
-    /// The lonely writer comes last, when the log has its full size, as the floor's has from the start.
+    /// Measures the standalone goals. The single-writer workload runs last, when the transaction log has reached its
+    /// full size, because the baseline server's log is preallocated.
     package func goalsOfOneServer() throws -> Findings {
         let floor = [ServerRecipe(name: "floor", program: .floor)]
         return try Experiment(recipes + floor, options, directory: directory).judge(
@@ -87,7 +90,8 @@ extension Experiment {
         return findings
     }
 
-    /// Both sizes run at once and take turns, which those of `scale` do not.
+    /// Compares a large tree with a small one. Unlike in `scale`, both servers run at the same time and alternate
+    /// rounds.
     package func goalOfSize(znodeCount: Int) throws -> Findings {
         let sized = [("large", znodeCount), ("small", 10_000)].map { name, count in
             var recipe = recipes[0]
@@ -111,7 +115,7 @@ extension Experiment {
         return findings
     }
 
-    /// Of several references the one that looks best counts.
+    /// Adds a goal for the ratio to the best-performing reference.
     private func judge(
         _ findings: inout Findings, _ subject: String, _ figure: String, _ references: [ServerRecipe],
         _ limit: Goal.Limit

@@ -1,4 +1,4 @@
-/// What grows from one measurement to the next.
+/// The dimension that a scaling experiment varies.
 package enum Growth: String, Sendable, CaseIterable {
     case znodes, children, sessions, watches, bytes
 
@@ -14,7 +14,8 @@ package enum Growth: String, Sendable, CaseIterable {
 }
 
 extension Experiment {
-    /// Measures one workload at several sizes, each with new servers, so that memory and disk are those of that size.
+    /// Measures one workload at several sizes. Each size uses new servers, so that memory and disk use reflect only
+    /// that size.
     package func scale(_ growth: Growth, sizes: [Int], workload: Workload) throws -> Findings {
         var all = Findings()
         let places = sizes.map { (subject: "\($0) \(growth.rawValue), \(workload)", x: $0) }
@@ -44,7 +45,7 @@ extension Experiment {
         return all
     }
 
-    /// The sessions or the watches that a server holds beside the load.
+    /// Opens the idle sessions or sets the watches that a server holds during the load.
     private func bystanders(_ growth: Growth, _ size: Int, at server: MeasuredServer) throws -> Crowd? {
         guard growth == .sessions || growth == .watches else { return nil }
         let crowd = try Crowd(growth == .sessions ? size : 1, at: server.place(nil)[0])

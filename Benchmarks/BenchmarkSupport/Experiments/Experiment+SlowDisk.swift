@@ -1,7 +1,8 @@
 extension Experiment {
-    /// Sets on a disk that is made slow, beside the first server, an aviaryd, with several fixed waits before each durable write.
+    /// Measures sets with a delay added to each sync. Compares the first server, which must be an aviaryd, with
+    /// variants that wait a fixed time before each sync.
     ///
-    /// - Parameter waitPercents: the waits, as shares of the delay.
+    /// - Parameter waitPercents: the fixed waits, as percentages of the delay.
     package func slowDisk(delaysMicroseconds: [Int], writerCounts: [Int], waitPercents: [Int]) throws -> Findings {
         guard recipes[0].isAviary else { throw BenchmarkError("the first server must be an aviaryd") }
         var all = Findings()

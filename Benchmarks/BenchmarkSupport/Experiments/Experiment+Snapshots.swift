@@ -1,10 +1,12 @@
 extension Experiment {
-    /// The p99.9 of aviaryd's sets while checkpoints and snapshots follow each other, and right after the last of them.
+    /// Measures the p99.9 of aviaryd's sets during back-to-back checkpoints and snapshots, and directly after the last
+    /// one.
     ///
-    /// A closed loop has no time without a checkpoint. So the load is an open one, slow and short enough to need none.
-    /// At five times the rate a virtual disk was seen to pause by itself, which hid what snapshots cost.
+    /// Under a closed loop, a checkpoint is always running. The load is therefore an open loop, slow and short enough
+    /// to need no checkpoint. At five times this rate, a virtual disk can pause on its own and hide the cost of
+    /// snapshots.
     ///
-    /// The floor is `BareStore`, which has checkpoints of as many keys and no snapshots.
+    /// The baseline is `BareStore`, which checkpoints the same number of keys but takes no snapshots.
     func snapshots() throws -> Findings {
         let ratePerSecond = 1000
         let workload = Workload(.set, 16, 8).at(ratePerSecond)
@@ -40,7 +42,7 @@ extension Experiment {
         }
     }
 
-    /// The load lasts until the last snapshot that was begun in its time is done.
+    /// Runs the load until the last snapshot started within the plan's duration has finished.
     private func duringSnapshots(_ plan: LoadPlan, _ server: MeasuredServer) throws -> LoadResult {
         var endless = plan
         endless.durationNanoseconds = 0

@@ -1,5 +1,5 @@
 extension Experiment {
-    /// Finds each server's highest rate of an open loop at which the median p99 keeps a bound.
+    /// Finds each server's highest open-loop rate at which the median p99 stays within a bound.
     package func sweep(_ workload: Workload, p99Nanoseconds: Double, stepCount: Int, halvingCount: Int) throws
         -> Findings
     {
@@ -20,7 +20,8 @@ extension Experiment {
                 }
                 for index in searches.indices {
                     guard let rate = searches[index].next, let rounds = points[index][rate] else { continue }
-                    // Under a generous bound a short round would hide a queue that grows for ever.
+                    // Also check throughput. With a generous bound, a short round would hide a queue that grows without
+                    // limit.
                     let keepsUp = ComparisonReport.median(.rate, rounds) >= 0.98 * Double(rate)
                     searches[index].tried.append(
                         (rate, keepsUp && ComparisonReport.median(.p99, rounds) <= p99Nanoseconds))
@@ -35,11 +36,17 @@ extension Experiment {
                     findings.add(subject, recipe.name, "highest rate", .perSecond, [Double(rate)])
                     if rate == points[index].keys.max() {
                         findings.notes.append(
-                            "\(subject): \(recipe.name) was tried at no higher rate; give more --halvings")
+                            """
+                            \(subject): \(recipe.name) met the bound at the highest rate tried; increase \
+                            --halvings
+                            """)
                     }
                 } else {
                     findings.notes.append(
-                        "\(subject): \(recipe.name) kept that, with 98 % answered within the round, at no rate that was tried"
+                        """
+                        \(subject): at no rate tried did \(recipe.name) meet the bound and answer 98 % within \
+                        the round
+                        """
                     )
                 }
             }

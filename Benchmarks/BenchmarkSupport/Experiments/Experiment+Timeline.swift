@@ -1,9 +1,10 @@
 import Glibc
 
 extension Experiment {
-    /// Throughput over time, with an event after a third of it: a cluster loses its leader, one aviaryd takes a snapshot.
+    /// Measures throughput over time. A third of the way into each round, a cluster loses its leader, or a standalone
+    /// aviaryd takes a snapshot.
     ///
-    /// Each round has new servers, and the last one is drawn.
+    /// Each round uses new servers. Only the last round is charted.
     package func timeline(_ workload: Workload) throws -> Findings {
         var all = Findings()
         for (round, index) in turns(of: recipes.count, roundCount: options.roundCount) {
@@ -13,7 +14,7 @@ extension Experiment {
                 let server = comparison.servers[0]
                 let warmUp = try comparison.warmUp(server, workload)
                 if !warmUp.isSteady {
-                    all.notes.append("\(server.name) was not steady before round \(round + 1)")
+                    all.notes.append("\(server.name) had no steady throughput before round \(round + 1)")
                 }
                 try findings.addFreshness(comparison)
                 let place = try server.place(server.addresses.count > 1 ? .followers : nil)
@@ -65,13 +66,15 @@ extension Experiment {
             try server.takeSnapshot()
             marks.append(Chart.Mark(name: "snapshot, from and to", x: Double(elapsed)))
         }
-        // Replies that were on their way at the kill do not show that the cluster is back.
+        // Replies that were in flight at the kill do not prove that the cluster has recovered.
         let settled = isCluster ? elapsed + 200_000_000 : 0
         watch(until: plan.durationNanoseconds)
         let result = try load.finish()
-        guard server.endedCount == (isCluster ? 1 : 0) else { throw BenchmarkError("a process ended by itself") }
+        guard server.endedCount == (isCluster ? 1 : 0) else {
+            throw BenchmarkError("a server process exited unexpectedly")
+        }
         guard let span = result.replySpan, span.last > settled else {
-            throw BenchmarkError("it did not serve again before the time was over: give more --seconds")
+            throw BenchmarkError("the server did not recover before the round ended; increase --seconds")
         }
         return result
     }

@@ -1,4 +1,4 @@
-/// Whom a measurement is made of, in which rounds, and where. Each measurement is an extension that returns `Findings`.
+/// The servers, round options and directory of a benchmark. Each benchmark is an extension that returns `Findings`.
 package struct Experiment {
     package var recipes: [ServerRecipe]
     package var options: ServerComparison.Options
@@ -11,7 +11,7 @@ package struct Experiment {
         self.directory = directory
     }
 
-    /// Starts the servers with what the workloads need, and ends them when `body` is done.
+    /// Starts the servers, creates the znodes that the workloads need, runs `body`, and stops the servers.
     func withServers(for workloads: [Workload], _ body: (ServerComparison, inout Findings) throws -> Void) throws
         -> Findings
     {
@@ -26,8 +26,8 @@ package struct Experiment {
         return findings
     }
 
-    /// Runs workloads on all servers; their cases are called `TITLE, WORKLOAD`.
-    /// A lonely writer of a cluster has `BareQuorum` beside it, as the server `floor`.
+    /// Runs workloads on all servers, and names each case `TITLE, WORKLOAD`. For a single writer on a cluster, it also
+    /// measures `BareQuorum` and reports it as the server `floor`.
     func compare(_ workloads: [Workload], title: String) throws -> Findings {
         try withServers(for: workloads) { comparison, findings in
             for workload in workloads {
@@ -45,7 +45,7 @@ package struct Experiment {
         }
     }
 
-    /// The same with servers that have further lines in their `zoo.cfg`.
+    /// Returns a copy whose servers have additional `zoo.cfg` settings.
     func configured(_ settings: [(key: String, value: String)]) -> Experiment {
         var changed = self
         for index in recipes.indices { changed.recipes[index].settings += settings }

@@ -1,5 +1,5 @@
-/// Which rates are tried to find the highest that keeps a bound: even steps up to what a closed loop gave, which draw
-/// the curve, and then halves of the step above the highest that was kept.
+/// Searches for the highest rate that meets a bound. It first tries even steps up to the closed-loop throughput, which
+/// also provide the latency curve. It then bisects the step above the highest rate that met the bound.
 struct RateSearch {
     let capacityPerSecond: Int
     let stepCount: Int
@@ -7,7 +7,7 @@ struct RateSearch {
 
     var highestKept: Int? { tried.filter(\.isKept).map(\.rate).max() }
 
-    /// nil when there is nothing left between what was kept and what was not.
+    /// The next rate to try, or nil if no rate remains between the highest that passed and the next that failed.
     var next: Int? {
         if tried.count < stepCount { return max(1, capacityPerSecond * (tried.count + 1) / stepCount) }
         let low = highestKept ?? 0

@@ -1,8 +1,8 @@
-/// One quantity of one server in one case, as each round gave it.
+/// One measured quantity of one server in one case, with a value for each round.
 package struct Figure: Codable, Sendable {
     package enum Unit: String, Codable, Sendable {
         case perSecond, nanoseconds, bytes, count, share
-        /// Of a percentile: 2 is p99.
+        /// A percentile as a number of nines: 2 is p99.
         case nines
 
         func text(_ value: Double) -> String {
@@ -21,7 +21,7 @@ package struct Figure: Codable, Sendable {
         }
     }
 
-    /// The case: a workload, a size.
+    /// The case that was measured, such as a workload or a size.
     package var subject: String
     package var server: String
     package var name: String

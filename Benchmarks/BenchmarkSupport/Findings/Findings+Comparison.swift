@@ -1,15 +1,16 @@
 import Glibc
 
-/// What comparisons under load add.
+/// Converts the outcomes of load comparisons into findings.
 extension Findings {
-    /// The figures of one workload on all servers, and the doubts about them.
+    /// Adds the results of one workload on all servers, and any warnings about their reliability.
     package mutating func add(_ outcome: ServerComparison.Outcome, of recipes: [ServerRecipe], as subject: String) {
         for (recipe, rounds) in zip(recipes, outcome.rounds) { add(subject, recipe.name, rounds) }
         let doubts = ComparisonReport(recipes).notes(outcome)
         if !doubts.isEmpty { notes.append("\(subject): \(doubts.joined(separator: "; "))") }
     }
 
-    /// Costs are those of one write, or of one read where nothing is written; what is not known is left out.
+    /// Adds the results of one server. Costs are per write, or per read for a read-only workload. Unknown values are
+    /// omitted.
     mutating func add(_ subject: String, _ server: String, _ rounds: [RoundFigures]) {
         var metrics: [(String, RoundFigures.Metric, Figure.Unit)] = [
             ("rate", .rate, .perSecond), ("p50", .p50, .nanoseconds), ("p99", .p99, .nanoseconds),
@@ -35,7 +36,7 @@ extension Findings {
         }
     }
 
-    /// Measures how often the clusters among the servers answer with what is old.
+    /// Measures and adds the stale-read rate of every server that is a cluster.
     package mutating func addFreshness(_ comparison: ServerComparison) throws {
         guard comparison.servers.contains(where: { $0.addresses.count > 1 }) else { return }
         add(
@@ -43,7 +44,8 @@ extension Findings {
             of: comparison.servers.map(\.recipe))
     }
 
-    /// Draws the percentiles of all rounds together, as far as there are requests enough to tell them.
+    /// Charts the latency percentiles of all rounds combined, up to the highest percentile that the sample size
+    /// supports.
     package mutating func plotPercentiles(
         _ outcome: ServerComparison.Outcome, of recipes: [ServerRecipe], as subject: String
     ) {

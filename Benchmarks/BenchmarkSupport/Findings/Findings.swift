@@ -1,14 +1,14 @@
-/// What a command found, in the one shape that tables, histories and reports are made of.
+/// The results of a command, in the common format from which tables, histories and reports are built.
 package struct Findings: Codable, Sendable {
     package var figures: [Figure] = []
     package var charts: [Chart] = []
     package var goals: [Goal] = []
-    /// What must be known to read the figures.
+    /// Context and warnings needed to interpret the results.
     package var notes: [String] = []
 
     package init() {}
 
-    /// Adds rounds to a figure, which is new if need be.
+    /// Appends rounds to a result, creating the result if necessary.
     package mutating func add(
         _ subject: String, _ server: String, _ name: String, _ unit: Figure.Unit, _ rounds: [Double]
     ) {
@@ -26,14 +26,14 @@ package struct Findings: Codable, Sendable {
         notes += other.notes
     }
 
-    /// Adds a goal for a ratio, taken round by round.
+    /// Adds a goal for the per-round ratio of two series.
     package mutating func judge(
         _ name: String, of dividends: [Double], to divisors: [Double], _ limit: Goal.Limit, bare: Spread? = nil
     ) {
         goals.append(Goal(name, Spread.knownRatio(of: dividends, to: divisors), limit, bare: bare))
     }
 
-    /// None for a figure that there is not.
+    /// Returns the per-round values of a result, or an empty array if it does not exist.
     package func rounds(_ subject: String, _ server: String, _ name: String) -> [Double] {
         index(subject, server, name).map { figures[$0].rounds } ?? []
     }
@@ -42,7 +42,7 @@ package struct Findings: Codable, Sendable {
         figures.firstIndex { $0.subject == subject && $0.server == server && $0.name == name }
     }
 
-    /// Draws one figure of all servers over several cases, each of which has its place on the axis.
+    /// Charts one result for all servers across several cases. `places` gives the x value of each case.
     mutating func plot(_ name: String, title: String, over axis: Chart.Axis, _ places: [(subject: String, x: Int)]) {
         guard let unit = figures.first(where: { $0.name == name })?.unit else { return }
         var chart = Chart(title: title, x: axis, y: Chart.Axis(name, unit, isLogarithmic: unit == .nanoseconds))
@@ -54,7 +54,7 @@ package struct Findings: Codable, Sendable {
         charts.append(chart)
     }
 
-    /// The medians; cases that have the same figures share a table.
+    /// The tables of medians. Cases with the same columns share a table.
     var tables: [TextTable] {
         var tables: [TextTable] = []
         for subject in figures.map(\.subject).distinct {
@@ -73,7 +73,7 @@ package struct Findings: Codable, Sendable {
         return tables
     }
 
-    /// All but the charts, for a terminal.
+    /// The tables, notes and goals as text for a terminal.
     package var lines: [String] {
         let verdicts = goals.isEmpty ? [] : ["", Goal.table(goals).text]
         return tables.flatMap { [$0.text, ""] } + notes.map { "note: \($0)" } + verdicts
@@ -81,7 +81,7 @@ package struct Findings: Codable, Sendable {
 }
 
 extension [String] {
-    /// Each once, where it first stands.
+    /// The elements without duplicates, in order of first occurrence.
     var distinct: [String] {
         var seen = Set<String>()
         return filter { seen.insert($0).inserted }

@@ -1,12 +1,12 @@
-/// A figure beside the bound that it should keep.
+/// A measured result and the bound that it should meet.
 package struct Goal: Codable, Sendable {
     package let name: String
-    /// nil when it could not be measured, which keeps no bound.
+    /// Nil if the result could not be measured, in which case the goal is missed.
     package let measured: Spread?
     package let isMinimum: Bool
     package let bound: Double
     package let holds: Bool
-    /// The same figure of a program that does only what cannot be left out, where there is one.
+    /// The same result for a minimal program that does only the unavoidable work, if there is one.
     package var bare: Spread?
 
     package enum Limit {
@@ -27,11 +27,11 @@ package struct Goal: Codable, Sendable {
     }
 
     var verdict: String {
-        if holds { return "kept" }
+        if holds { return "met" }
         guard measured != nil, let bare = bare?.median, isMinimum ? bare < bound : bare > bound else {
-            return "NOT KEPT"
+            return "MISSED"
         }
-        return "NOT KEPT, nor bare"
+        return "MISSED, also by baseline"
     }
 
     private var measuredText: String { measured.map { Figures.ratio($0.median) } ?? "not measured" }
@@ -41,7 +41,7 @@ package struct Goal: Codable, Sendable {
 
     static func table(_ goals: [Goal]) -> TextTable {
         let hasBare = goals.contains { $0.bare != nil }
-        var table = TextTable(["what", "measured", "in the rounds", "goal"] + (hasBare ? ["bare"] : []) + ["verdict"])
+        var table = TextTable(["result", "measured", "range", "goal"] + (hasBare ? ["baseline"] : []) + ["verdict"])
         for goal in goals {
             let range = goal.measured.flatMap {
                 $0.lowest == $0.highest ? nil : "\(Figures.ratio($0.lowest)) .. \(Figures.ratio($0.highest))"

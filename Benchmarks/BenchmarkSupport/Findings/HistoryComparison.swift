@@ -1,8 +1,8 @@
-/// The newest value of each figure in one history beside that in another.
+/// Compares the latest value of each result in two histories.
 package struct HistoryComparison: Encodable {
     package enum Verdict: String, Encodable {
         case better, worse
-        /// The rounds of the two overlap, or their medians are within the tolerance.
+        /// The ranges of the rounds overlap, or the medians are within the tolerance.
         case same
     }
 
@@ -10,7 +10,7 @@ package struct HistoryComparison: Encodable {
         package var title: String
         package var before: Figure
         package var after: Figure
-        /// Of the median; nil when that was 0 before.
+        /// The percentage change of the median, or nil if the earlier median was 0.
         package var percent: Double?
         package var verdict: Verdict
     }
@@ -31,13 +31,15 @@ package struct HistoryComparison: Encodable {
                 Change(
                     title: run.title, before: oldFigure, after: figure, percent: percent,
                     verdict: !isApart ? .same : isBetter ? .better : .worse))
-            if oldRun.machine != run.machine { notes.append("the machines differ: only counts can be compared") }
+            if oldRun.machine != run.machine {
+                notes.append("the runs are from different machines, so only counts are comparable")
+            }
             notes += ["before: \(Self.origin(oldRun))", "after: \(Self.origin(run))"]
         }
-        guard !changes.isEmpty else { throw BenchmarkError("the two histories have no figure in common") }
+        guard !changes.isEmpty else { throw BenchmarkError("the two histories have no result in common") }
         notes = notes.distinct
         let aloneCount = old.count + new.count - 2 * changes.count
-        if aloneCount > 0 { notes.append("\(aloneCount) figures are in one history only") }
+        if aloneCount > 0 { notes.append("\(aloneCount) results appear in only one history") }
     }
 
     private static func origin(_ run: RunRecord) -> String { ([run.time] + run.arguments).joined(separator: " ") }
@@ -52,7 +54,7 @@ package struct HistoryComparison: Encodable {
 
     package var text: String {
         var table = TextTable(
-            ["run", "case", "server", "figure", "before", "after", "change", "verdict"], leftCount: 4)
+            ["run", "case", "server", "result", "before", "after", "change", "verdict"], leftCount: 4)
         for change in changes {
             let figure = change.after
             table.add([

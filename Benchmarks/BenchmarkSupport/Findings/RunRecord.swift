@@ -1,8 +1,8 @@
 import FoundationEssentials
 
-/// One run of one command: a line of a history.
+/// One run of one command, stored as one line of a history file.
 package struct RunRecord: Codable, Sendable {
-    /// The command, and what tells its kinds of run apart: `scale znodes`.
+    /// The command and the arguments that distinguish its variants, such as `scale znodes`.
     package var title: String
     package var label: String?
     package var time = Date().ISO8601Format()
@@ -17,19 +17,21 @@ package struct RunRecord: Codable, Sendable {
         self.findings = findings
     }
 
-    /// The runs of a history, the oldest first.
+    /// Reads the runs of a history file, oldest first.
     package static func read(_ path: String) throws -> [RunRecord] {
         guard let text = TextFile.read(path) else { throw BenchmarkError.system("read", path) }
         let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
         return try lines.enumerated().filter { !$1.isEmpty }.map { index, line in
             guard let run = try? JSONDecoder().decode(RunRecord.self, from: Data(line.utf8)) else {
-                throw BenchmarkError("\(path), line \(index + 1): this is not a run as --history writes it")
+                throw BenchmarkError(
+                    "\(path), line \(index + 1): not a valid run record; use a file written by --history")
             }
             return run
         }
     }
 
-    /// Makes sure that a file is a history, or new, and can be written: before an hour is spent on its next line.
+    /// Checks that `path` is a writable history file, creating it if necessary, so that a long run does not fail at the
+    /// end.
     package static func prepare(_ path: String) throws {
         try TextFile.write("", to: path, isAppended: true, mode: 0o666)
         _ = try read(path)

@@ -1,7 +1,8 @@
 internal import CBenchmark
 import Glibc
 
-/// A file that one thread writes durably, again and again: the floor of the disk, and the log of the bare programs.
+/// A file that one thread repeatedly writes and syncs. It provides the disk baseline and the log of the minimal
+/// programs.
 final class BareLog {
     private let path: String
     private let mode: DiskFloor.Mode
@@ -10,10 +11,10 @@ final class BareLog {
     private let byteCount: Int
     private var offset = 0
 
-    /// - Parameter byteCount: of each write.
+    /// - Parameter byteCount: the size of each write.
     init(path: String, _ mode: DiskFloor.Mode = .directSynchronous, byteCount: Int = 4096) throws {
         unlink(path)
-        // It lives as long as it is open, however the run ends.
+        // Unlink the open file, so that it disappears however the run ends.
         defer { unlink(path) }
         if !mode.isGrowing {
             try DiskFloor.fillWithZeros(

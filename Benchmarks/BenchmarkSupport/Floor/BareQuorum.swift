@@ -1,12 +1,14 @@
 import Glibc
 
-/// The least that a leader and one follower must do for a lonely write: three threads that block on loopback TCP. The leader
-/// passes the request on, both write it durably at the same time, and the leader answers when it has heard from the follower.
-/// There is no third replica, no protocol, and no thread for a log.
+/// The minimum work that a leader and one follower must do for an unbatched write.
+///
+/// Three threads block on loopback TCP. The leader forwards the request, both replicas write and sync it concurrently,
+/// and the leader replies after the follower's acknowledgement. There is no third replica, no protocol and no log
+/// thread.
 package enum BareQuorum {
     private static let message = [UInt8](repeating: 7, count: LoopbackFloor.messageByteCount)
 
-    /// The times from request to answer.
+    /// Returns the latencies from request to response.
     package static func measure(directory: String, nanoseconds: UInt64) throws -> LatencyHistogram {
         let logs = try ["leader", "follower"].map { try BareLog(path: "\(directory)/bare-\($0)") }
         let (clients, peers) = (try Link(), try Link())
@@ -40,7 +42,7 @@ package enum BareQuorum {
                 threads.append(
                     try WorkerThread {
                         do { while true { try step() } } catch { if !stop.isRaised { failures[index] = error } }
-                        // Whoever waits for this thread ends, too.
+                        // Unblock the client, which may be waiting for this thread.
                         stop.raise()
                         clients.end()
                     })
@@ -73,7 +75,7 @@ package enum BareQuorum {
             try near.awaitMessage()
         }
 
-        /// Wakes whoever waits at either end, with an error.
+        /// Shuts the connection down, so that blocked reads at either end fail.
         func end() { shutdown(far.descriptor, Int32(SHUT_RDWR)) }
     }
 }

@@ -1,13 +1,13 @@
 import Glibc
 import Synchronization
 
-/// The least that a store made of a log and of LMDB does for a set: it is written to the log, and later put into LMDB by a
-/// thread that runs when nobody else does. No tree, no checksum, no consensus, no result.
+/// The minimum work that a store built from a log and LMDB must do for a set. It writes the set to the log, and an
+/// idle-priority thread later puts it into LMDB. There is no tree, checksum, consensus or result.
 package final class BareStore {
     private let directory: String
     private let lmdb: LMDBFloor
 
-    /// - Parameter lmdb: is loaded.
+    /// - Parameter lmdb: a database that is already loaded.
     package init(directory: String, lmdb: LMDBFloor) {
         self.directory = directory
         self.lmdb = lmdb
@@ -15,20 +15,22 @@ package final class BareStore {
 
     private var logPath: String { "\(directory)/bare-log" }
 
-    /// The times of one writer, which looks each key up for its answer: nothing else goes on meanwhile that could hide that.
+    /// Returns the latencies of a single writer. Each write includes the key lookup for its response, because no
+    /// concurrent work could hide that cost.
     package func oneWriter(nanoseconds: UInt64) throws -> LatencyHistogram {
         try lmdb.timesOfGet(nanoseconds: nanoseconds, then: BareLog(path: logPath).write)
     }
 
-    /// Writes that are due at a rate, with their times from when they were due.
+    /// Writes at a fixed rate, and measures each latency from the scheduled time.
     ///
-    /// - Parameter hasCheckpoints: one for the writes of each second, the first at once.
+    /// - Parameter hasCheckpoints: whether to checkpoint one second's worth of writes every second, starting
+    ///   immediately.
     package func steadyWriter(ratePerSecond: Int, hasCheckpoints: Bool, nanoseconds: UInt64) throws -> LatencyHistogram
     {
         let log = try BareLog(path: logPath)
         var histogram = LatencyHistogram()
         let start = monotonicNanoseconds()
-        // They keep their own time: the writer waits for none of them.
+        // Checkpoints follow their own schedule, and the writer never waits for them.
         let checkpoints = try inBackground { [lmdb] in
             for due in stride(from: start, to: start + nanoseconds, by: 1_000_000_000) where hasCheckpoints {
                 Self.sleep(until: due)
@@ -47,9 +49,10 @@ package final class BareStore {
         return histogram
     }
 
-    /// Tasks that each wait for their write, and a thread that polls for them, writes for all of them at once, and resumes them.
+    /// Runs `count` tasks that each wait for their write. A thread polls until all are waiting, performs one write for
+    /// all of them, and resumes them.
     ///
-    /// - Returns: writes a second. The last of them are in no checkpoint yet, like those of the store that it stands beside.
+    /// - Returns: writes per second. As in the embedded store, the last writes are not yet checkpointed.
     package func manyWriters(count: Int, setByteCount: Int, nanoseconds: UInt64) async throws -> Double {
         let log = try BareLog(
             path: logPath, byteCount: min((count * setByteCount + 4095) & ~4095, DiskFloor.fileByteCount))
@@ -82,12 +85,12 @@ package final class BareStore {
         return try outcome.get()
     }
 
-    /// About as many as an embedded store has in a checkpoint.
+    /// Approximately the number of keys in a checkpoint of the embedded store.
     private static let checkpointKeyCount = 50_000
 
-    /// Begins work on a thread that runs when nobody else does.
+    /// Starts `work` on an idle-priority thread.
     ///
-    /// - Returns: what waits for its end, and throws what it threw.
+    /// - Returns: a closure that waits for the work to finish and rethrows its error.
     private func inBackground(_ work: @escaping () throws -> Void) throws -> () throws -> Void {
         var outcome = Result<Void, any Error>.success(())
         var thread: WorkerThread? = try WorkerThread {

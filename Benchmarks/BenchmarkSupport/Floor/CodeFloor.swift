@@ -1,14 +1,17 @@
 internal import CBenchmark
 
-/// What code costs a lonely writer although it does nothing: one jump in each line of 64 bytes, between durable writes.
+/// Measures the cost of instruction fetch for a single writer. Between synced writes, it runs code that consists of one
+/// jump per 64-byte cache line.
 ///
-/// The processor's caches for instructions, their addresses and their branches hold only so much. The lines lie as those of an
-/// embedded write do: in runs of two or three, seven to a page.
+/// The CPU's instruction cache, instruction TLB and branch predictor have limited capacity. The cache lines are laid
+/// out like those of an embedded write: in runs of two or three, with seven per page.
 package enum CodeFloor {
-    /// About the lines that the tree, LMDB and the log run for a set, and all that an embedded set runs (article *Benchmarks*).
+    /// The approximate number of cache lines that a set executes in the tree, LMDB and the log, and in the whole
+    /// embedded store (article *Benchmarks*).
     package static let lineCounts = [600, 100 * Int(BENCHMARK_EMPTY_BLOCK_COUNT)]
 
-    /// - Returns: for each of `lineCounts`, the median time of a write with its pass beside that of a write alone.
+    /// - Returns: for each of `lineCounts`, the ratio of the median write time with the empty code to the median
+    ///   without it.
     package static func measure(directory: String, nanoseconds: UInt64) throws -> [Double] {
         let log = try BareLog(path: directory + "/code-floor")
         let blockCounts = [0] + lineCounts.map { Int32($0 / 100) }
@@ -25,6 +28,6 @@ package enum CodeFloor {
         return times.dropFirst().map { Double($0.percentile(0.5)) / Double(times[0].percentile(0.5)) }
     }
 
-    /// A disk changes its speed by more than is looked for, so the turns are short.
+    /// The variants alternate quickly, because disk latency drifts by more than the effect being measured.
     private static let turnNanoseconds: UInt64 = 10_000_000
 }

@@ -1,9 +1,9 @@
 import Glibc
 
-/// A client of the floor server, in plain memory.
+/// The state of one client connection of the baseline server, in unmanaged memory.
 ///
-/// Replies are appended in the order of the requests. Those behind a write whose group is not durable yet are held:
-/// `marks` says up to which byte of `out` each of the newest two groups holds.
+/// Replies are appended in request order. Replies from a write onwards are held until the write's group is durable.
+/// `olderGroup`, `olderEnd` and `newerGroup` record which bytes of `out` wait for each of the two newest groups.
 struct FloorConnection {
     let descriptor: Int32
     var hasSession = false
@@ -13,7 +13,7 @@ struct FloorConnection {
     var outCount = 0
     /// Bytes at the front of `out` that may be sent.
     var releasedCount = 0
-    /// The group that holds the bytes up to `olderEnd`, 0 when there is none; then the next one.
+    /// The group that the bytes up to `olderEnd` wait for, or 0 if none. Later bytes wait for `newerGroup`.
     var olderGroup: UInt64 = 0
     var olderEnd = 0
     var newerGroup: UInt64 = 0
@@ -32,7 +32,7 @@ struct FloorConnection {
         partial.deallocate()
     }
 
-    /// Room for a reply of `count` bytes, behind the last one.
+    /// Reserves `count` bytes for a reply after the last one.
     @inline(__always)
     mutating func appendReply(_ count: Int) -> UnsafeMutableRawPointer {
         if outCount &+ count > outCapacity {
@@ -49,7 +49,7 @@ struct FloorConnection {
         return place
     }
 
-    /// Holds what is appended from here on until `group` is durable.
+    /// Holds all replies appended from now on until `group` is durable.
     @inline(__always)
     mutating func hold(until group: UInt64) {
         if olderGroup == group || newerGroup == group { return }
@@ -61,7 +61,7 @@ struct FloorConnection {
         }
     }
 
-    /// Lets go what waited for groups up to `group`.
+    /// Releases the replies that wait for groups up to `group`.
     mutating func release(upTo group: UInt64) {
         if olderGroup != 0 && olderGroup <= group {
             releasedCount = olderEnd
@@ -72,7 +72,7 @@ struct FloorConnection {
         if olderGroup == 0 { releasedCount = outCount }
     }
 
-    /// Sends what may be sent; false when the connection is broken.
+    /// Sends the released bytes. Returns false if the connection is broken.
     mutating func flush() -> Bool {
         guard releasedCount > 0 else { return true }
         let sent = Glibc.send(descriptor, out, releasedCount, Int32(MSG_NOSIGNAL))

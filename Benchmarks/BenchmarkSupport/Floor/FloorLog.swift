@@ -2,21 +2,21 @@ internal import CBenchmark
 import Glibc
 import Synchronization
 
-/// The log of the floor server: a zero-filled file that a thread of its own overwrites in groups, round and round,
-/// with one `O_DIRECT|O_DSYNC` write for each group. Nothing is ever read back.
+/// The log of the baseline server: a zero-filled file that a dedicated thread overwrites cyclically, with one
+/// `O_DIRECT|O_DSYNC` write per group. It is never read.
 ///
-/// The loop owns the buffer that is being filled, the thread the one that is being written; they change hands in
-/// `hand()` and when the thread has said that the group is durable, so neither needs a lock: `work` and `isDone` order
-/// all accesses, which makes the unchecked promise below true.
+/// The event loop owns the buffer being filled, and the thread owns the buffer being written. Ownership changes only in
+/// `hand()` and after the thread reports that the group is durable. `work` and `isDone` order all accesses, so the
+/// unchecked `Sendable` conformance is safe without a lock.
 package final class FloorLog: @unchecked Sendable {
     static let bufferByteCount = 8 << 20
     package static let fileByteCount = 256 << 20
 
     private let file: Int32
     private let fileByteCount: Int
-    /// Counted up by the loop to wake the thread.
+    /// An eventfd that the event loop increments to wake the thread.
     private let work: Int32
-    /// Counted up by the thread to wake the loop.
+    /// An eventfd that the thread increments to wake the event loop.
     let done: Int32
     private let isDone = Atomic<Bool>(true)
     private let failure = Atomic<Int32>(0)
@@ -26,7 +26,7 @@ package final class FloorLog: @unchecked Sendable {
     private var offset = 0
     /// Bytes in the buffer that is being filled.
     private(set) var filledByteCount = 0
-    /// True while a group is with the thread.
+    /// True while the thread is writing a group.
     private(set) var isWriting = false
 
     init(path: String, fileByteCount: Int) throws {
@@ -50,7 +50,7 @@ package final class FloorLog: @unchecked Sendable {
         buffers.writing.deallocate()
     }
 
-    /// Room for `count` more bytes, or nil when the buffer is full.
+    /// Reserves `count` bytes, or returns nil if the buffer is full.
     @inline(__always)
     func reserve(_ count: Int) -> UnsafeMutableRawPointer? {
         guard filledByteCount &+ count <= Self.bufferByteCount else { return nil }
@@ -59,7 +59,7 @@ package final class FloorLog: @unchecked Sendable {
         return place
     }
 
-    /// Gives what was filled to the thread, which must be idle.
+    /// Passes the filled buffer to the thread, which must be idle.
     func hand() {
         buffers = (filling: buffers.writing, writing: buffers.filling)
         writingByteCount = (filledByteCount + 4095) & ~4095
@@ -70,23 +70,23 @@ package final class FloorLog: @unchecked Sendable {
         write(work, &one, 8)
     }
 
-    /// True, once, when the group that the thread had is durable.
+    /// Returns true once for each group, after the group has become durable.
     func takeCompletion() throws -> Bool {
         guard isWriting, isDone.load(ordering: .acquiring) else { return false }
         let code = failure.load(ordering: .relaxed)
-        if code != 0 { throw BenchmarkError.system("write", "the floor's log", code: code) }
+        if code != 0 { throw BenchmarkError.system("write", "the floor server's log", code: code) }
         isWriting = false
         return true
     }
 
-    /// Ends the thread when it has nothing to write.
+    /// Stops the thread once it is idle.
     func stop() {
         isStopped.store(true, ordering: .releasing)
         var one: UInt64 = 1
         write(work, &one, 8)
     }
 
-    /// The thread.
+    /// The body of the log thread.
     func run() {
         var count: UInt64 = 0
         while read(work, &count, 8) == 8, !isStopped.load(ordering: .acquiring) {

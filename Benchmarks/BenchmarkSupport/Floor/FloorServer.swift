@@ -1,11 +1,11 @@
 internal import CBenchmark
 import Glibc
 
-/// The bare server whose speed is the floor of this machine: it parses ZooKeeper's framing, makes writes durable in
-/// groups on a second thread, answers constants, and does nothing else. No tree, no sessions, no consensus, no checks.
+/// A minimal server that provides the performance baseline of this machine. It parses ZooKeeper's framing, syncs writes
+/// in groups on a second thread, and returns constant replies. It has no tree, sessions, consensus or validation.
 ///
-/// Whatever a real server costs above it is that server's own doing. Reads are answered at once, or behind the writes
-/// of the same connection that came before them. It runs until its process ends.
+/// Any cost above this baseline is a real server's own overhead. Reads are answered immediately, or after the earlier
+/// writes of the same connection. The server runs until its process exits.
 package struct FloorServer: ~Copyable {
     private static let listenerToken = UInt32.max
     private static let logToken = UInt32.max - 1
@@ -19,12 +19,12 @@ package struct FloorServer: ~Copyable {
     private var connections: [UnsafeMutablePointer<FloorConnection>] = []
     /// Connections with replies that wait for a group.
     private var waiting: [UnsafeMutablePointer<FloorConnection>] = []
-    /// The number of the group that is being filled; the one before it is with the log's thread, or durable.
+    /// The number of the group being filled. The previous group is being written or is durable.
     private var group: UInt64 = 1
-    /// The port it listens on, of 127.0.0.1.
+    /// The listening port on 127.0.0.1.
     package let port: UInt16
 
-    /// - Parameter directory: where the log's file of `logByteCount` bytes is made; it should be on a real disk.
+    /// - Parameter directory: the directory for the log file of `logByteCount` bytes. It should be on a real disk.
     package init(
         directory: String, port: UInt16 = 0, valueByteCount: Int = 100, logByteCount: Int = FloorLog.fileByteCount
     ) throws {
@@ -84,7 +84,7 @@ package struct FloorServer: ~Copyable {
         }
     }
 
-    /// Answers what the group with the thread was waited for.
+    /// Sends the replies that waited for the group that has just become durable.
     private mutating func complete() throws {
         var count: UInt64 = 0
         read(log.done, &count, 8)
@@ -141,7 +141,7 @@ package struct FloorServer: ~Copyable {
         close(connection.pointee.descriptor)
     }
 
-    /// Puts a write into the group and makes its connection wait for it.
+    /// Adds a write to the current group, and holds the connection's replies until the group is durable.
     private mutating func log(
         _ frame: UnsafeRawPointer, _ byteCount: Int, _ connection: UnsafeMutablePointer<FloorConnection>
     ) throws {
@@ -151,7 +151,7 @@ package struct FloorServer: ~Copyable {
                 break
             }
             guard !log.isWriting else {
-                // The group is full before the one ahead of it is durable: wait for the disk.
+                // The group is full and the previous one is not yet durable, so wait for the disk.
                 var count = benchmark_poll_event()
                 let only = benchmark_poll_create()
                 _ = benchmark_poll_watch(only, log.done, 0, UInt32(BENCHMARK_POLL_READABLE), 1)
@@ -166,7 +166,7 @@ package struct FloorServer: ~Copyable {
         connection.pointee.hold(until: group)
     }
 
-    /// Appends the constant answer to one request.
+    /// Appends the constant reply to one request.
     private mutating func answer(
         _ frame: UnsafeMutableRawPointer, _ byteCount: Int, _ connection: UnsafeMutablePointer<FloorConnection>
     ) throws {

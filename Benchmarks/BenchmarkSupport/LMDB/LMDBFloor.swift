@@ -1,17 +1,18 @@
 import CoreTypes
 import Glibc
 
-/// Measures raw LMDB with keys and rows of the kind that a tree of znodes has.
+/// Measures raw LMDB with keys and rows like those of a znode tree.
 package final class LMDBFloor {
-    /// How a znode is found.
+    /// The key layout used to find a znode.
     package enum KeyStyle: String, Sendable, CaseIterable {
-        /// The whole path, `/bench/d00012/k00012345`: one look-up.
+        /// The full path, such as `/bench/d00012/k00012345`. Needs one lookup.
         case path
-        /// The number of the parent, eight bytes, and the name: one look-up for each component, here of the last one.
+        /// The parent's eight-byte ID followed by the name. Needs one lookup per path component; only the last is
+        /// measured.
         case parentAndName
     }
 
-    /// A rate, in operations a second, and what it is of.
+    /// A named rate, in operations per second.
     package struct Figure: Sendable {
         package var name: String
         package var rate: Double
@@ -25,7 +26,7 @@ package final class LMDBFloor {
     private let keySpace: KeySpace
     private var generator = SplitMix64(seed: 1)
 
-    /// - Parameter directory: is emptied; the data file grows to some 250 bytes a key.
+    /// - Parameter directory: a directory that is emptied first. The data file grows to about 250 bytes per key.
     package init(_ style: KeyStyle, directory: String, keyCount: Int, rowByteCount: Int) throws {
         ScratchDirectory.remove(directory)
         try ScratchDirectory.make(directory)
@@ -49,7 +50,7 @@ package final class LMDBFloor {
         value.deallocate()
     }
 
-    /// Writes the key's digits over those of the key before.
+    /// Overwrites the digits in the key buffer to select key `number`.
     @inline(__always)
     private func aim(_ number: Int) {
         let digits = DecimalDigits.eight(UInt32(number))
@@ -83,7 +84,7 @@ package final class LMDBFloor {
         return figure("load in key order, 10,000 a commit", keyCount, since: startedAt)
     }
 
-    /// Looks random keys up within one read transaction.
+    /// Looks up random keys within one read transaction.
     package func get(nanoseconds: UInt64) throws -> Figure {
         let transaction = try lmdb.begin(readOnly: true)
         defer { lmdb.abort(transaction) }
@@ -93,7 +94,7 @@ package final class LMDBFloor {
         }
     }
 
-    /// Looks a random key up before each of the steps, within one read transaction: the times of both together.
+    /// Looks up a random key before each `step`, within one read transaction. Returns the combined latencies.
     func timesOfGet(nanoseconds: UInt64, then step: () throws -> Void) throws -> LatencyHistogram {
         let transaction = try lmdb.begin(readOnly: true)
         defer { lmdb.abort(transaction) }
@@ -106,20 +107,20 @@ package final class LMDBFloor {
         return histogram
     }
 
-    /// Random look-ups where the program has the keys as strings, as it has the paths of an embedded store: what it costs to
-    /// get at a string somewhere in memory is no merit of either.
+    /// Looks up random keys from an array of strings, as the embedded benchmark does. Both sides of the comparison then
+    /// pay the same cost for loading a string from memory.
     package func get(paths: [String], nanoseconds: UInt64) throws -> Figure {
         let transaction = try lmdb.begin(readOnly: true)
         defer { lmdb.abort(transaction) }
         return try repeated("get, random paths", nanoseconds) {
             let path = paths[anyKey()]
             let isCopied: Void? = path.utf8.withContiguousStorageIfAvailable { key.copyBytes(from: $0) }
-            guard isCopied != nil else { throw BenchmarkError("a path that is not in one piece") }
+            guard isCopied != nil else { throw BenchmarkError("a path is not stored as contiguous UTF-8") }
             return try lmdb.get(transaction, key: key)
         }
     }
 
-    /// The same with the read transaction renewed before each look-up.
+    /// Looks up random keys, renewing the read transaction before each lookup.
     package func renewAndGet(nanoseconds: UInt64) throws -> Figure {
         let transaction = try lmdb.begin(readOnly: true)
         defer { lmdb.abort(transaction) }
@@ -130,7 +131,7 @@ package final class LMDBFloor {
         }
     }
 
-    /// Overwrites random keys, so many to a synced transaction.
+    /// Overwrites random keys, `count` per synced transaction.
     package func put(perTransaction count: Int, nanoseconds: UInt64) throws -> Figure {
         let startedAt = monotonicNanoseconds()
         var done = 0
@@ -141,7 +142,7 @@ package final class LMDBFloor {
         return figure("put, random keys, \(count) a commit", done, since: startedAt)
     }
 
-    /// Overwrites so many random keys in one synced transaction.
+    /// Overwrites `count` random keys in one synced transaction.
     func commit(keyCount count: Int) throws {
         let transaction = try lmdb.begin(readOnly: false)
         do {

@@ -1,14 +1,14 @@
 internal import CLMDB
 import Glibc
 
-/// LMDB with nothing around it, straight through its C interface: the floor for a store that is built on it.
+/// A thin wrapper around LMDB's C interface, used as the baseline for a store built on LMDB.
 ///
-/// Every call is made from one thread. What LMDB answers is checked; a failure names the call.
+/// Only one thread at a time may use it. Every return code is checked, and errors name the failed call.
 final class RawLMDB {
     private var environment: OpaquePointer?
     private var database: MDB_dbi = 0
 
-    /// Makes an empty environment in `directory`, which must exist, with a map of `mapByteCount`.
+    /// Creates an empty environment with a map of `mapByteCount` bytes in `directory`, which must exist.
     init(directory: String, mapByteCount: Int) throws {
         try Self.check("mdb_env_create", mdb_env_create(&environment))
         try Self.check("mdb_env_set_mapsize", mdb_env_set_mapsize(environment, mapByteCount))
@@ -32,7 +32,7 @@ final class RawLMDB {
 
     func abort(_ transaction: OpaquePointer?) { mdb_txn_abort(transaction) }
 
-    /// Gives a read transaction up and takes it up again at the newest state.
+    /// Resets a read transaction and renews it at the latest state.
     func renew(_ transaction: OpaquePointer?) throws {
         mdb_txn_reset(transaction)
         try Self.check("mdb_txn_renew", mdb_txn_renew(transaction))
@@ -48,7 +48,7 @@ final class RawLMDB {
         try Self.check("mdb_put", mdb_put(transaction, database, &keyItem, &valueItem, flags))
     }
 
-    /// Looks a key up and adds the first and the last byte of its value up, so that the pages are really touched.
+    /// Looks up a key and returns the sum of the value's first and last bytes, which forces its pages to be read.
     @inline(__always)
     func get(_ transaction: OpaquePointer?, key: UnsafeMutableRawBufferPointer) throws -> Int {
         var keyItem = MDB_val(mv_size: key.count, mv_data: key.baseAddress)

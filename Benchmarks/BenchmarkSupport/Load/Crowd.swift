@@ -1,15 +1,15 @@
 internal import CBenchmark
 import Glibc
 
-/// Many sessions that do the same thing at once: all send, and then all answers are read and checked.
+/// Many sessions that act in lockstep: all send a request, and then all replies are read and validated.
 final class Crowd {
-    /// What a server needs for it: sessions that last without pings, and room for those who wait to be accepted. A
-    /// connection that finds none is tried again by the kernel a second later, which would be all that is measured.
+    /// The server settings that a crowd needs: sessions that survive without pings, and a large listen backlog. If the
+    /// backlog overflows, the kernel retries the connection a second later, which would dominate the measurement.
     static let settings = [
         (key: "maxSessionTimeout", value: "\(timeoutMilliseconds)"), (key: "clientPortListenBacklog", value: "4096"),
     ]
     private static let timeoutMilliseconds: Int32 = 3_600_000
-    /// So many wait for their sessions at once, which that room holds.
+    /// The maximum number of concurrent handshakes. It must fit in the listen backlog.
     private static let waitingCountMax = 2000
 
     private final class Member {
@@ -20,12 +20,13 @@ final class Crowd {
             try socket.sendAll(SessionFrames.connect(timeoutMilliseconds: timeoutMilliseconds, resuming: grant))
         }
 
-        /// The body of the next frame, which must have this header.
+        /// Returns the body of the next frame, whose header must have the given xid and error code.
         @discardableResult
         func expect(xid: Int32, error: Int32 = 0) throws -> ArraySlice<UInt8> {
             let frame = try socket.receiveFrame()
             guard frame.count >= 16, ReplyLayout.int32(frame, 0) == xid, ReplyLayout.int32(frame, 12) == error else {
-                throw BenchmarkError("wrong reply: \(Array(frame.prefix(16))) is not xid \(xid) with error \(error)")
+                throw BenchmarkError(
+                    "wrong reply: expected xid \(xid) with error \(error), got header \(Array(frame.prefix(16)))")
             }
             return frame[16...]
         }
@@ -36,10 +37,11 @@ final class Crowd {
     private var members: [Member] = []
     private var xid: Int32 = 0
 
-    /// Returns when all have their sessions.
+    /// Opens `count` sessions, and returns when all are established.
     init(_ count: Int, at address: ServerAddress) throws {
         guard benchmark_raise_file_limit() > count + 200 else {
-            throw BenchmarkError("\(count) connections need more open files than ulimit -Hn allows")
+            throw BenchmarkError(
+                "\(count) connections exceed the open file limit; raise ulimit -Hn or use fewer connections")
         }
         self.address = address
         grants = try connect(Array(repeating: nil, count: count))
@@ -57,18 +59,18 @@ final class Crowd {
         return given
     }
 
-    /// Leaves the sessions open.
+    /// Closes the connections but leaves the sessions open.
     func disconnect() { members = [] }
 
-    /// Returns when all have their old sessions again.
+    /// Reconnects, and returns when every client has resumed its session.
     func reattach() throws {
         disconnect()
         for (given, grant) in zip(try connect(grants), grants) where given.session != grant.session {
-            throw BenchmarkError("wrong reply: who asked for session \(grant.session) was given another one")
+            throw BenchmarkError("wrong reply: a client resuming session \(grant.session) got a different session")
         }
     }
 
-    /// Has everybody watch these znodes, few enough for the buffers of a socket.
+    /// Makes every session watch `paths`. The requests must fit in the socket buffers.
     func watch(_ paths: [String], areThere: Bool) throws {
         let xids = xid + 1..<xid + 1 + Int32(paths.count)
         xid += Int32(paths.count)
@@ -79,7 +81,7 @@ final class Crowd {
         }
     }
 
-    /// Returns when all were told that the data of a znode changed.
+    /// Waits until every session has received the data-changed event for `path`.
     func awaitChange(of path: String) throws {
         let (dataChanged, connected): (Int32, Int32) = (3, 3)
         var event = FrameBuilder()
@@ -87,11 +89,11 @@ final class Crowd {
         event.append(connected)
         event.append(buffer: Array(path.utf8))
         for member in members where try member.expect(xid: -1) != event.bytes[ReplyLayout.lengthByteCount...] {
-            throw BenchmarkError("wrong reply: an event that is not the change of \(path)")
+            throw BenchmarkError("wrong reply: expected a data-changed event for \(path), got another event")
         }
     }
 
-    /// Ends the sessions, which shows that each lasted until now.
+    /// Closes the sessions, which also verifies that none has expired.
     func close() throws {
         for member in members { try member.socket.sendAll(SessionFrames.close(xid: xid + 1)) }
         for member in members { try member.expect(xid: xid + 1) }

@@ -9,31 +9,31 @@ struct RequestInFlight {
     var template: Int
 }
 
-/// The state of one connection, in plain memory: the loop that drives it counts no references.
+/// The state of one connection, in unmanaged memory to avoid reference counting in the load loop.
 ///
-/// Xids are 1, 2, 3, ...; those from `oldestXid` up to `nextXid` are in flight, and a request lies in the ring at its
-/// xid modulo the ring's size. A server answers a connection in order, so a reply must carry `oldestXid`.
+/// Xids count up from 1. Those from `oldestXid` up to `nextXid` are in flight, and each request is stored in the ring
+/// at its xid modulo the ring size. A server replies in order, so the next reply must carry `oldestXid`.
 struct LoadConnection {
     let transport: Transport
-    /// Its number among all connections of the run; its own directory has the same.
+    /// The connection's index within the run, which is also the number of its own directory.
     let index: UInt32
     let ring: UnsafeMutablePointer<RequestInFlight>
     let ringMask: UInt32
     var nextXid: UInt32 = 1
     var oldestXid: UInt32 = 1
-    /// The last read whose sync has been answered.
+    /// The xid of the last read whose sync has been answered.
     var syncedXid: UInt32 = 0
-    /// The newest zxid that this session was shown; a session never goes back in time.
+    /// The highest zxid that this session has seen. It must never decrease.
     var lastZxid: Int64 = 0
-    /// Position in a choice that goes through keys one by one.
+    /// The next key, for plans that visit keys sequentially.
     var nextKey: Int = 0
     var keyEnd: Int = 0
     var isClosed = false
-    /// Bytes that the socket did not take yet.
+    /// Bytes that the socket has not accepted yet.
     var unsent: UnsafeMutableRawPointer
     var unsentCapacity: Int
     var unsentCount = 0
-    /// The beginning of a frame whose end has not arrived.
+    /// The received part of an incomplete frame.
     var partial: UnsafeMutableRawPointer
     var partialCapacity: Int
     var partialCount = 0
@@ -56,7 +56,7 @@ struct LoadConnection {
     @inline(__always)
     var inFlightCount: UInt32 { nextXid &- oldestXid }
 
-    /// Keeps bytes for later, behind those already kept.
+    /// Appends bytes to the unsent buffer.
     mutating func keepUnsent(_ start: UnsafeRawPointer, _ count: Int) {
         if unsentCount + count > unsentCapacity {
             let capacity = max(unsentCapacity * 2, unsentCount + count)
@@ -69,13 +69,13 @@ struct LoadConnection {
         unsentCount += count
     }
 
-    /// Forgets the first bytes of those kept.
+    /// Removes the first `count` bytes from the unsent buffer.
     mutating func dropUnsent(_ count: Int) {
         unsentCount -= count
         if unsentCount > 0 { memmove(unsent, unsent + count, unsentCount) }
     }
 
-    /// Keeps the beginning of a frame.
+    /// Saves the received part of an incomplete frame.
     mutating func keepPartial(_ start: UnsafeRawPointer, _ count: Int) {
         if count > partialCapacity {
             partial.deallocate()

@@ -1,6 +1,6 @@
 import Glibc
 
-/// What a load generator does: which requests, over how many connections, for how long, and what it checks.
+/// The parameters of a load: request types, connections, duration and validation.
 package struct LoadPlan: Sendable {
     /// How requests are chosen.
     package enum Choice: Sendable {
@@ -8,11 +8,12 @@ package struct LoadPlan: Sendable {
         case uniform(readShare: Double)
         /// One operation on random keys.
         case random(Operation)
-        /// Creates, each connection under a directory of its own, until time is up.
+        /// Creates znodes until the duration ends, each connection in its own directory.
         case growing
-        /// One operation on every key of the space once, the keys dealt out to the connections.
+        /// Runs one operation once on every key, with the keys distributed over the connections.
         case pass(Operation)
-        /// One operation on the first so-many keys of each connection's own directory: what `growing` made.
+        /// Runs one operation on the znodes that `growing` created: the first `counts[i]` keys in the directory of
+        /// connection `i`.
         case sweep(Operation, counts: [Int])
     }
 
@@ -24,24 +25,24 @@ package struct LoadPlan: Sendable {
     /// Requests that each connection keeps in flight.
     package var outstandingCount = 1
     package var threadCount = 1
-    /// For choices that do not end by themselves.
+    /// The duration of the load, for choices that have no natural end.
     package var durationNanoseconds: UInt64 = 0
-    /// Requests become due at this rate whether or not earlier ones are answered: an open loop. nil for a closed one.
+    /// The rate of an open loop, which schedules requests regardless of replies. Nil for a closed loop.
     package var ratePerSecond: Int?
-    /// The n-th most popular key is chosen about 1/n as often as the first, instead of all alike.
+    /// If true, the n-th most popular key is chosen about 1/n as often as the first. Otherwise keys are uniform.
     package var isZipf = false
-    /// From when time is counted, for a run that goes on where another one broke off.
+    /// The start time, for a run that continues an interrupted one.
     var originNanoseconds: UInt64?
     package var seed: UInt64 = 1
-    /// Without any reply for so long the run fails with a stall.
+    /// The run fails with a stall if no reply arrives for this long.
     package var stallSeconds: UInt64 = 30
-    /// False for a server that answers constants: then only order, length and error are checked.
+    /// False for a server that returns constants. Only the order, length and error code of replies are then checked.
     package var checksContent = true
-    /// A `sync` is sent with each read, before it; the two count as one request.
+    /// If true, a `sync` precedes each read, and the pair counts as one request.
     package var syncsBeforeReads = false
-    /// A create of what is there already counts as done.
+    /// If true, creating an existing znode counts as success.
     package var toleratesExisting = false
-    /// The end of a connection ends the run instead of failing it: the server is about to be killed.
+    /// If true, a disconnection ends the run instead of failing it. Used when the server is about to be killed.
     package var toleratesDisconnection = false
 
     package init(addresses: [ServerAddress], keySpace: KeySpace, choice: Choice) {
@@ -50,7 +51,7 @@ package struct LoadPlan: Sendable {
         self.choice = choice
     }
 
-    /// What every znode holds, apart from its first eight bytes, which are the digits of its key.
+    /// Returns the value of every znode. Requests replace its first eight bytes with the digits of the key.
     package static func value(byteCount: Int) -> [UInt8] {
         (0..<byteCount).map { UInt8(truncatingIfNeeded: 33 + ($0 &* 167 &+ ($0 >> 3) &* 41) % 94) }
     }
@@ -69,23 +70,23 @@ extension LoadPlan {
         return false
     }
 
-    /// The key for the upper half of a random number.
+    /// Chooses a key from the upper 32 bits of `random`.
     @inline(__always)
     func key(_ random: UInt64) -> UInt32 {
         let count = UInt64(keySpace.keyCount)
         guard isZipf else { return UInt32(truncatingIfNeeded: ((random >> 32) &* count) >> 32) }
         let rank = UInt64(pow(Double(count + 1), Double(random >> 32) / 0x1p32)) - 1
-        // A prime above any count scatters the ranks: popular keys must not share their pages.
+        // Multiplying by a prime larger than any key count scatters the ranks, so that popular keys do not share pages.
         return UInt32(rank &* 2_654_435_761 % count)
     }
 
-    /// A random 32-bit number below this asks for a get.
+    /// A random 32-bit number below this threshold selects a get.
     var readThreshold: UInt32 {
         guard case .uniform(let share) = choice else { return 0 }
         return UInt32(min(max(share, 0), 1) * Double(UInt32.max))
     }
 
-    /// The only operation of a choice that has one.
+    /// The operation of a single-operation choice.
     var passOperation: Operation {
         switch choice {
         case .uniform, .growing: .create
@@ -93,7 +94,7 @@ extension LoadPlan {
         }
     }
 
-    /// How far apart the keys of one connection are.
+    /// The distance between consecutive keys of one connection.
     var keyStride: Int {
         if case .pass = choice { return connectionCount }
         return 1

@@ -1,13 +1,13 @@
-/// What a run of the load generator saw.
+/// The results of one run of the load generator.
 package struct LoadResult: Sendable {
-    /// Replies that came before time was up.
+    /// The number of replies received before the deadline.
     package var completedCount: UInt64 = 0
-    /// From the first request to the end of the window, or to the last reply when the choice ended by itself.
+    /// The time from the first request to the deadline, or to the last reply if the load ended on its own.
     package var elapsedNanoseconds: UInt64 = 0
-    /// Latencies of all requests, those answered after the window included: a slow one must not vanish.
+    /// The latencies of all requests. Replies after the deadline are included, so that slow requests are not dropped.
     package var reads = LatencyHistogram()
     package var writes = LatencyHistogram()
-    /// In an open loop: how long the requests had waited that were due and never sent, because the server was behind.
+    /// In an open loop, the waiting times of scheduled requests that were never sent because the server was behind.
     package var unsent = LatencyHistogram()
     /// The first and the last reply within the window, in nanoseconds since its start.
     private(set) var replySpan: (first: UInt64, last: UInt64)?
@@ -15,11 +15,11 @@ package struct LoadResult: Sendable {
     private(set) var pauseNanosecondsMax: UInt64 = 0
     /// Replies in each tenth of a second.
     package var tenths: [UInt64] = []
-    /// Replies whose whole content was compared.
+    /// The number of replies whose full content was validated.
     package var sampledCount: UInt64 = 0
-    /// For `growing`: how many znodes each connection made.
+    /// For `growing`, the number of znodes that each connection created.
     package var createdCounts: [Int] = []
-    /// Creates that found the znode there already.
+    /// The number of creates that found an existing znode.
     package var existingCount: UInt64 = 0
     /// True when a connection ended before the run did.
     package var wasDisconnected = false
@@ -33,17 +33,17 @@ package struct LoadResult: Sendable {
         return all
     }
 
-    /// Replies a second.
+    /// Replies per second.
     package var rate: Double {
         elapsedNanoseconds == 0 ? 0 : Double(completedCount) * 1e9 / Double(elapsedNanoseconds)
     }
 
-    /// The rate of the slowest whole tenth of a second: what a stall looks like from outside.
+    /// The throughput of the slowest complete 100 ms interval, which reveals stalls.
     package var slowestTenthRate: Double {
         Double(tenths.dropLast().min() ?? tenths.min() ?? 0) * 10
     }
 
-    /// Counts replies that came so many nanoseconds after the start.
+    /// Counts replies that arrived `nanoseconds` after the start.
     mutating func count(_ replyCount: Int, after nanoseconds: UInt64) {
         completedCount &+= UInt64(replyCount)
         extendSpan(nanoseconds, nanoseconds)
@@ -58,7 +58,7 @@ package struct LoadResult: Sendable {
         replySpan = (min(first, span.first), max(last, span.last))
     }
 
-    /// Takes in what was seen beside this, or after it.
+    /// Merges the results of a concurrent or later run.
     mutating func merge(_ other: LoadResult) {
         if let span = other.replySpan { extendSpan(span.first, span.last) }
         pauseNanosecondsMax = max(pauseNanosecondsMax, other.pauseNanosecondsMax)

@@ -1,12 +1,12 @@
 internal import CBenchmark
 import Glibc
 
-/// A load generator at work: sessions opened, threads running.
+/// A running load generator, with its open sessions and worker threads.
 ///
-/// Sessions are opened one after another before the first request is sent, and closed with a `closeSession` that is
-/// waited for, so that neither is part of what is measured and no session is left to expire during another round.
+/// Sessions are opened sequentially before the first request, and closed afterwards with an acknowledged
+/// `closeSession`. Neither step is measured, and no session is left to expire during a later round.
 package final class LoadRun {
-    /// Each thread writes its own and is joined before it is read.
+    /// The result of one thread. Only that thread writes it, and the thread is joined before it is read.
     private final class Outcome {
         var result: Result<LoadResult, any Error> = .failure(BenchmarkError("the worker did not run"))
     }
@@ -28,7 +28,7 @@ package final class LoadRun {
         atStart: () -> Void = {}
     ) throws -> LoadRun {
         guard plan.connectionCount >= 1, plan.outstandingCount >= 1, plan.threadCount >= 1, !plan.addresses.isEmpty
-        else { throw BenchmarkError("a load needs a server, a connection, a request and a thread") }
+        else { throw BenchmarkError("a load needs at least one server, connection, outstanding request and thread") }
         let run = LoadRun(plan)
         _ = benchmark_raise_file_limit()
         try run.openSessions()
@@ -37,7 +37,7 @@ package final class LoadRun {
         return run
     }
 
-    /// Runs a plan to its end.
+    /// Runs a plan to completion.
     package static func run(_ plan: LoadPlan) throws -> LoadResult { try start(plan).finish() }
 
     private func openSessions() throws {
@@ -71,7 +71,7 @@ package final class LoadRun {
         }
     }
 
-    /// Waits for the threads, closes the sessions, and returns what all of them saw.
+    /// Waits for the threads, closes the sessions, and returns the merged results.
     package func finish(atEnd: () -> Void = {}) throws -> LoadResult {
         for thread in threads { thread.join() }
         threads = []

@@ -29,9 +29,9 @@ extension LoadWorker {
         return count
     }
 
-    /// Takes what has arrived, checks it, and sends as many new requests as replies came.
+    /// Receives and validates the available replies, and sends one new request per reply.
     ///
-    /// - Returns: whether OpenSSL may hold more, for which there was no room and of which epoll will not tell.
+    /// - Returns: true if the buffer filled up, so that OpenSSL may hold more data that epoll will not report.
     private mutating func receive(_ connection: UnsafeMutablePointer<LoadConnection>) throws -> Bool {
         let kept = connection.pointee.partialCount
         if kept > 0 { inbound.copyMemory(from: connection.pointee.partial, byteCount: kept) }
@@ -68,7 +68,7 @@ extension LoadWorker {
         return total == inboundCapacity && connection.pointee.transport.tls != nil
     }
 
-    /// Counts replies and sends what takes their place.
+    /// Counts replies and sends the requests that replace them.
     @inline(__always)
     private mutating func follow(_ replyCount: Int, on connection: UnsafeMutablePointer<LoadConnection>, at now: UInt64)
         throws
@@ -140,7 +140,7 @@ extension LoadWorker {
         return start + templates[template].byteCount
     }
 
-    /// Gives each set of a multi a random key of its own.
+    /// Assigns a separate random key to each remaining set of a multi.
     private mutating func aimFurtherParts(of template: PreparedTemplate, at target: UnsafeMutableRawPointer) {
         for part in 1..<RequestTemplate.multiPartCount {
             let key = plan.key(generator.next())
@@ -173,14 +173,17 @@ extension LoadWorker {
         guard plan.toleratesDisconnection else {
             let reason = code == 0 ? "the server closed it" : String(cString: strerror(code))
             throw BenchmarkError(
-                "connection \(connection.pointee.index) ended with \(connection.pointee.inFlightCount) requests in"
-                    + " flight: \(reason); look at the server's log")
+                """
+                connection \(connection.pointee.index) was lost with \(connection.pointee.inFlightCount) \
+                requests in
+                """
+                    + " flight: \(reason); check the server log")
         }
     }
 
     @inline(never)
     private func wrongLength(_ connection: UnsafeMutablePointer<LoadConnection>, _ length: Int) -> BenchmarkError {
         BenchmarkError(
-            "connection \(connection.pointee.index): a reply announces \(length) bytes; the stream is broken")
+            "connection \(connection.pointee.index): invalid reply length \(length); the stream is corrupt")
     }
 }

@@ -1,13 +1,13 @@
 internal import CBenchmark
 import Glibc
 
-/// The open loop. A request is sent when it is due, or as soon after that as its connection has room, and its latency
-/// runs from when it was due: a server that pauses is charged with every request that had to wait.
+/// The open loop. A request is sent at its scheduled time, or as soon afterwards as its connection has a free slot.
+/// Latency is measured from the scheduled time, so a server pause affects every request that had to wait.
 extension LoadWorker {
     static let timerToken = UInt32.max
-    /// The timer wakes the thread no more often than this, which a latency may therefore include.
+    /// The minimum interval between timer wake-ups. Measured latencies can include this delay.
     private static let tickNanosecondsMin: UInt64 = 50_000
-    /// How long behind the end of the window a server may catch up.
+    /// The time after the deadline during which the server may still catch up.
     private static let graceNanoseconds: UInt64 = 1_000_000_000
 
     mutating func openLoop(ratePerSecond: Int) throws {
@@ -47,7 +47,7 @@ extension LoadWorker {
         if wanted > 0 { try send(connection, wanted) }
     }
 
-    /// What was never sent has waited until now, at least, and must not vanish from the percentiles.
+    /// Records the waiting time so far of each request that was never sent, so that the percentiles include it.
     private mutating func countUnsent(_ schedule: Schedule, at now: UInt64) {
         for index in 0..<connectionCount {
             let connection = Int(connections[index].index)

@@ -1,7 +1,7 @@
 import Glibc
 
 extension LoadWorker {
-    /// How often the whole content of a reply is compared; its length, order and error are looked at always.
+    /// One reply in 64 has its full content validated. Length, order and error code are always validated.
     private static let sampleMask: UInt32 = 63
 
     /// Checks one reply and counts its latency.
@@ -32,7 +32,7 @@ extension LoadWorker {
         }
         guard zxid >= connection.pointee.lastZxid else {
             throw wrong(
-                frame, request, connection, "has zxid \(zxid) after \(connection.pointee.lastZxid): time went back")
+                frame, request, connection, "has zxid \(zxid) after \(connection.pointee.lastZxid): the zxid decreased")
         }
         connection.pointee.lastZxid = zxid
         let latency = now &- request.sentAt
@@ -47,8 +47,8 @@ extension LoadWorker {
 
     private var operationNames: [Operation] { plan.isUniform ? [.get, .set] : [plan.passOperation] }
 
-    /// What must hold beyond order, length and error: the zxid of a set stands in its Stat, a get returns the bytes
-    /// that belong to its key, a create names its path.
+    /// Validates the body of a reply. For example, a set's Stat must contain its zxid, a get must return its key's
+    /// value, and a create must return its path.
     @inline(__always)
     private mutating func checkContent(
         _ frame: UnsafeMutableRawPointer, _ byteCount: Int, _ request: RequestInFlight,
@@ -61,7 +61,7 @@ extension LoadWorker {
             let zxid = ReplyLayout.int64(frame, ReplyLayout.zxidOffset)
             guard ReplyLayout.int64(body, ReplyLayout.statModifiedZxid) == zxid,
                 Int(ReplyLayout.int32(body, ReplyLayout.statDataLength)) == value.count
-            else { throw wrong(frame, request, connection, "has a Stat that does not show this set") }
+            else { throw wrong(frame, request, connection, "has a Stat that does not reflect this set") }
             if let versions { note(ReplyLayout.int32(body, ReplyLayout.statVersion), request.key, versions) }
         case .get:
             guard Int(ReplyLayout.int32(body, 0)) == value.count else {
@@ -80,12 +80,12 @@ extension LoadWorker {
             if isSample { try comparePath(frame, byteCount, request, connection) }
         case .list:
             guard Int(ReplyLayout.int32(body, 0)) == plan.keySpace.keyCount else {
-                throw wrong(frame, request, connection, "has the wrong count of children")
+                throw wrong(frame, request, connection, "has the wrong number of children")
             }
         case .multi:
             let modified = ReplyLayout.int64(body + ReplyLayout.multiHeaderByteCount, ReplyLayout.statModifiedZxid)
             guard modified == ReplyLayout.int64(frame, ReplyLayout.zxidOffset) else {
-                throw wrong(frame, request, connection, "has a Stat that does not show this multi")
+                throw wrong(frame, request, connection, "has a Stat that does not reflect this multi")
             }
         case .delete: break
         }
@@ -106,7 +106,7 @@ extension LoadWorker {
         let isEqual = value.withUnsafeBytes { expected in
             expected.baseAddress.map { memcmp(start + 8, $0 + 8, value.count - 8) == 0 } ?? true
         }
-        if !isEqual { throw wrong(frame, request, connection, "has other bytes than were written") }
+        if !isEqual { throw wrong(frame, request, connection, "has a value that differs from the one written") }
     }
 
     @inline(never)
@@ -117,7 +117,7 @@ extension LoadWorker {
         result.sampledCount += 1
         let body = UnsafeRawBufferPointer(start: frame, count: byteCount)[(ReplyLayout.bodyOffset + 4)...]
         guard Array(body) == Array(path(of: request).utf8) else {
-            throw wrong(frame, request, connection, "names another path")
+            throw wrong(frame, request, connection, "has the wrong path")
         }
     }
 
@@ -142,7 +142,7 @@ extension LoadWorker {
     ) -> BenchmarkError {
         let got = ReplyLayout.int32(frame, ReplyLayout.xidOffset)
         return BenchmarkError(
-            "wrong reply: connection \(connection.pointee.index) expects xid \(connection.pointee.oldestXid) of"
-                + " \(connection.pointee.inFlightCount) in flight, and got \(got)")
+            "wrong reply: connection \(connection.pointee.index) expected xid \(connection.pointee.oldestXid) with"
+                + " \(connection.pointee.inFlightCount) requests in flight, but got xid \(got)")
     }
 }

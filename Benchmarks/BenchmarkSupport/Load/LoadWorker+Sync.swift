@@ -1,7 +1,7 @@
-/// A `sync` before each get, both in one `send`. The pair has one place in the ring and is one read, which ends with the
-/// reply to its get.
+/// Sends a `sync` before each get, in the same `send` call. The pair occupies one ring entry and counts as one read,
+/// which completes with the reply to the get.
 extension LoadWorker {
-    /// A sync has the xid of its get with this bit turned.
+    /// A sync uses the xid of its get with this bit flipped.
     static let syncXidBit: UInt32 = 1 << 30
 
     /// Writes the sync for a get, and returns its size.
@@ -12,7 +12,7 @@ extension LoadWorker {
         return syncFrame.count
     }
 
-    /// Checks the reply and returns true if that to a sync is due.
+    /// If the next reply must belong to a sync, validates it and returns true. Otherwise returns false.
     func acceptSync(_ frame: UnsafeRawPointer, _ connection: UnsafeMutablePointer<LoadConnection>) throws -> Bool {
         let xid = connection.pointee.oldestXid
         let request = connection.pointee.ring[Int(xid & connection.pointee.ringMask)]
@@ -21,8 +21,11 @@ extension LoadWorker {
         let error = ReplyLayout.int32(frame, ReplyLayout.errorOffset)
         guard answered == Int32(bitPattern: xid ^ Self.syncXidBit), error == 0 else {
             throw BenchmarkError(
-                "wrong reply: connection \(connection.pointee.index) expects that to the sync before xid \(xid), and"
-                    + " got xid \(answered) with error \(error)")
+                """
+                wrong reply: connection \(connection.pointee.index) expected the reply to the sync before xid \
+                \(xid),
+                """
+                    + " but got xid \(answered) with error \(error)")
         }
         connection.pointee.syncedXid = xid
         return true

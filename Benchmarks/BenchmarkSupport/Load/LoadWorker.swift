@@ -2,13 +2,13 @@ internal import CBenchmark
 import CoreTypes
 import Glibc
 
-/// One thread of the load generator: a closed loop over epoll that keeps every connection's requests in flight.
+/// One load generator thread: an epoll loop that keeps requests in flight on each of its connections.
 ///
-/// Requests are copied from templates and patched; replies are checked where they lie in the receive buffer. For each
-/// readable connection there is one `recv`, one `send` for as many new requests as replies came, and two looks at the
-/// clock. Latency runs from just before the `send` that carried a request to just after the `recv` that brought its
-/// reply, so time that a reply waits for a busy generator counts against the server; the generator's own share of the
-/// processor is reported for that reason.
+/// Requests are copied from templates and patched, and replies are validated in place in the receive buffer. Each
+/// readable connection costs one `recv`, one `send` with one new request per reply, and two clock reads.
+///
+/// Latency is measured from just before a request's `send` to just after its reply's `recv`. Time that a reply waits
+/// for a busy generator therefore counts against the server, which is why the generator's CPU use is reported.
 struct LoadWorker: ~Copyable {
     static let inboundCapacity = 1 << 18
 
@@ -24,7 +24,7 @@ struct LoadWorker: ~Copyable {
     let inboundCapacity: Int
     let outbound: UnsafeMutableRawPointer
     let outboundCapacity: Int
-    /// The highest version acknowledged for each key; only with a tracker.
+    /// The highest acknowledged version of each key, or nil if the caller does not track versions.
     let versions: UnsafeMutablePointer<Int32>?
     let stop: StopFlag?
     var generator: SplitMix64
@@ -33,7 +33,7 @@ struct LoadWorker: ~Copyable {
     var deadline: UInt64 = .max
     var lastReplyAt: UInt64 = 0
     var openCount: Int
-    /// Only in an open loop.
+    /// The request schedule of an open loop, or nil for a closed loop.
     var schedule: Schedule?
 
     /// - Parameter transports: connected sockets with an open session each, numbered from `firstIndex`.
@@ -79,7 +79,7 @@ struct LoadWorker: ~Copyable {
         close(poll)
     }
 
-    /// One template, or get and set in this order for the random choice.
+    /// Returns the get and set templates, in that order, for a uniform plan, and a single template otherwise.
     private static func makeTemplates(
         _ plan: LoadPlan, value: [UInt8]
     ) -> UnsafeMutableBufferPointer<PreparedTemplate> {
@@ -92,7 +92,7 @@ struct LoadWorker: ~Copyable {
         return made
     }
 
-    /// Says which keys each connection goes through, for the choices that go through keys.
+    /// Assigns each connection its range of keys.
     private func assignKeys() {
         for index in 0..<connectionCount {
             let number = Int(connections[index].index)
@@ -108,7 +108,7 @@ struct LoadWorker: ~Copyable {
         }
     }
 
-    /// Runs to the end of the window, waits for what is in flight, and returns what was seen.
+    /// Runs until the deadline, waits for the requests in flight, and returns the results.
     mutating func run() throws -> LoadResult {
         lastReplyAt = monotonicNanoseconds()
         startedAt = plan.originNanoseconds ?? lastReplyAt

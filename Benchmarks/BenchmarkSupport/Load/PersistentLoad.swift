@@ -1,11 +1,12 @@
 import Glibc
 
-/// A load in the background whose clients may come back with new sessions: ZooKeeper drops all of them in an election.
+/// A background load whose clients can reconnect with new sessions, because ZooKeeper disconnects all clients during a
+/// leader election.
 final class PersistentLoad {
     let startedAt = monotonicNanoseconds()
     private let stop = StopFlag()
     private var thread: WorkerThread?
-    /// The thread writes it, and is joined before it is read.
+    /// Written only by the thread, which is joined before this is read.
     private var outcome: Result<LoadResult, any Error> = .success(LoadResult())
 
     var isRunning: Bool { !stop.isRaised }
@@ -34,14 +35,14 @@ final class PersistentLoad {
         return total
     }
 
-    /// Sends nothing more, and waits for what is in flight.
+    /// Stops sending, and waits for the requests in flight.
     func abandon() {
         stop.raise()
         thread?.join()
         thread = nil
     }
 
-    /// The same, and returns what was seen.
+    /// Stops the load like `abandon()`, and returns its results.
     func finish() throws -> LoadResult {
         abandon()
         return try outcome.get()

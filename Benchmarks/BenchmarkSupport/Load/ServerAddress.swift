@@ -4,7 +4,7 @@ import Glibc
 package struct ServerAddress: Sendable, Equatable, CustomStringConvertible {
     package var host: String
     package var port: UInt16
-    /// With which the port is spoken to; nil for one in the clear.
+    /// The TLS client for this port, or nil for plaintext.
     var tls: TLSClient?
 
     package init(host: String, port: UInt16) {
@@ -17,7 +17,7 @@ package struct ServerAddress: Sendable, Equatable, CustomStringConvertible {
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         let host = parts.count == 2 ? String(parts[0]) : "127.0.0.1"
         guard parts.count <= 2, let last = parts.last, let port = UInt16(last), port != 0 else {
-            throw BenchmarkError("'\(text)' is not an address: write host:port, for example 127.0.0.1:2181")
+            throw BenchmarkError("'\(text)' is not an address: use HOST:PORT, for example 127.0.0.1:2181")
         }
         self.init(host: host == "localhost" ? "127.0.0.1" : host, port: port)
         _ = try socketAddress()
@@ -30,7 +30,7 @@ package struct ServerAddress: Sendable, Equatable, CustomStringConvertible {
         address.sin_family = sa_family_t(AF_INET)
         address.sin_port = port.bigEndian
         guard inet_pton(AF_INET, host, &address.sin_addr) == 1 else {
-            throw BenchmarkError("'\(host)' is not an IPv4 address; names are not looked up here")
+            throw BenchmarkError("'\(host)' is not an IPv4 address; host names other than localhost are not supported")
         }
         return address
     }

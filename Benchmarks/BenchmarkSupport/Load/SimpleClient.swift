@@ -1,7 +1,7 @@
 import Glibc
 
-/// One session over one blocking socket, one request at a time: for preparing a tree, for looking at it and for the
-/// words of four letters. Nothing is measured with it.
+/// A blocking client with one session and one request at a time. Used to prepare and inspect the tree and to send
+/// four-letter words, never to generate load.
 package final class SimpleClient {
     private let socket: Socket
     private let replyMilliseconds: Int
@@ -10,8 +10,8 @@ package final class SimpleClient {
 
     /// Connects and opens a session.
     ///
-    /// - Parameter replyMilliseconds: how long any reply is waited for. A server that is starting may accept a
-    ///   connection and never answer on it, as ZooKeeper does: whoever waits for one waits briefly and tries again.
+    /// - Parameter replyMilliseconds: the timeout for each reply. A starting ZooKeeper may accept a connection and
+    ///   never reply on it, so a caller that waits for startup should use a short timeout and retry.
     package init(_ address: ServerAddress, replyMilliseconds: Int = 30_000) throws {
         let socket = try Socket(connectingTo: address)
         socket.setTimeout(milliseconds: replyMilliseconds)
@@ -21,7 +21,7 @@ package final class SimpleClient {
         self.replyMilliseconds = replyMilliseconds
     }
 
-    /// The version and the cipher of TLS; nil in the clear.
+    /// The negotiated TLS version and cipher, or nil for plaintext.
     var agreement: String? { socket.transport.agreement }
 
     /// Sends one request and returns its error code and body.
@@ -31,22 +31,23 @@ package final class SimpleClient {
         return try reply(to: xid)
     }
 
-    /// Waits until the server has all that was written before.
+    /// Waits until the server has applied all earlier writes.
     func sync() throws {
         try socket.sendAll(SessionFrames.sync)
         let (code, _) = try reply(to: 0)
-        guard code == 0 else { throw BenchmarkError("sync: the server answered error \(code)") }
+        guard code == 0 else { throw BenchmarkError("sync failed with error \(code)") }
     }
 
     /// Sends one request that must succeed, and returns its body.
     @discardableResult
     func perform(_ operation: Operation, path: String, value: [UInt8] = []) throws -> [UInt8] {
         let (code, body) = try request(operation, path: path, value: value)
-        guard code == 0 else { throw BenchmarkError("\(operation) \(path): the server answered error \(code)") }
+        guard code == 0 else { throw BenchmarkError("\(operation) \(path) failed with error \(code)") }
         return body
     }
 
-    /// ZooKeeper now and then leaves a lone request until the next one comes, which from its own clients is a ping.
+    /// Sends a ping if no reply arrives within a second. ZooKeeper occasionally leaves a single request unanswered
+    /// until the next one arrives; with its own clients, that is a ping.
     private func pingIfUnanswered() throws {
         guard replyMilliseconds > 1000 else { return }
         var wanted = pollfd(fd: socket.descriptor, events: Int16(POLLIN), revents: 0)
@@ -57,33 +58,35 @@ package final class SimpleClient {
         try pingIfUnanswered()
         var reply = try socket.receiveFrame()
         if reply.count == 16, ReplyLayout.int32(reply, 0) == SessionFrames.pingXid { reply = try socket.receiveFrame() }
-        guard reply.count >= 16 else { throw BenchmarkError("a reply of \(reply.count) bytes has no header") }
+        guard reply.count >= 16 else {
+            throw BenchmarkError("a reply of \(reply.count) bytes is too short for a header")
+        }
         let (answered, code) = reply.withUnsafeBytes { bytes in
             (
                 Int32(bigEndian: bytes.loadUnaligned(fromByteOffset: 0, as: Int32.self)),
                 Int32(bigEndian: bytes.loadUnaligned(fromByteOffset: 12, as: Int32.self))
             )
         }
-        guard answered == xid else { throw BenchmarkError("asked with xid \(xid), answered with \(answered)") }
+        guard answered == xid else { throw BenchmarkError("wrong reply: expected xid \(xid), got \(answered)") }
         return (code, Array(reply[16...]))
     }
 
-    /// Creates a znode that may be there already.
+    /// Creates a znode unless it already exists.
     package func ensure(_ path: String) throws {
         let (code, _) = try request(.create, path: path)
         guard code == 0 || code == ErrorNumber.nodeExists else {
-            throw BenchmarkError("create \(path): the server answered error \(code)")
+            throw BenchmarkError("create \(path) failed with error \(code)")
         }
     }
 
-    /// Closes the session and waits for the answer.
+    /// Closes the session and waits for the reply.
     package func close() throws {
         xid += 1
         try socket.sendAll(SessionFrames.close(xid: xid))
         _ = try socket.receiveFrame()
     }
 
-    /// Sends a word of four letters on a connection of its own and returns the text of the answer.
+    /// Sends a four-letter word on a new connection and returns the response text.
     package static func ask(_ address: ServerAddress, word: String) throws -> String {
         let socket = try Socket(connectingTo: address)
         socket.setTimeout(milliseconds: 5000)
@@ -92,7 +95,7 @@ package final class SimpleClient {
     }
 }
 
-/// Error codes of ZooKeeper that this tool tells apart.
+/// The ZooKeeper error codes that this tool handles.
 enum ErrorNumber {
     static let noNode: Int32 = -101
     static let nodeExists: Int32 = -110

@@ -1,6 +1,6 @@
 import Glibc
 
-/// A blocking TCP socket with its Nagle delay off; closed when it is dropped.
+/// A blocking TCP socket with Nagle's algorithm disabled. It closes when the value is destroyed.
 struct Socket: ~Copyable {
     let transport: Transport
 
@@ -10,7 +10,7 @@ struct Socket: ~Copyable {
 
     init(adopting transport: Transport) { self.transport = transport }
 
-    /// Connects, under TLS if the address says so; a refused connection is thrown at once.
+    /// Connects, using TLS if the address has a TLS client. Throws immediately if the connection is refused.
     init(connectingTo address: ServerAddress) throws {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         guard descriptor >= 0 else { throw BenchmarkError.system("socket", "\(address)") }
@@ -39,7 +39,7 @@ struct Socket: ~Copyable {
 
     deinit { transport.close() }
 
-    /// Gives the connection away; it is not closed by this value any more.
+    /// Transfers ownership of the connection to the caller without closing it.
     consuming func release() -> Transport {
         let kept = transport
         discard self
@@ -84,7 +84,7 @@ struct Socket: ~Copyable {
                 transport.receive(buffer.baseAddress.map { $0 + offset }, count - offset)
             }
             if got < 0 && errno == EINTR { continue }
-            if got < 0 && errno == EAGAIN { throw BenchmarkError.stall("no reply in time") }
+            if got < 0 && errno == EAGAIN { throw BenchmarkError.stall("timed out waiting for a reply") }
             guard got != 0 else { throw BenchmarkError("the server closed the connection") }
             guard got > 0 else { throw BenchmarkError.system("receive", "\(count) bytes") }
             offset += got
@@ -99,7 +99,7 @@ struct Socket: ~Copyable {
         while bytes.count < limit {
             let got = chunk.withUnsafeMutableBytes { transport.receive($0.baseAddress, $0.count) }
             if got < 0 && errno == EINTR { continue }
-            guard got >= 0 else { throw BenchmarkError.system("receive", "an answer") }
+            guard got >= 0 else { throw BenchmarkError.system("receive", "a response") }
             if got == 0 { break }
             bytes.append(contentsOf: chunk[0..<got])
         }
@@ -110,7 +110,7 @@ struct Socket: ~Copyable {
     func receiveFrame() throws -> [UInt8] {
         let length = try receive(exactly: 4).reduce(0) { $0 << 8 | Int($1) }
         guard length <= ReplyLayout.frameByteCountMax else {
-            throw BenchmarkError("the server announced a frame of \(length) bytes: this is not ZooKeeper's protocol")
+            throw BenchmarkError("invalid frame length \(length): the server does not speak the ZooKeeper protocol")
         }
         return try receive(exactly: length)
     }

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// Tells running workers to send nothing more; raised from any thread.
+/// Signals workers to stop sending. Any thread may raise it.
 package final class StopFlag: Sendable {
     private let raised = Atomic<Bool>(false)
 

@@ -1,7 +1,8 @@
 internal import CBenchmark
 import Glibc
 
-/// A connection, in the clear or under TLS, with the results and the `errno` of `send` and `recv`. It owns nothing.
+/// A plaintext or TLS connection whose methods return results and set `errno` like `send` and `recv`. It does not close
+/// itself.
 struct Transport {
     let descriptor: Int32
     var tls: OpaquePointer?
@@ -18,7 +19,7 @@ struct Transport {
         return benchmark_tls_receive(tls, start, count)
     }
 
-    /// The version and the cipher that the handshake agreed on.
+    /// The negotiated TLS version and cipher, or nil for plaintext.
     var agreement: String? {
         tls.map { "\(String(cString: benchmark_tls_version($0))) \(String(cString: benchmark_tls_cipher($0)))" }
     }

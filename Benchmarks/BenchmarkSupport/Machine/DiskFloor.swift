@@ -1,16 +1,16 @@
 internal import CBenchmark
 import Glibc
 
-/// Measures what one durable write costs on the disk under a directory, with nothing around it.
+/// Measures the latency of raw synced writes on the disk that holds a directory.
 package enum DiskFloor {
-    /// How a write is made durable. All but `growing` overwrite a file that was filled with zeros, so that no write
-    /// changes the file's metadata.
+    /// The method of syncing a write. Except for the growing modes, writes overwrite a zero-filled file, so that they
+    /// do not change its metadata.
     package enum Mode: String, Sendable, CaseIterable {
         case directSynchronous = "O_DIRECT|O_DSYNC"
         case synchronous = "O_DSYNC"
         case fdatasync = "fdatasync"
-        /// The same over a file that is still in the page cache, in the large folios that it was filled in: the kernel
-        /// may then write a whole folio, half a megabyte, for each small write.
+        /// Like `fdatasync`, but the file remains in the page cache in the large folios created by filling it. The
+        /// kernel may then write a whole 512 KiB folio for each small write.
         case cachedFdatasync = "fdatasync, file in the page cache"
         case growing = "growing file + fdatasync"
         case growingBy100Bytes = "growing by 100 B + fdatasync"
@@ -21,7 +21,7 @@ package enum DiskFloor {
 
     package static let fileByteCount = 64 << 20
 
-    /// Writes `byteCount` bytes durably, one after another, for `nanoseconds`.
+    /// Repeatedly writes and syncs `byteCount` bytes for `nanoseconds`, and returns the latencies.
     package static func measure(
         _ mode: Mode, byteCount: Int, directory: String, nanoseconds: UInt64
     ) throws -> LatencyHistogram {
@@ -31,8 +31,8 @@ package enum DiskFloor {
         return histogram
     }
 
-    /// Makes the first `byteCount` bytes of a file zeros that are really written, syncs them, and drops them from the
-    /// page cache unless they are to stay there.
+    /// Writes `byteCount` zeros to the start of a file and syncs them. Evicts them from the page cache unless
+    /// `isKeptInCache` is true.
     static func fillWithZeros(_ path: String, byteCount: Int, isKeptInCache: Bool = false) throws {
         let file = benchmark_open_file(path, 0, 0)
         guard file >= 0 else { throw BenchmarkError.system("open", path) }

@@ -1,6 +1,7 @@
 import Glibc
 
-/// Measures one round trip over loopback TCP between two threads that do nothing else: what no server can be below.
+/// Measures a loopback TCP round trip between two otherwise idle threads, which is a lower bound for any server's
+/// latency.
 package enum LoopbackFloor {
     static let messageByteCount = 128
 
@@ -33,9 +34,9 @@ package enum LoopbackFloor {
     }
 }
 
-/// Listening sockets of 127.0.0.1.
+/// Opens listening sockets on 127.0.0.1.
 enum Listener {
-    /// A listening socket and its port, a free one when 0 is asked for. The caller closes it.
+    /// Returns a listening socket and its port. Port 0 selects a free port. The caller closes the socket.
     static func open(port: UInt16) throws -> (descriptor: Int32, port: UInt16) {
         let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         var one: Int32 = 1
@@ -55,7 +56,7 @@ enum Listener {
         return (descriptor, UInt16(bigEndian: address.sin_port))
     }
 
-    /// So many ports that were free a moment ago, all different.
+    /// Returns `count` distinct ports that were free during the call.
     static func freePorts(_ count: Int) throws -> [UInt16] {
         let opened = try (0..<count).map { _ in try open(port: 0) }
         for one in opened { close(one.descriptor) }

@@ -1,7 +1,7 @@
 internal import CBenchmark
 import Glibc
 
-/// What the figures were measured on, in lines to be printed above them: a figure without them says nothing.
+/// A description of the machine, printed above the results because they are meaningless without it.
 package struct MachineDescription: Sendable {
     package var processor: String
     package var processorCount: Int
@@ -10,13 +10,13 @@ package struct MachineDescription: Sendable {
     package var isVirtual: Bool
     /// The file system under the scratch directory: device, type, options.
     package var mount: String
-    /// What the kernel believes about the device's write cache.
+    /// The device's write cache mode, as the kernel reports it.
     package var writeCache: String
     package var clockSource: String
     /// The device's name, `vda1` for example; empty when there is none.
     private let device: String
 
-    /// - Parameter directory: where the data of the run will lie, as an absolute path.
+    /// - Parameter directory: the absolute path of the run's data directory.
     package init(directory: String) {
         let information = TextFile.read("/proc/cpuinfo") ?? ""
         processor = Self.value(of: "model name", in: information) ?? "unknown processor"
@@ -37,7 +37,7 @@ package struct MachineDescription: Sendable {
         writeCache = cache?.filter { $0 != "\n" } ?? "unknown"
     }
 
-    /// True for a file system that keeps nothing: durable writes to it mean nothing.
+    /// Returns true for tmpfs and ramfs, where sync times are meaningless.
     package static func isMemory(_ directory: String) -> Bool {
         let temporary: UInt64 = 0x0102_1994
         let memory: UInt64 = 0x8584_58f6
@@ -45,10 +45,10 @@ package struct MachineDescription: Sendable {
         return kind == temporary || kind == memory
     }
 
-    /// Bytes that the device was made to write since it was found, by anybody; nil when it keeps no count.
+    /// Returns the total bytes that all processes have written to the device, or nil if it has no statistics.
     ///
-    /// What a process is charged with in /proc is no measure for files written through the page cache: a write of 4
-    /// KiB is charged with the whole folio that it falls into.
+    /// The per-process count in /proc is inaccurate for writes through the page cache, because a 4 KiB write is charged
+    /// for its whole folio.
     package func writtenBytes() -> UInt64? {
         guard let text = TextFile.read("/sys/class/block/\(device)/stat") else { return nil }
         let fields = text.split { $0 == " " || $0 == "\n" }
@@ -63,7 +63,7 @@ package struct MachineDescription: Sendable {
         return nil
     }
 
-    /// The mount with the longest path that `directory` lies under: device, type and options.
+    /// Returns the device, type and options of the innermost mount that contains `directory`.
     static func findMount(of directory: String, in mounts: String) -> String? {
         var best: (path: Substring, text: String)?
         for line in mounts.split(separator: "\n") {
@@ -95,7 +95,7 @@ package struct MachineDescription: Sendable {
 }
 
 extension MachineDescription {
-    /// The numbers of the processors that this process may run on.
+    /// The IDs of the CPUs that this process may run on.
     static var allowedProcessors: [Int] {
         let line = TextFile.read("/proc/self/status")?.split(separator: "\n").first {
             $0.hasPrefix("Cpus_allowed_list")

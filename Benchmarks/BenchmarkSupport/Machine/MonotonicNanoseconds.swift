@@ -1,6 +1,6 @@
 import Glibc
 
-/// Nanoseconds since some fixed moment; never goes back. About 30 ns a call.
+/// Returns the monotonic clock in nanoseconds. A call takes about 30 ns.
 @inline(__always)
 package func monotonicNanoseconds() -> UInt64 {
     var time = timespec()

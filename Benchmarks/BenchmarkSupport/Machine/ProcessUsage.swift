@@ -1,20 +1,20 @@
 import Glibc
 
-/// What a process has used of the machine so far, as the kernel counts it; differences of two looks are what counts.
+/// The cumulative resource use of a process, as the kernel reports it. Use `since` to compare two samples.
 package struct ProcessUsage: Sendable {
-    /// Processor time of all threads, living and ended; the kernel counts in steps of 10 ms.
+    /// The CPU time of all threads, including exited ones. The kernel's resolution is 10 ms.
     package var processorNanoseconds: UInt64 = 0
     package var residentBytes: UInt64 = 0
     package var anonymousBytes: UInt64 = 0
     package var fileBytes: UInt64 = 0
     /// Bytes that the process made the block layer write.
     package var writtenBytes: UInt64 = 0
-    /// How often the living threads gave up the processor, by themselves or not.
+    /// The voluntary and involuntary context switches of the live threads.
     package var switchCount: UInt64 = 0
-    /// Those of them in which a thread went to sleep: others on the machine change this count less.
+    /// The voluntary context switches only, which other load on the machine affects less.
     package var wakeUpCount: UInt64 = 0
-    /// System calls of the families of `read` and `write`, on files and sockets alike; `recv`, `send` and waiting are
-    /// not among them.
+    /// The system calls of the `read` and `write` families, on both files and sockets. Excludes `recv`, `send` and
+    /// polling.
     package var readCallCount: UInt64 = 0
     package var writeCallCount: UInt64 = 0
 
@@ -40,14 +40,14 @@ package struct ProcessUsage: Sendable {
         switchCount += wakeUpCount
     }
 
-    /// Takes what /proc/PID/io tells; nothing where it may not be read.
+    /// Parses the contents of /proc/PID/io. Missing values become zero.
     mutating func readTransfers(_ text: String) {
         writtenBytes = TextFile.number("write_bytes", in: text) ?? 0
         readCallCount = TextFile.number("syscr", in: text) ?? 0
         writeCallCount = TextFile.number("syscw", in: text) ?? 0
     }
 
-    /// The sum over several processes; those that are gone count nothing.
+    /// Sums the usage of several processes, skipping any that have exited.
     package init(processes: [Int32]) {
         for process in processes {
             guard let usage = ProcessUsage(process: process) else { continue }
@@ -68,7 +68,7 @@ package struct ProcessUsage: Sendable {
         writeCallCount = combine(left.writeCallCount, right.writeCallCount)
     }
 
-    /// What was used between two looks; the memory is that of the later one.
+    /// Returns the usage since an earlier sample. Memory values come from the later sample.
     package func since(_ earlier: ProcessUsage) -> ProcessUsage {
         var difference = ProcessUsage(self, earlier) { $0 >= $1 ? $0 - $1 : 0 }
         difference.residentBytes = residentBytes
@@ -80,8 +80,8 @@ package struct ProcessUsage: Sendable {
     /// This process.
     package static var own: ProcessUsage { ProcessUsage(process: getpid()) ?? ProcessUsage() }
 
-    /// User and system time of /proc/PID/stat. The name in parentheses may hold spaces and parentheses itself, so
-    /// fields are counted from the last `)`.
+    /// Returns user plus system time from /proc/PID/stat. The parenthesized name may itself contain spaces and
+    /// parentheses, so fields are counted from the last `)`.
     static func processorTicks(inStat text: String) -> UInt64? {
         guard let end = text.lastIndex(of: ")") else { return nil }
         let fields = text[text.index(after: end)...].split(separator: " ")

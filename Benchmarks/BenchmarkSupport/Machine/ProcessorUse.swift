@@ -1,10 +1,10 @@
 import Glibc
 
-/// How busy all processors of the machine were, since it started: who else was at work while something was measured.
+/// The cumulative use of all CPUs since boot, used to detect other load during a measurement.
 package struct ProcessorUse: Sendable, Equatable {
     /// Time that any process or the kernel was running.
     package var busyNanoseconds: UInt64 = 0
-    /// Time that this virtual machine wanted to run and was not let.
+    /// Steal time: time during which this virtual machine was runnable but the host did not run it.
     package var stolenNanoseconds: UInt64 = 0
 
     /// Reads /proc/stat; zeros where there is none.
@@ -12,7 +12,7 @@ package struct ProcessorUse: Sendable, Equatable {
         ProcessorUse(stat: TextFile.read("/proc/stat") ?? "", ticksPerSecond: UInt64(sysconf(Int32(_SC_CLK_TCK))))
     }
 
-    /// Decodes the first line: user, nice, system, idle, waiting, interrupts, soft interrupts, stolen.
+    /// Parses the first line: user, nice, system, idle, iowait, irq, softirq and steal.
     init(stat text: String, ticksPerSecond: UInt64) {
         let fields = text.prefix { $0 != "\n" }.split(separator: " ").dropFirst().map { UInt64($0) ?? 0 }
         guard fields.count >= 8 else { return }

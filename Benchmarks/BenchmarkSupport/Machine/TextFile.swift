@@ -1,6 +1,6 @@
 import Glibc
 
-/// Small text files, those of /proc above all.
+/// Reads and writes small text files, mainly in /proc.
 enum TextFile {
     /// The whole text, or nil when the file cannot be read.
     static func read(_ path: String) -> String? {
@@ -26,7 +26,7 @@ enum TextFile {
         guard written == bytes.count else { throw BenchmarkError.system("write", path) }
     }
 
-    /// The number behind `key` in lines of the form `key: number` or `key number`.
+    /// Returns the number after `key` in a line of the form `key: number` or `key number`.
     static func number(_ key: String, in text: String) -> UInt64? {
         for line in text.split(separator: "\n") where line.hasPrefix(key) {
             let rest = line.dropFirst(key.count).drop { $0 == ":" || $0 == " " || $0 == "\t" }

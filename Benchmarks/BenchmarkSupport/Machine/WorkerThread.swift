@@ -23,7 +23,7 @@ final class WorkerThread {
         return nil
     }
 
-    /// Puts the calling thread into the class `SCHED_IDLE`: whoever wakes up has its processor at once.
+    /// Moves the calling thread to `SCHED_IDLE`, so that any other thread preempts it immediately.
     static func goLast() {
         var none = sched_param()
         sched_setscheduler(0, 5, &none)

@@ -1,8 +1,8 @@
 import Glibc
 
-/// Numbers as people read them.
+/// Formats numbers for display.
 package enum Figures {
-    /// A number with so many decimals.
+    /// Formats a number with `places` decimal places.
     package static func decimal(_ value: Double, _ places: Int) -> String {
         guard value.isFinite else { return "-" }
         guard abs(value) < 1e14 else { return "\(value)" }
@@ -16,7 +16,7 @@ package enum Figures {
         return "\(sign)\(whole).\(String(repeating: "0", count: places - fraction.count))\(fraction)"
     }
 
-    /// Nanoseconds as a time with three digits that matter.
+    /// Formats nanoseconds as a time with about three significant digits.
     package static func time(_ nanoseconds: Double) -> String {
         switch nanoseconds {
         case ..<1000: "\(decimal(nanoseconds, 0)) ns"
@@ -26,7 +26,7 @@ package enum Figures {
         }
     }
 
-    /// A rate: 1234 a second is `1234/s`, 12,345 `12.3 k/s`.
+    /// Formats a rate: 1234 becomes `1234/s`, and 12,345 becomes `12.3 k/s`.
     package static func rate(_ perSecond: Double) -> String {
         switch perSecond {
         case ..<10_000: "\(decimal(perSecond, 0))/s"
@@ -44,10 +44,11 @@ package enum Figures {
         }
     }
 
-    /// A ratio with two digits behind the point, three below one.
+    /// Formats a ratio with two decimal places, or three if it is below 1.
     package static func ratio(_ value: Double) -> String { decimal(value, abs(value) < 1 ? 3 : 2) }
 
-    /// A bar of at most `width` characters, `value` of `full` long, with eighths at its end.
+    /// Returns a bar for `value`, where `full` corresponds to `width` characters. The resolution is an eighth of a
+    /// character.
     package static func bar(_ value: Double, of full: Double, width: Int) -> String {
         guard full > 0, value > 0 else { return "" }
         let eighths = Int((min(value / full, 1) * Double(width * 8)).rounded())

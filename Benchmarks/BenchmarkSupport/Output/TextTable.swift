@@ -1,8 +1,8 @@
-/// A table in plain text: the first column to the left, numbers to the right.
+/// A plain-text table with left-aligned labels and right-aligned numbers.
 package struct TextTable {
     private(set) var rows: [[String]] = []
     let header: [String]
-    /// Columns from 0 on that are aligned to the left.
+    /// The number of leading columns that are left-aligned.
     let leftCount: Int
 
     package init(_ header: [String], leftCount: Int = 1) {

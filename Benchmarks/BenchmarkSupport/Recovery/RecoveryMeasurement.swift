@@ -1,16 +1,15 @@
 import Glibc
 
-/// Loads many znodes into a server, kills it during writes, and measures how soon it serves again and what it keeps
-/// in memory.
+/// Loads many znodes into a server, kills it during writes, and measures its recovery time and memory use.
 ///
-/// What was acknowledged must be there afterwards: while sets are sent, the highest version that was acknowledged is
-/// kept for each key, and after each restart every key is asked for its version.
+/// It also verifies that acknowledged writes survive. It records the highest acknowledged version of each key during
+/// the load, and checks the version of every key after each restart.
 package final class RecoveryMeasurement {
     package struct Options: Sendable {
         package var znodeCount = 1_000_000
         package var valueByteCount = 100
         package var roundCount = 3
-        /// How long sets go on before the process is killed.
+        /// The duration of the write load before the process is killed.
         package var loadNanoseconds: UInt64 = 5_000_000_000
         package var connectionCount = 16
         package var outstandingCount = 32
@@ -18,20 +17,20 @@ package final class RecoveryMeasurement {
         package init() {}
     }
 
-    /// One kill and what came after it.
+    /// The results of one kill and restart.
     package struct Round: Sendable {
         /// From starting the process to the first reply to a get, connecting included.
         package var firstReadNanoseconds: UInt64
-        /// Sets that were acknowledged before the kill, and how many keys were looked at after it.
+        /// The number of sets acknowledged before the kill.
         package var acknowledgedCount: UInt64
         package var rateBeforeKill: Double
         package var verifiedCount: UInt64
         package var memoryBeforeKill: ProcessUsage
-        /// Right after the first read.
+        /// The memory use directly after the first read.
         package var memoryAfterRestart: ProcessUsage
-        /// After every znode was looked at.
+        /// The memory use after verifying every znode.
         package var memoryAfterReading: ProcessUsage
-        /// After a moment in which nobody asked for anything.
+        /// The memory use after an idle period.
         package var memoryWhenIdle: ProcessUsage
         package var counters: [String: Double]
     }
@@ -58,7 +57,7 @@ package final class RecoveryMeasurement {
         versions.deallocate()
     }
 
-    /// Makes the znodes.
+    /// Creates the znodes.
     package func load() throws {
         let startedAt = monotonicNanoseconds()
         try TreePreparation.fill(keySpace, on: server, valueByteCount: options.valueByteCount)
@@ -67,7 +66,7 @@ package final class RecoveryMeasurement {
         memoryAfterLoad = server.usage()
     }
 
-    /// Sets, kills, restarts, reads, verifies.
+    /// Runs one round: writes, kills the server, restarts it, reads one znode, and verifies all znodes.
     package func round(seed: UInt64) throws -> Round {
         var plan = LoadPlan(addresses: server.addresses, keySpace: keySpace, choice: .uniform(readShare: 0))
         plan.connectionCount = options.connectionCount
@@ -96,7 +95,7 @@ package final class RecoveryMeasurement {
             memoryWhenIdle: server.usage(), counters: server.counters())
     }
 
-    /// Tries, again and again, to open a session and get one znode.
+    /// Retries until it can open a session and get one znode.
     private func readOnce() throws {
         let end = monotonicNanoseconds() + 600_000_000_000
         var patience = 50
@@ -104,22 +103,22 @@ package final class RecoveryMeasurement {
             do {
                 let client = try SimpleClient(server.addresses[0], replyMilliseconds: patience)
                 let (code, _) = try client.request(.get, path: keySpace.path(options.znodeCount / 2))
-                guard code == 0 else { throw LostData("get after the restart: error \(code)") }
+                guard code == 0 else { throw LostData("the first get after the restart failed with error \(code)") }
                 try client.close()
                 return
             } catch let error as BenchmarkError {
                 guard monotonicNanoseconds() < end, server.isRunning else {
                     throw BenchmarkError(
-                        "\(server.name) does not serve after the restart: \(error)\n\(server.lastWords)")
+                        "\(server.name) did not recover after the restart: \(error)\n\(server.lastWords)")
                 }
-                // Only a reply that does not come takes long: a refused connection is refused at once.
+                // Extend the timeout only if a reply was missing. A refused connection fails immediately.
                 if !error.description.hasPrefix("connect") { patience = min(patience * 2, 2000) }
                 usleep(500)
             }
         }
     }
 
-    /// Asks every znode for its version, which must be at least the one that was acknowledged.
+    /// Checks that the version of every znode is at least the acknowledged one.
     private func verify() throws -> UInt64 {
         let found = UnsafeMutablePointer<Int32>.allocate(capacity: options.znodeCount)
         found.initialize(repeating: -1, count: options.znodeCount)
@@ -136,14 +135,17 @@ package final class RecoveryMeasurement {
         }
         for key in 0..<options.znodeCount where found[key] < versions[key] {
             throw LostData(
-                "\(keySpace.path(key)) has version \(found[key]) after the restart, and \(versions[key]) was acknowledged"
+                """
+                \(keySpace.path(key)) has version \(found[key]) after the restart, but \(versions[key]) was \
+                acknowledged
+                """
             )
         }
         return result.completedCount
     }
 }
 
-/// The server forgot what it had acknowledged: the worst that a benchmark can find.
+/// The error thrown when a server has lost an acknowledged write.
 package struct LostData: Error, CustomStringConvertible, Sendable {
     package var description: String
 

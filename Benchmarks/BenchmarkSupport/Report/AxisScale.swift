@@ -1,8 +1,8 @@
 import Glibc
 
-/// Where values lie on an axis that begins and ends at round numbers; one that is not logarithmic begins at 0.
+/// Maps values to positions on an axis that starts and ends at round numbers. A linear axis starts at 0.
 struct AxisScale {
-    /// Two at least, rising.
+    /// At least two tick values, in ascending order.
     let ticks: [Double]
     private let axis: Chart.Axis
 
@@ -22,13 +22,13 @@ struct AxisScale {
         }
     }
 
-    /// From 0 to 1.
+    /// Returns the position of `value` on the axis, from 0 to 1.
     func place(_ value: Double) -> Double {
         let (first, last) = (ticks[0], ticks[ticks.count - 1])
         return axis.isLogarithmic ? log(max(value, first) / first) / log(last / first) : value / last
     }
 
-    /// A tick is round, and needs no zeros behind the point.
+    /// Formats a tick value without trailing decimal zeros.
     func label(_ tick: Double) -> String {
         let suffixes: [String] =
             switch axis.unit {

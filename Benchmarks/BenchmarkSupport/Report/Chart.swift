@@ -1,4 +1,4 @@
-/// Lines over two axes, one for each server.
+/// A line chart with one line per server.
 package struct Chart: Codable, Sendable {
     struct Axis: Codable {
         var title: String
@@ -18,11 +18,11 @@ package struct Chart: Codable, Sendable {
         var y: [Double] = []
     }
 
-    /// Something that happened at a place of the horizontal axis.
+    /// An event at a position on the horizontal axis.
     struct Mark: Codable {
         var name: String
         var x: Double
-        /// One of many, which must not hide the lines.
+        /// True for frequent events, which are drawn faintly so that they do not hide the lines.
         var isMinor = false
     }
 

@@ -1,6 +1,6 @@
-/// A chart as SVG, with its title and its legend.
+/// Renders a chart as SVG, with a title and a legend.
 struct ChartDrawing {
-    /// Okabe and Ito's, which the colour-blind can tell apart.
+    /// The Okabe-Ito palette, which is safe for color-blind readers.
     private static let colors = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#888888"]
     private static let dashes = ["none", "7 4", "2 3"]
     // The edges of the grid.
@@ -14,7 +14,7 @@ struct ChartDrawing {
     private let horizontal: AxisScale
     private let vertical: AxisScale
 
-    /// - Parameter servers: all of the page, so that each keeps its colour from chart to chart.
+    /// - Parameter servers: every server on the page, so that each has the same color in all charts.
     init(_ chart: Chart, servers: [String]) {
         self.chart = chart
         self.servers = servers

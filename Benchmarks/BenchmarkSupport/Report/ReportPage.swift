@@ -1,4 +1,4 @@
-/// One page of HTML that needs no other file, with the newest run of each title that was reported to its directory.
+/// A self-contained HTML report. For each title, it shows the latest run recorded in its directory.
 package struct ReportPage {
     package let path: String
     private let runsPath: String
@@ -10,7 +10,7 @@ package struct ReportPage {
         try RunRecord.prepare(runsPath)
     }
 
-    /// Writes the page anew, with one more run.
+    /// Records a run and regenerates the page.
     package func add(_ run: RunRecord) throws {
         try run.append(to: runsPath)
         let all = try RunRecord.read(runsPath)
@@ -19,7 +19,7 @@ package struct ReportPage {
     }
 
     private static func html(_ runs: [RunRecord]) -> String {
-        // There are few colours: those who are drawn most often have the first choice.
+        // The palette is small, so assign colors to the most frequently charted servers first.
         let drawn = runs.flatMap(\.findings.charts).flatMap(\.lines).map(\.name)
         let servers = drawn.distinct.map { name in (name, drawn.count { $0 == name }) }.sorted { $0.1 > $1.1 }.map(\.0)
         let machine = runs.first?.machine ?? []
@@ -31,8 +31,10 @@ package struct ReportPage {
             <title>Aviary benchmarks</title><style>\(style)</style></head><body>
             <h1>Aviary benchmarks</h1>
             \(aside(machine))
-            <p>Tables show the medians of the rounds. <code>set/16x8</code> means 16 connections with 8 sets in flight on
-            each. A cost “each” is that of one write, or of one read where nothing is written.</p>
+            <p>Tables show the median of all rounds. The workload <code>set/16x8</code> keeps 8 sets in flight on each
+            of 16 connections. “Rate” is throughput. Columns that end in “each” are costs per write, or per read for a
+            read-only workload. “Old values” is the share of stale reads. The server “floor” is a minimal baseline that
+            does only the unavoidable work.</p>
             <nav>\(links.joined())</nav>
             \(sections.joined(separator: "\n"))
             </body></html>
@@ -64,7 +66,7 @@ package struct ReportPage {
         func row(_ cells: [String], _ tag: String) -> String {
             let marked = cells.enumerated().map { column, cell in
                 let kind =
-                    column < table.leftCount ? " class='name'" : cell.hasPrefix("NOT KEPT") ? " class='missed'" : ""
+                    column < table.leftCount ? " class='name'" : cell.hasPrefix("MISSED") ? " class='missed'" : ""
                 return "<\(tag)\(kind)>\((cell.hasSuffix(" us") ? cell.dropLast(2) + "µs" : cell).escaped)</\(tag)>"
             }
             return "<tr\(cells.first == "" ? "" : " class='first'")>\(marked.joined())</tr>\n"
@@ -98,7 +100,7 @@ package struct ReportPage {
 }
 
 extension String {
-    /// As text or as an attribute of HTML.
+    /// The string escaped for use in HTML text or attributes.
     var escaped: String {
         unicodeScalars.map { "&<>'\"".unicodeScalars.contains($0) ? "&#\($0.value);" : String($0) }.joined()
     }

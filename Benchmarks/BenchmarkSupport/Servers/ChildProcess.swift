@@ -1,7 +1,7 @@
 internal import CBenchmark
 import Glibc
 
-/// A program that this tool started, that writes its output to a file, and that does not outlive it.
+/// A child process that writes its output to a file and never outlives this tool.
 final class ChildProcess {
     /// Invariant: above 0.
     let process: Int32
@@ -19,29 +19,30 @@ final class ChildProcess {
         var words = ([path] + arguments).map { strdup($0) } + [nil]
         defer { for word in words { free(word) } }
         let started = benchmark_spawn(path, &words, log)
-        // Before the last property has its value, so that `deinit` does not run: to kill -1 is to kill every process of the user.
+        // Throw before the last property is initialized, so that `deinit` does not run. Killing PID -1 would kill every
+        // process of the user.
         guard started > 0 else { throw BenchmarkError.system("start", path) }
         process = started
     }
 
     deinit { kill() }
 
-    /// Where `PATH` has a program, which comes with this package of Debian.
+    /// Returns the path of a program found in `PATH`. The error names the Debian `package` that provides it.
     static func find(_ name: String, package: String) throws -> String {
         let folders = (getenv("PATH").map { String(cString: $0) } ?? "/usr/bin").split(separator: ":")
         let paths: [String] = folders.map { "\($0)/\(name)" }
         guard let path = paths.first(where: { access($0, X_OK) == 0 }) else {
-            throw BenchmarkError("there is no \(name): apt-get install \(package)")
+            throw BenchmarkError("\(name) not found in PATH; run apt-get install \(package)")
         }
         return path
     }
 
-    /// Runs a program to its end, which must be a good one.
+    /// Runs a program to completion, and throws unless it exits with status 0.
     static func run(_ path: String, _ arguments: [String], logPath: String) throws {
         let child = try ChildProcess(name: path, path: path, arguments: arguments, logPath: logPath)
         var status: Int32 = -1
         child.hasEnded = waitpid(child.process, &status, 0) == child.process
-        guard status == 0 else { throw BenchmarkError("\(path) failed; its last words:\n\(child.lastWords)") }
+        guard status == 0 else { throw BenchmarkError("\(path) failed; last output:\n\(child.lastWords)") }
     }
 
     /// True as long as the program runs.
@@ -50,7 +51,7 @@ final class ChildProcess {
         return !hasEnded
     }
 
-    /// Ends it at once, as a crash would, and waits until it is gone.
+    /// Sends SIGKILL and waits for the process to exit.
     func kill() {
         guard isRunning else { return }
         Glibc.kill(process, SIGKILL)
@@ -58,19 +59,21 @@ final class ChildProcess {
         hasEnded = true
     }
 
-    /// Asks it to end and waits; after `seconds` it is killed.
+    /// Sends SIGTERM and waits for the process to exit. Kills it after `seconds`.
     func terminate(seconds: Double = 20) {
         guard isRunning else { return }
         Glibc.kill(process, SIGTERM)
         let end = monotonicNanoseconds() + UInt64(seconds * 1e9)
         while isRunning && monotonicNanoseconds() < end { usleep(2000) }
-        if isRunning { Progress.say("\(name) (\(process)) did not end within \(seconds) s of SIGTERM; killing it") }
+        if isRunning {
+            Progress.say("\(name) (PID \(process)) did not exit within \(seconds) s of SIGTERM; killing it")
+        }
         kill()
     }
 
-    /// The end of what it printed, for error messages.
+    /// The last lines of the process's output, for error messages.
     var lastWords: String {
         let lines = (TextFile.read(logPath) ?? "").split(separator: "\n").suffix(12)
-        return lines.isEmpty ? "(it printed nothing)" : lines.map { "    \($0)" }.joined(separator: "\n")
+        return lines.isEmpty ? "(no output)" : lines.map { "    \($0)" }.joined(separator: "\n")
     }
 }

@@ -1,8 +1,9 @@
 import Glibc
 
-/// A small library that stands between a server and the C library, by `LD_PRELOAD`, and counts what it sees in a file.
+/// A small `LD_PRELOAD` library that intercepts a server's C library calls and counts them in a file.
 ///
-/// It is compiled when it is needed: so the server is the very program that users run, and the tool stays one file.
+/// The library is compiled on demand, so the server is the same binary that users run and this tool remains a single
+/// file.
 struct Interposer {
     private let directory: String
 
@@ -23,7 +24,7 @@ struct Interposer {
             """)
     }
 
-    /// Delays and counts what makes bytes durable: syncs, and `pwrite` to a file that is open with `O_DSYNC`.
+    /// Delays and counts synced writes: `fsync`, `fdatasync`, and `pwrite` to a file opened with `O_DSYNC`.
     static func slowDisk(microseconds: Int, directory: String) throws -> Interposer {
         try Interposer(
             directory,
@@ -79,7 +80,7 @@ struct Interposer {
 
     func remove() { ScratchDirectory.remove(directory) }
 
-    /// The same server with this library in it.
+    /// Returns a copy of `recipe` that preloads this library.
     func loaded(into recipe: ServerRecipe) -> ServerRecipe {
         var changed = recipe
         changed.wrapper += [
@@ -88,14 +89,17 @@ struct Interposer {
         return changed
     }
 
-    /// How many calls of a server it has seen; none is an error, since the server then goes around it.
+    /// Returns the number of intercepted calls. Throws if there are none, because the server then bypasses the library.
     func count(of server: MeasuredServer) throws -> UInt64 {
         var count: UInt64 = 0
         let file = open("\(directory)/\(server.name).count", O_RDONLY | O_CLOEXEC)
         defer { close(file) }
         guard read(file, &count, 8) == 8, count > 0 else {
             throw BenchmarkError(
-                "LD_PRELOAD has no effect on \(server.name): is it static, or has --directory a space in it?")
+                """
+                LD_PRELOAD had no effect on \(server.name); check that it is dynamically linked and that \
+                --directory contains no space
+                """)
         }
         return count
     }

@@ -1,12 +1,12 @@
 import Glibc
 
-/// A server, or a cluster on this machine, that is ready to be measured.
+/// A standalone server or a cluster that is ready to be measured.
 package final class MeasuredServer {
     package let recipe: ServerRecipe
     package let addresses: [ServerAddress]
-    /// The version and the cipher that a handshake agreed on; nil for a server that is measured in the clear.
+    /// The negotiated TLS version and cipher, or nil for a plaintext server.
     package private(set) var tlsAgreement: String?
-    /// By the plain port beside them, at which counters are asked for.
+    /// The TLS address of each replica, keyed by its plaintext port. Counters are read from the plaintext port.
     private var secureAddresses: [UInt16: ServerAddress] = [:]
     private var children: [ChildProcess] = []
     private var commands: [(path: String, arguments: [String], log: String)] = []
@@ -14,7 +14,7 @@ package final class MeasuredServer {
 
     package var name: String { recipe.name }
 
-    /// Starts the processes below `directory`, which is emptied first, and waits until each opens a session.
+    /// Empties `directory`, starts the processes in it, and waits until each accepts a session.
     package init(_ recipe: ServerRecipe, directory: String) throws {
         self.recipe = recipe
         self.directory = directory
@@ -55,17 +55,21 @@ package final class MeasuredServer {
 
     deinit { stop(removingData: false) }
 
-    /// aviaryd only warns of a key that it does not know, and would be measured as something that it is not.
+    /// Throws if aviaryd ignored a setting. It only warns about unknown keys, so the wrong configuration would be
+    /// measured.
     private func checkSettings() throws {
         let output = commands.first.flatMap { TextFile.read($0.log) } ?? ""
         for (key, _) in recipe.settings where output.contains("\(key) is not known") {
             throw BenchmarkError(
-                "this aviaryd does not know \(key): give a newer one with --aviaryd, or leave \(name) out with --servers"
+                """
+                this aviaryd does not support \(key); select a newer one with --aviaryd, or remove \(name) from \
+                --servers
+                """
             )
         }
     }
 
-    /// The secure port may open a moment after the plain one.
+    /// Verifies the TLS port. Retries, because it may open shortly after the plaintext port.
     private func checkTLS(at address: ServerAddress) throws {
         let end = monotonicNanoseconds() + 10_000_000_000
         while true {
@@ -82,32 +86,36 @@ package final class MeasuredServer {
         }
     }
 
-    /// Runs a load to its end, in the protocol of this server.
+    /// Runs a load to completion, using this server's protocol.
     ///
-    /// `atStart` is called when all are connected, `atEnd` before the first leaves: handshakes are no cost of requests.
+    /// Calls `atStart` after all clients have connected and `atEnd` before any disconnects, so that request costs
+    /// exclude handshakes.
     func run(_ plan: LoadPlan, atStart: () -> Void = {}, atEnd: () -> Void = {}) throws -> LoadResult {
         let result =
             try recipe.isEtcd
             ? EtcdWorker.run(plan, atStart: atStart, atEnd: atEnd)
             : LoadRun.start(plan, atStart: atStart).finish(atEnd: atEnd)
-        // A replica to which nobody is connected dies unnoticed, and leaves more of the machine to the others.
+        // A replica without clients could crash unnoticed, which would give the others more of the machine.
         for child in children where !child.isRunning {
-            throw BenchmarkError("a process ended under load; its last words:\n\(child.lastWords)")
+            throw BenchmarkError("a server process exited under load; last output:\n\(child.lastWords)")
         }
         return result
     }
 
-    /// Has the first replica of aviaryd make a checkpoint and a snapshot, by the aviaryctl beside it, and waits for them.
+    /// Makes the first replica take a checkpoint and a snapshot, and waits for both. Uses the aviaryctl in aviaryd's
+    /// directory.
     func takeSnapshot() throws {
-        guard case .aviaryd(let path, _) = recipe.program else { throw BenchmarkError("\(name) is no aviaryd") }
+        guard case .aviaryd(let path, _) = recipe.program else {
+            throw BenchmarkError("cannot take a snapshot: \(name) is not an aviaryd")
+        }
         let tool = (path.lastIndex(of: "/").map { String(path[...$0]) } ?? "") + "aviaryctl"
         guard access(tool, X_OK) == 0 else {
-            throw BenchmarkError("there is no aviaryctl at \(tool): swift build -c release --product aviaryctl")
+            throw BenchmarkError("aviaryctl not found at \(tool); run swift build -c release --product aviaryctl")
         }
         try ChildProcess.run(tool, ["snapshot", "\(directory)/1/data"], logPath: "\(directory)/aviaryctl.log")
     }
 
-    /// Names this server in the errors of `body`.
+    /// Runs `body`, and prefixes any error with this server's name.
     func blamed<Value>(_ body: () throws -> Value) throws -> Value {
         do { return try body() } catch { throw BenchmarkError(name, error) }
     }
@@ -125,7 +133,7 @@ package final class MeasuredServer {
         }
     }
 
-    /// Waits until every address opens a session; a process that ends meanwhile is an error that shows its last words.
+    /// Waits until every address accepts a session. If a process exits first, throws an error with its last output.
     package func waitUntilReady(seconds: Double = 120) throws {
         let end = monotonicNanoseconds() + UInt64(seconds * 1e9)
         for address in addresses {
@@ -141,14 +149,15 @@ package final class MeasuredServer {
                     break
                 } catch let error as BenchmarkError {
                     for child in children where !child.isRunning {
-                        throw BenchmarkError("\(name) ended while starting; its last words:\n\(child.lastWords)")
+                        throw BenchmarkError("\(name) exited during startup; last output:\n\(child.lastWords)")
                     }
                     guard monotonicNanoseconds() < end else {
                         let words = children.first?.lastWords ?? ""
                         throw BenchmarkError(
                             "\(name) at \(address) is not ready after \(seconds) s: \(error)\n\(words)")
                     }
-                    // Refusals earn no patience: ZooKeeper may never answer its first connection, and starts are timed.
+                    // A refused connection does not extend the timeout. ZooKeeper may never answer its first
+                    // connection, and a long timeout would inflate the measured startup time.
                     if (monotonicNanoseconds() - triedAt) / 1_000_000 >= patience / 2 {
                         patience = min(patience * 2, 5000)
                     }
@@ -159,14 +168,14 @@ package final class MeasuredServer {
         for address in secureAddresses.values { try checkTLS(at: address) }
     }
 
-    /// The processes, none for a server that was not started here.
+    /// The process IDs. Empty if this tool did not start the server.
     package var processes: [Int32] { children.map(\.process) }
 
-    /// What all processes used so far.
+    /// Returns the cumulative resource use of all processes.
     package func usage() -> ProcessUsage { ProcessUsage(processes: processes) }
 
-    /// The counters that the replicas report by `mntr`, those of several added up; none from a server that does not
-    /// know the word.
+    /// Returns the `mntr` counters, summed over the replicas. Empty if the server does not support `mntr`. For etcd,
+    /// returns only its sync count.
     package func counters() -> [String: Double] {
         guard recipe.program != .floor else { return [:] }
         if recipe.isEtcd {
@@ -177,7 +186,7 @@ package final class MeasuredServer {
         return replicas.count == 1 ? replicas[0] : Self.sum(replicas)
     }
 
-    /// Adds up the counters of several replicas, without those whose sum means nothing: averages and the like.
+    /// Sums the counters of several replicas, omitting averages, extremes and percentiles.
     static func sum(_ replicas: [[String: Double]]) -> [String: Double] {
         var total: [String: Double] = [:]
         for counters in replicas {
@@ -194,8 +203,8 @@ package final class MeasuredServer {
         "zk_avg_", "zk_min_", "zk_max_", "zk_p50_", "zk_p95_", "zk_p99_", "zk_p999_",
     ]
 
-    /// The addresses that connections are dealt out to, as the replicas say now who leads; all of them, in their own
-    /// order, when no placement is asked for.
+    /// Returns the addresses to distribute connections over, based on the current leader. If `placement` is nil,
+    /// returns all addresses in their original order.
     package func place(_ placement: Placement?) throws -> [ServerAddress] {
         try plainPlace(placement).map { secureAddresses[$0.port] ?? $0 }
     }
@@ -208,7 +217,7 @@ package final class MeasuredServer {
             if let chosen = placement.choose(among: addresses, states: states) { return chosen }
             guard monotonicNanoseconds() < end else {
                 throw BenchmarkError(
-                    "\(name) has no leader with followers: its replicas are \(states.joined(separator: ", "))")
+                    "\(name) has no stable leader; replica states: \(states.joined(separator: ", "))")
             }
             usleep(50_000)
         }
@@ -228,7 +237,8 @@ package final class MeasuredServer {
         return counters
     }
 
-    /// Waits until the processes are idle, so that what one round left to do is not paid for by the next one.
+    /// Waits until the processes are idle, so that one round's background work does not affect the next. Returns false
+    /// on timeout.
     package func waitUntilIdle(seconds: Double = 5) -> Bool {
         guard !children.isEmpty else { return true }
         let end = monotonicNanoseconds() + UInt64(seconds * 1e9)
@@ -242,21 +252,21 @@ package final class MeasuredServer {
         return false
     }
 
-    /// False once a process that was started here has ended.
+    /// False once any process that this tool started has exited.
     package var isRunning: Bool { children.allSatisfy(\.isRunning) }
 
-    /// How many of its processes have ended.
+    /// The number of the server's processes that have exited.
     var endedCount: Int { children.count { !$0.isRunning } }
 
-    /// The end of what the first process printed.
+    /// The last lines of the first process's output.
     package var lastWords: String { children.first?.lastWords ?? "" }
 
-    /// Kills all processes at once, as a power cut would end them.
+    /// Kills all processes with SIGKILL.
     package func kill() { for child in children { child.kill() } }
 
-    /// Ends the processes, in good order if their data is to stay.
+    /// Stops the processes. The shutdown is graceful only if their data is kept.
     package func stop(removingData: Bool = true) {
-        // A leader of etcd waits for seconds to hand its office to members that are gone.
+        // An etcd leader would spend seconds trying to transfer leadership to members that have already stopped.
         if recipe.isEtcd || removingData { kill() }
         for child in children { child.terminate() }
         let hadChildren = !commands.isEmpty

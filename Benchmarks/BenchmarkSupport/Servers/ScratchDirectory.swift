@@ -1,8 +1,8 @@
 import Glibc
 
-/// Where the data of a run lies.
+/// Manages the temporary data directory of a run.
 package enum ScratchDirectory {
-    /// Makes a directory with all that are above it, for the owner alone.
+    /// Creates a directory and its missing parents, accessible only to the owner.
     package static func make(_ path: String) throws {
         var current = path.hasPrefix("/") ? "" : "."
         for part in path.split(separator: "/") {
@@ -11,7 +11,7 @@ package enum ScratchDirectory {
         }
     }
 
-    /// What a directory holds; nothing for a file or a link.
+    /// Returns the entries of a directory, or an empty array for a file or a symbolic link.
     private static func names(in path: String) -> [String] {
         var information = stat()
         guard lstat(path, &information) == 0, information.st_mode & S_IFMT == S_IFDIR, let directory = opendir(path)
@@ -27,13 +27,13 @@ package enum ScratchDirectory {
         return names
     }
 
-    /// Removes a directory and everything in it; what cannot be removed stays.
+    /// Removes a directory recursively, ignoring errors.
     package static func remove(_ path: String) {
         for name in names(in: path) { remove("\(path)/\(name)") }
         if rmdir(path) != 0 { unlink(path) }
     }
 
-    /// What a directory takes of the disk; holes in files take nothing.
+    /// Returns the disk space allocated to a directory tree. Holes in sparse files do not count.
     static func byteCount(_ path: String) -> Int {
         var information = stat()
         guard lstat(path, &information) == 0 else { return 0 }
@@ -50,19 +50,22 @@ package enum ScratchDirectory {
     /// The path of this program.
     package static var ownProgram: String { (try? absolute("/proc/self/exe")) ?? "/proc/self/exe" }
 
-    /// The program of another name beside this one.
+    /// Returns the path of the program `name` in this program's directory.
     package static func sibling(_ name: String) -> String {
         ownProgram.split(separator: "/").dropLast().reduce("") { "\($0)/\($1)" } + "/\(name)"
     }
 
-    /// Makes the directory of a run, refusing one that keeps nothing.
+    /// Creates the directory of a run and returns its absolute path. Rejects in-memory file systems.
     package static func prepare(_ path: String) throws -> String {
         try make(path)
         let absolutePath = try absolute(path)
         guard !MachineDescription.isMemory(absolutePath) else {
-            rmdir(absolutePath)  // goes only when it is empty
+            rmdir(absolutePath)  // Succeeds only if the directory is empty.
             throw BenchmarkError(
-                "\(absolutePath) is in memory, where nothing is durable: give --directory on a real disk")
+                """
+                \(absolutePath) is on an in-memory file system, where syncs do nothing; set --directory to a \
+                real disk
+                """)
         }
         return absolutePath
     }

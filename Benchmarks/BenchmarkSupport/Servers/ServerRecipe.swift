@@ -1,34 +1,34 @@
 import Glibc
 
-/// How to start a server to be measured, or where to find one that runs already.
+/// Describes how to start a server, or where to find one that is already running.
 package struct ServerRecipe: Sendable {
     package enum Program: Sendable, Equatable {
-        /// Apache ZooKeeper of Debian's package, as its own defaults have it or tuned for this load.
+        /// Apache ZooKeeper from Debian's package, with either default or tuned settings.
         case zooKeeper(isTuned: Bool)
         /// The server of this project.
         case aviaryd(path: String, arguments: [String])
-        /// etcd with its own defaults, which has a protocol of its own.
+        /// etcd with its default settings. It uses gRPC instead of the ZooKeeper protocol.
         case etcd(path: String)
-        /// The bare server of this tool.
+        /// This tool's minimal baseline server.
         case floor
-        /// Somebody else's: nothing is started or stopped, and nothing is known of its process.
+        /// An external server. This tool neither starts nor stops it, and cannot measure its resource use.
         case running([ServerAddress])
     }
 
     package var name: String
     package var program: Program
     package var replicaCount = 1
-    /// How many bytes the floor's constant value has.
+    /// The size of the constant value that the baseline server returns.
     package var valueByteCount = 100
-    /// Further lines of every replica's `zoo.cfg`.
+    /// Additional settings for every replica's `zoo.cfg`.
     package var settings: [(key: String, value: String)] = []
-    /// Whether its clients send a `sync` before each read.
+    /// Whether clients send a `sync` before each read.
     package var syncsBeforeReads = false
-    /// With which its clients connect; nil in the clear.
+    /// The TLS version that clients use, or nil for plaintext.
     package var tls: TLSVersion?
-    /// What `env` is given before the server's own command: variables, and a program that becomes the server.
+    /// Arguments to `env` that precede the server command: environment variables, and a program that execs the server.
     package var wrapper: [String] = []
-    /// How many znodes it is given, if not as many as the others.
+    /// The number of znodes for this server, or nil to use the run's default.
     package var keyCount: Int?
 
     package init(name: String, program: Program) {
@@ -36,7 +36,8 @@ package struct ServerRecipe: Sendable {
         self.program = program
     }
 
-    /// The floor answers constants, so only order, length and errors of its replies are checked.
+    /// False for the baseline server, which returns constants. Only the order, length and error code of its replies are
+    /// checked.
     package var checksContent: Bool { program != .floor }
 
     package var isAviary: Bool {
@@ -44,7 +45,7 @@ package struct ServerRecipe: Sendable {
         return false
     }
 
-    /// True for aviaryd and ZooKeeper, when this tool starts them: they have sessions, and can be killed.
+    /// True for an aviaryd or ZooKeeper that this tool starts. Such a server has sessions and can be killed.
     package var isOwnTree: Bool { isAviary || needsLongWarmUp }
 
     package var isEtcd: Bool {
@@ -54,29 +55,30 @@ package struct ServerRecipe: Sendable {
 
     var configurationName: String { isEtcd ? "etcd.yaml" : "zoo.cfg" }
 
-    /// A compiler that works while the program runs: its rate rises for many seconds.
+    /// True for ZooKeeper, whose throughput rises for many seconds because of JIT compilation.
     package var needsLongWarmUp: Bool {
         if case .zooKeeper = program { return true }
         return false
     }
 
-    /// ZooKeeper 3.8 was seen, in about every second run, not to answer a command that is alone for as long as one waits:
-    /// such a round is made again, and told of. A server of this project that does that fails the measurement.
+    /// True for ZooKeeper. In about every second run, version 3.8 leaves a single request unanswered indefinitely, so
+    /// such a round is repeated and reported. A stall of aviaryd fails the measurement.
     package var mayStall: Bool { needsLongWarmUp }
 }
 
 extension ServerRecipe {
     static let java = "/usr/bin/java"
     static let jar = "/usr/share/java/zookeeper.jar"
-    /// ZooKeeper has TLS only with Netty, of which Debian's jar does not name all that is needed.
+    /// ZooKeeper supports TLS only with Netty, and Debian's jar omits some of the required Netty jars from its class
+    /// path.
     private static let nettyFactory = "org.apache.zookeeper.server.NettyServerCnxnFactory"
     private static let nettyJars = ["codec", "resolver", "transport-native-unix-common"].map {
         "/usr/share/java/netty-\($0).jar"
     }
 
-    /// Options of the Java machine for the tuned variant: no heap growth, no pauses for a concurrent collector, the
-    /// limit on requests in flight above what is sent, no digest, a snapshot every million transactions, log files
-    /// extended by 256 MiB at a time. Writes are synced, as they are by default. Several replicas share the memory.
+    /// Returns the JVM options of the tuned variant: a fixed heap, no concurrent collector, an outstanding-request
+    /// limit above the load, no digest, a snapshot every million transactions, and 256 MiB of log preallocation. Writes
+    /// are still synced. The replicas of a cluster get smaller heaps, because they share the machine's memory.
     package static func tunedOptions(replicaCount: Int) -> [String] {
         let heap = replicaCount == 1 ? "3g" : "1g"
         return [
@@ -92,7 +94,10 @@ extension ServerRecipe {
         case .zooKeeper(let isTuned):
             guard access(Self.java, X_OK) == 0, access(Self.jar, R_OK) == 0 else {
                 throw BenchmarkError(
-                    "Apache ZooKeeper is not installed (\(Self.jar)): apt-get install zookeeper, or leave it out with"
+                    """
+                    Apache ZooKeeper is not installed (\(Self.jar)); run apt-get install zookeeper, or remove \
+                    it from
+                    """
                         + " --servers")
             }
             let tuning = isTuned ? Self.tunedOptions(replicaCount: replicaCount) : []
@@ -103,13 +108,19 @@ extension ServerRecipe {
         case .aviaryd(let path, let arguments):
             guard access(path, X_OK) == 0 else {
                 throw BenchmarkError(
-                    "there is no aviaryd at \(path): swift build -c release --product aviaryd, or give --aviaryd PATH")
+                    """
+                    aviaryd not found at \(path); run swift build -c release --product aviaryd, or set \
+                    --aviaryd PATH
+                    """)
             }
             return (path, ["--config", "\(directory)/zoo.cfg"] + arguments)
         case .etcd(let path):
             guard access(path, X_OK) == 0 else {
                 throw BenchmarkError(
-                    "there is no etcd at \(path): apt-get install etcd-server, give --etcd PATH, or leave it out with"
+                    """
+                    etcd not found at \(path); run apt-get install etcd-server, set --etcd PATH, or remove it \
+                    from
+                    """
                         + " --servers")
             }
             return (path, ["--config-file", "\(directory)/\(configurationName)"])
@@ -124,8 +135,8 @@ extension ServerRecipe {
         }
     }
 
-    /// The configuration file of one replica, numbered from 1: ZooKeeper's defaults, but for what is needed to run
-    /// several servers on one machine and to ask them for their counters.
+    /// Returns the configuration file of one replica, numbered from 1. It keeps ZooKeeper's defaults, except for the
+    /// settings needed to run several servers on one machine and to read their counters.
     func configuration(directory: String, replica: Int, clientPorts: [UInt16], peerPorts: [UInt16]) -> String {
         if isEtcd { return etcdConfiguration(directory, replica, clientPorts[replica - 1], peerPorts) }
         var lines = [

@@ -2,8 +2,8 @@ import Histogram
 
 /// Latencies in nanoseconds, in an HdrHistogram of two significant digits.
 ///
-/// A percentile read back is at most 0.8 % above the truth, never below it. The largest value is kept exactly; values
-/// above 2^42 ns (73 minutes) are counted as that.
+/// A reported percentile is never below the true value and at most 0.8 % above it. The maximum is exact. Values above
+/// 2^42 ns (73 minutes) are clamped.
 package struct LatencyHistogram: Sendable {
     private static var nanosecondsMax: UInt64 { 1 << 42 }
 
@@ -25,7 +25,7 @@ package struct LatencyHistogram: Sendable {
         maximum = max(maximum, value)
     }
 
-    /// Takes in the counts of another histogram.
+    /// Adds the counts of another histogram.
     package mutating func merge(_ other: LatencyHistogram) {
         guard other.count > 0 else { return }
         counts.add(other.counts)
@@ -39,7 +39,7 @@ package struct LatencyHistogram: Sendable {
 }
 
 extension LatencyHistogram {
-    /// Does `step` again and again for so long, and records the time of each.
+    /// Repeats `step` for `nanoseconds`, and records the duration of each call.
     mutating func record(for nanoseconds: UInt64, _ step: () throws -> Void) rethrows {
         var before = monotonicNanoseconds()
         let end = before + nanoseconds

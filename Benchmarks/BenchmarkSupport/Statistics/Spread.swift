@@ -1,10 +1,10 @@
-/// The median of a few rounds, with the lowest and the highest of them: what a figure is and how far it can be trusted.
+/// The median, minimum and maximum of a result over several rounds.
 package struct Spread: Codable, Sendable, Equatable {
     package var median: Double
     package var lowest: Double
     package var highest: Double
 
-    /// Of no values at all everything is zero.
+    /// All three values are zero if `values` is empty.
     package init(_ values: [Double]) {
         let sorted = values.sorted()
         guard let first = sorted.first, let last = sorted.last else {
@@ -16,26 +16,26 @@ package struct Spread: Codable, Sendable, Equatable {
         (lowest, highest) = (first, last)
     }
 
-    /// Half the distance between the extremes, as a share of the median.
+    /// Half the range, as a fraction of the median.
     package var relativeHalfWidth: Double { median == 0 ? 0 : (highest - lowest) / 2 / abs(median) }
 
-    /// The ratio of two series that were measured in pairs: round by round, so that what disturbed the machine for a
-    /// while disturbs both sides of a ratio. Rounds with a zero divisor are left out.
+    /// Returns the spread of the per-round ratios of two paired series. Pairing cancels out a temporary slowdown of the
+    /// machine, which affects both sides. Rounds with a zero divisor are skipped.
     package static func ratio(of dividends: [Double], to divisors: [Double]) -> Spread {
         Spread(zip(dividends, divisors).compactMap { $1 == 0 ? nil : $0 / $1 })
     }
 
-    /// The same, or nil if no round has both.
+    /// Like `ratio`, but returns nil if no round has a positive divisor.
     static func knownRatio(of dividends: [Double], to divisors: [Double]) -> Spread? {
         zip(dividends, divisors).contains { $1 > 0 } ? ratio(of: dividends, to: divisors) : nil
     }
 }
 
-/// Decides when a server is warm: when the last rates stopped rising.
+/// Detects the end of a server's warm-up.
 ///
-/// A just-in-time compiler makes a cold server several times slower than a warm one, so a comparison may begin only
-/// once the rate is stable. It is when the newest `windowCount` windows lie within `tolerance` of their median and the
-/// newest is not the best of a rising run.
+/// With a just-in-time compiler, a cold server is several times slower than a warm one, so a comparison must wait for
+/// steady throughput. Throughput is steady when the last `windowCount` windows are within `tolerance` of their median
+/// and are not consistently rising.
 package struct Steadiness: Sendable {
     package let windowCount: Int
     package let tolerance: Double

@@ -1,8 +1,8 @@
 internal import CBenchmark
 
-/// The generator's side of TLS. It offers one version and one cipher, so that no server can choose a cheaper one.
+/// The load generator's TLS client. It offers one version and one cipher, so that no server can choose a cheaper one.
 ///
-/// The context never changes once it is made, and OpenSSL lets threads share such a one.
+/// The context never changes after creation, and OpenSSL allows threads to share such a context.
 final class TLSClient: @unchecked Sendable, Equatable {
     private static let isLoaded = benchmark_tls_load() != 0
 
@@ -10,14 +10,18 @@ final class TLSClient: @unchecked Sendable, Equatable {
     private let version: TLSVersion
     private let certificates: Certificates
 
-    /// - Parameter directory: where the certificates are made.
+    /// - Parameter directory: the directory in which to create the certificates.
     init(_ version: TLSVersion, directory: String) throws {
-        guard Self.isLoaded else { throw BenchmarkError("TLS needs libssl.so.3: apt-get install openssl") }
+        guard Self.isLoaded else {
+            throw BenchmarkError("cannot load libssl.so.3, which TLS requires; run apt-get install openssl")
+        }
         self.version = version
         certificates = try Certificates(directory: directory)
         let made = benchmark_tls_context_create(
             version.wireNumber, version.cipher, certificates.authorityPath, certificates.clientPath)
-        guard let made else { throw BenchmarkError("OpenSSL: \(String(cString: benchmark_tls_failure()))") }
+        guard let made else {
+            throw BenchmarkError("cannot create an OpenSSL context: \(String(cString: benchmark_tls_failure()))")
+        }
         context = made
     }
 
@@ -25,7 +29,7 @@ final class TLSClient: @unchecked Sendable, Equatable {
 
     static func == (left: TLSClient, right: TLSClient) -> Bool { left === right }
 
-    /// The lines of `zoo.cfg` with which a server serves this client.
+    /// Returns the `zoo.cfg` lines that let a server accept this client.
     func serverConfiguration(port: UInt16) -> String {
         """
         secureClientPort=\(port)
@@ -39,10 +43,10 @@ final class TLSClient: @unchecked Sendable, Equatable {
         """
     }
 
-    /// Shakes hands on a blocking socket.
+    /// Performs the TLS handshake on a blocking socket.
     func connect(_ descriptor: Int32) throws -> Transport {
         guard let tls = benchmark_tls_connect(context, descriptor) else {
-            throw BenchmarkError("handshake of \(version.name): \(String(cString: benchmark_tls_failure()))")
+            throw BenchmarkError("\(version.name) handshake failed: \(String(cString: benchmark_tls_failure()))")
         }
         return Transport(descriptor: descriptor, tls: tls)
     }

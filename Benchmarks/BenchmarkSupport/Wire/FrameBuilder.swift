@@ -1,9 +1,9 @@
-/// Builds one frame of ZooKeeper's protocol. Deliberately not the encoder of the server under test: whoever measures
-/// must not share the mistakes of what is measured.
+/// Builds one frame of the ZooKeeper protocol. It is deliberately independent of the server's encoder, so that the two
+/// cannot share a bug.
 struct FrameBuilder {
     private(set) var bytes: [UInt8] = [0, 0, 0, 0]
 
-    /// A frame without a header: the first of a connection.
+    /// Starts a frame without a request header, as used for the connect request.
     init() {}
 
     init(operation: Int32, xid: Int32 = 0) {
@@ -15,13 +15,13 @@ struct FrameBuilder {
         withUnsafeBytes(of: value.bigEndian) { bytes.append(contentsOf: $0) }
     }
 
-    /// A length and the bytes: Jute's buffer, and its string.
+    /// Appends a Jute buffer or string: a length followed by the bytes.
     mutating func append(buffer: [UInt8]) {
         append(Int32(buffer.count))
         bytes.append(contentsOf: buffer)
     }
 
-    /// One entry: anyone may do anything.
+    /// Appends the open ACL, `world:anyone` with all permissions.
     mutating func appendOpenAccessList() {
         append(1 as Int32)
         append(31 as Int32)
@@ -29,14 +29,14 @@ struct FrameBuilder {
         append(buffer: Array("anyone".utf8))
     }
 
-    /// What stands before each part of a multi, or with nil behind the last.
+    /// Appends the header that precedes each operation of a multi. Nil appends the terminating header.
     mutating func appendMultiHeader(_ operation: Operation?) {
         append(operation?.rawValue ?? -1)
         append((operation == nil ? 1 : 0) as UInt8)
         append(-1 as Int32)
     }
 
-    /// The frame with its length in front.
+    /// Returns the frame with its length prefix.
     consuming func finished() -> [UInt8] {
         let length = UInt32(bytes.count - 4)
         for index in 0..<4 { bytes[index] = UInt8(truncatingIfNeeded: length >> UInt32(24 - 8 * index)) }
@@ -44,7 +44,7 @@ struct FrameBuilder {
     }
 }
 
-/// The requests that the load generator can send, with ZooKeeper's numbers for them.
+/// The requests that the load generator can send. Raw values are ZooKeeper's opcodes.
 package enum Operation: Int32, Sendable, CaseIterable {
     case create = 1
     case delete = 2
@@ -54,11 +54,11 @@ package enum Operation: Int32, Sendable, CaseIterable {
     case list = 8
     case multi = 14
 
-    /// True for those that change the tree and so must be durable before they are answered.
+    /// True for operations that change the tree, and so must be durable before the reply.
     package var isWrite: Bool { self == .create || self == .delete || self == .set || self == .multi }
 }
 
-/// Where things stand in a reply frame: length, xid, zxid, error, body.
+/// The layout of a reply frame: length, xid, zxid, error and body.
 enum ReplyLayout {
     static let lengthByteCount = 4
     static let xidOffset = 4
@@ -73,7 +73,7 @@ enum ReplyLayout {
     static let statVersion = 32
     static let statDataLength = 52
 
-    /// No server sends a longer frame to this tool; a length beyond it is a broken stream.
+    /// The largest valid frame. A greater length indicates a corrupt stream.
     static let frameByteCountMax = 16 << 20
 
     @inline(__always)
@@ -87,13 +87,13 @@ enum ReplyLayout {
     }
 }
 
-/// Puts the path of a key together, as a program does that has a number and needs a path: digits over those of a path made
-/// beforehand. A table of all paths would add what it costs to read memory that no cache holds.
+/// Builds the path of a key by overwriting the digits in a template, much as an application builds a path from an ID. A
+/// table of all paths would add cache misses to the measurement.
 package struct PathComposer: Sendable {
     private let template: [UInt8]
     private let keyOffset: Int
     private let hasDirectories: Bool
-    /// From the digits of the directory to those of the key: five of them, a slash and a k.
+    /// The distance from the directory's digits to the key's digits: five digits, a slash and a `k`.
     private let directoryDistance = 7
 
     package init(_ keySpace: KeySpace) {
@@ -102,7 +102,7 @@ package struct PathComposer: Sendable {
         hasDirectories = keySpace.hasDirectories
     }
 
-    /// What `KeySpace.path` gives.
+    /// Returns the same path as `KeySpace.path`.
     package func path(_ key: Int) -> String {
         String(unsafeUninitializedCapacity: template.count) { bytes in
             _ = bytes.initialize(from: template)
@@ -119,13 +119,13 @@ package struct PathComposer: Sendable {
     }
 }
 
-/// Numbers as a fixed count of decimal digits, quickly: keys and values are patched into requests made beforehand.
+/// Fast fixed-width decimal formatting, for patching keys and values into request templates.
 enum DecimalDigits {
     /// The eight digits of a number below 100,000,000, the most significant in the lowest byte, so that storing the
     /// result in little-endian order writes them in reading order.
     ///
-    /// Splits the number into halves, pairs and single digits within one word: multiplications by a reciprocal, no
-    /// division for each digit.
+    /// Splits the number into halves, pairs and single digits within one word. Multiplying by reciprocals avoids a
+    /// division per digit.
     @inline(__always)
     static func eight(_ number: UInt32) -> UInt64 {
         let halves = UInt64(number / 10_000) | (UInt64(number % 10_000) << 32)
@@ -145,7 +145,7 @@ enum DecimalDigits {
     /// Writes the last five digits of a number.
     @inline(__always)
     static func storeFive(_ number: UInt32, to target: UnsafeMutableRawPointer) {
-        // The last five of eight: the lower three fall off the low end of the word.
+        // Shifting drops the first three of the eight digits, which are in the low bytes.
         let five = eight(number) >> 24
         target.storeBytes(of: UInt32(truncatingIfNeeded: five).littleEndian, as: UInt32.self)
         target.storeBytes(of: UInt8(truncatingIfNeeded: five >> 32), toByteOffset: 4, as: UInt8.self)

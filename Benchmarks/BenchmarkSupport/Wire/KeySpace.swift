@@ -1,8 +1,8 @@
-/// Which znodes a workload touches, and how their paths look.
+/// The set of znodes that a workload uses, and the format of their paths.
 ///
-/// A znode is named by two numbers. `/bench/d00012/k00012345` is key 12,345 in directory 12: the keys of a space lie a
-/// thousand to a directory. Both numbers have a fixed width, so that a request made beforehand is aimed at another
-/// znode by writing digits over digits. `depth` counts the components of the path.
+/// Two numbers identify a znode: `/bench/d00012/k00012345` is key 12,345 in directory 12. Each directory holds a
+/// thousand keys. Both numbers have a fixed width, so a request template can be retargeted by overwriting digits.
+/// `depth` is the number of path components.
 package struct KeySpace: Sendable {
     package static let directoryKeyCount = 1000
     package static let keyCountMax = 99_999_000
@@ -14,30 +14,30 @@ package struct KeySpace: Sendable {
     package var keyCount: Int
     /// How many components a path has: 1 is `/bench-k00000000`, 2 is `/bench/k00000000`.
     package var depth: Int
-    /// The server numbers the keys, with ten digits.
+    /// If true, the server appends a ten-digit sequence number to each name.
     var isSequential = false
 
     package init(root: String = "bench", keyCount: Int, depth: Int = 3) throws {
         guard keyCount >= 1, keyCount <= Self.keyCountMax else {
-            throw BenchmarkError("the count of keys must be 1...\(Self.keyCountMax), not \(keyCount)")
+            throw BenchmarkError("the number of keys must be between 1 and \(Self.keyCountMax), not \(keyCount)")
         }
         guard depth >= 1, depth <= Self.depthMax else {
-            throw BenchmarkError("the depth must be 1...\(Self.depthMax), not \(depth)")
+            throw BenchmarkError("the path depth must be between 1 and \(Self.depthMax), not \(depth)")
         }
         self.root = root
         self.keyCount = keyCount
         self.depth = depth
     }
 
-    /// True when the keys lie in directories of their own.
+    /// True if the keys are grouped in numbered directories.
     package var hasDirectories: Bool { depth >= 3 }
 
-    /// How many directories the keys lie in.
+    /// The number of directories that hold the keys.
     package var directoryCount: Int {
         hasDirectories ? (keyCount + Self.directoryKeyCount - 1) / Self.directoryKeyCount : 0
     }
 
-    /// The znodes above the directories, top first; they must exist before anything else can be made.
+    /// The ancestors of the directories, top first. They must be created before any other znode.
     package var ancestors: [String] {
         guard depth >= 2 else { return [] }
         var paths = ["/\(root)"]
@@ -51,7 +51,7 @@ package struct KeySpace: Sendable {
         return (ancestors.last ?? "") + "/d" + String(repeating: "0", count: max(0, 5 - digits.count)) + digits
     }
 
-    /// The path of a key; `directory` overrides the one it would lie in.
+    /// Returns the path of a key. `directory` overrides the key's default directory.
     package func path(_ key: Int, directory: Int? = nil) -> String {
         let digits = String(key)
         let name = (isSequential ? "k00" : "k") + String(repeating: "0", count: max(0, 8 - digits.count)) + digits

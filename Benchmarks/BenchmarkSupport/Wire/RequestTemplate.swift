@@ -1,4 +1,4 @@
-/// A request frame made beforehand, and where in it the numbers stand that differ from request to request.
+/// A prebuilt request frame, with the offsets of the numbers that vary between requests.
 ///
 /// Frames are ZooKeeper's: a length, the header (xid, operation) and the body, all integers big-endian.
 struct RequestTemplate: Sendable {
@@ -12,20 +12,20 @@ struct RequestTemplate: Sendable {
     let directoryOffset: Int?
     /// Where the eight digits of the key begin, or nil when the path has none.
     let keyOffset: Int?
-    /// Where the eight digits of the key begin again, at the start of the value; nil when there is no room for them.
+    /// The offset of the key's eight digits at the start of the value, or nil if the value is absent or too short.
     let valueOffset: Int?
-    /// How long the whole reply frame is when the request succeeds.
+    /// The size of a successful reply frame.
     let replyByteCount: Int
-    /// How far the parts of a multi are apart; 0 for other requests.
+    /// The size of each operation of a multi, or 0 for other requests.
     private(set) var partByteCount = 0
 
-    /// - Parameter value: what create and set write, and what get must return.
+    /// - Parameter value: the value that create and set write, and that get must return.
     init(_ operation: Operation, keySpace: KeySpace, value: [UInt8]) {
         let path = Array(keySpace.path(0).utf8)
         var frame = FrameBuilder(operation: operation.rawValue)
         let partStart = frame.bytes.count
         if operation == .multi { frame.appendMultiHeader(.set) }
-        // A list is that of the keys' parent, and a sequential create leaves the digits to the server.
+        // A list targets the keys' parent, and a sequential create omits the digits because the server appends them.
         let isSequential = operation == .create && keySpace.isSequential
         let nameByteCount = path.reversed().prefix { $0 != UInt8(ascii: "/") }.count
         let droppedCount = operation == .list ? nameByteCount + 1 : isSequential ? 10 : 0
@@ -86,7 +86,7 @@ struct RequestTemplate: Sendable {
         aim(template, directory: directory, key: key, at: target)
     }
 
-    /// Puts the digits of a key into a request that was written.
+    /// Patches the digits of a key into a request that was already copied to `target`.
     @inline(__always)
     static func aim(
         _ template: borrowing PreparedTemplate, directory: UInt32, key: UInt32, at target: UnsafeMutableRawPointer
@@ -104,7 +104,7 @@ struct RequestTemplate: Sendable {
     }
 }
 
-/// A template in plain memory, so that the loop that sends requests counts no references.
+/// A template in unmanaged memory, which avoids reference counting in the send loop.
 struct PreparedTemplate {
     let start: UnsafeMutableRawPointer
     let byteCount: Int

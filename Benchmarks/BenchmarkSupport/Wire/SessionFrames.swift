@@ -1,4 +1,4 @@
-/// The frames that begin and end a session, and the words of four letters.
+/// Builds the frames that open and close a session, and other one-off requests.
 enum SessionFrames {
     static let closeOperation: Int32 = -11
     static let syncOperation: Int32 = 9
@@ -6,7 +6,7 @@ enum SessionFrames {
 
     static var ping: [UInt8] { FrameBuilder(operation: 11, xid: pingXid).finished() }
 
-    /// A request for a new session, or for one that was granted before.
+    /// Returns a connect request that opens a new session or resumes `grant`.
     static func connect(timeoutMilliseconds: Int32, resuming grant: SessionGrant? = nil) -> [UInt8] {
         var frame = FrameBuilder()
         frame.append(0 as Int32)
@@ -22,14 +22,14 @@ enum SessionFrames {
         FrameBuilder(operation: closeOperation, xid: xid).finished()
     }
 
-    /// A sync without its xid. Whatever path it names, it is one of the whole tree.
+    /// A sync request whose xid the caller may patch. A sync covers the whole tree, regardless of its path.
     static var sync: [UInt8] {
         var frame = FrameBuilder(operation: syncOperation)
         frame.append(buffer: Array("/".utf8))
         return frame.finished()
     }
 
-    /// A request that is sent once and not preformatted.
+    /// Builds a one-off request without a template.
     static func request(_ operation: Operation, xid: Int32, path: String, value: [UInt8] = [], watches: Bool = false)
         -> [UInt8]
     {
@@ -52,16 +52,16 @@ enum SessionFrames {
     }
 }
 
-/// What a server answered to the first frame.
+/// The server's response to a connect request.
 package struct SessionGrant: Sendable, Equatable {
     package var timeoutMilliseconds: Int32
     package var session: Int64
     var password: [UInt8]
 
-    /// Decodes the body (without its length) of the answer.
+    /// Decodes the response body, without its length prefix.
     package init(_ body: [UInt8]) throws {
         guard body.count == 36 || body.count == 37 else {
-            throw BenchmarkError("the answer to the connect request has \(body.count) bytes, not 36 or 37")
+            throw BenchmarkError("the connect response has \(body.count) bytes; expected 36 or 37")
         }
         let (timeout, session) = body.withUnsafeBytes { bytes in
             (

@@ -1,5 +1,5 @@
-// What the benchmark needs of Linux and Swift's Glibc module does not show: epoll, the packed event of which Swift
-// cannot lay out itself, the flags of direct input and output, OpenSSL, and code that is laid out by hand.
+// The facilities that the benchmarks need and Swift's Glibc module lacks: epoll (Swift cannot lay out its packed event
+// struct), direct I/O flags, OpenSSL, and code with a manual layout.
 #ifndef CBENCHMARK_H
 #define CBENCHMARK_H
 
@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/// What `benchmark_poll_wait` tells of one descriptor.
+/// The event that `benchmark_poll_wait` reports for one descriptor.
 struct benchmark_poll_event {
     uint32_t token;
     uint32_t flags;
@@ -24,29 +24,29 @@ enum {
 /// A new epoll descriptor, or -1 with errno set.
 int benchmark_poll_create(void);
 
-/// Watches `descriptor` (level-triggered) for the BENCHMARK_POLL flags; `isNew` tells adding from changing.
+/// Watches `descriptor` (level-triggered) for the BENCHMARK_POLL flags. `isNew` selects adding instead of modifying.
 int benchmark_poll_watch(int poll, int descriptor, uint32_t token, uint32_t flags, int isNew);
 
 /// Waits for events, at most `count` (and 256); returns how many, or -1 with errno set.
 int benchmark_poll_wait(int poll, struct benchmark_poll_event *events, int count, int timeoutMilliseconds);
 
-/// Opens (and makes, if need be) a file for writing with O_DIRECT and O_DSYNC as asked.
+/// Opens or creates a file for writing, optionally with O_DIRECT and O_DSYNC.
 int benchmark_open_file(const char *path, int isDirect, int isSynchronous);
 
-/// A new eventfd, which counts up what is written and is read back to zero.
+/// Creates an eventfd. Writes add to its counter, and a read resets it to zero.
 int benchmark_wake_create(int isNonblocking);
 
-/// A new timerfd, or -1 with errno set: epoll's own timeout counts whole milliseconds.
+/// Creates a timerfd, or returns -1 with errno set. Needed because epoll's timeout has only millisecond resolution.
 int benchmark_timer_create(void);
 
-/// Makes a timer readable from this moment of the monotonic clock on, and not before; never, for 0.
+/// Sets the timer to fire at an absolute time of the monotonic clock. 0 disarms it.
 void benchmark_timer_set(int timer, uint64_t nanoseconds);
 
-/// Lets this process open as many files as it may ask for, and returns how many.
+/// Raises the open file limit to the hard limit, and returns the resulting limit.
 uint64_t benchmark_raise_file_limit(void);
 
-/// Starts a program in a process group of its own that is killed when this process dies; its standard output and
-/// error both go to `output`. Returns its id, or -1 with errno set.
+/// Starts a program in its own process group, with standard output and error redirected to `output`. The child is
+/// killed when this process exits. Returns its PID, or -1 with errno set.
 ///
 /// Call it from the main thread: the kernel kills the child when the *thread* that started it ends.
 int benchmark_spawn(const char *path, char *const arguments[], int output);
@@ -56,35 +56,36 @@ uint64_t benchmark_file_system_kind(const char *path);
 
 #define BENCHMARK_EMPTY_BLOCK_COUNT 13
 
-/// Jumps through so many blocks, each of a hundred lines of 64 bytes, and does nothing else.
+/// Jumps through `blockCount` blocks of empty code, each of 100 cache lines of 64 bytes.
 void benchmark_pass_empty_code(int blockCount);
 
 struct benchmark_tls_context;
 struct benchmark_tls;
 
-/// Loads OpenSSL, which all functions below need; 0 when it is not there.
+/// Loads OpenSSL, which all functions below require. Returns 0 if it is unavailable.
 int benchmark_tls_load(void);
 
-/// A client that offers one version (0x0304 is 1.3) and one cipher, by its name in the standard; or NULL.
+/// Creates a client context that offers one version (0x0304 is TLS 1.3) and one cipher, given by its standard name.
+/// Returns NULL on failure.
 struct benchmark_tls_context *benchmark_tls_context_create(
     int version, const char *cipher, const char *authorityPath, const char *identityPath);
 void benchmark_tls_context_free(struct benchmark_tls_context *context);
 
-/// Shakes hands on a blocking socket, which stays the caller's; or NULL.
+/// Performs the handshake on a blocking socket, which the caller still owns. Returns NULL on failure.
 struct benchmark_tls *benchmark_tls_connect(struct benchmark_tls_context *context, int descriptor);
 void benchmark_tls_free(struct benchmark_tls *tls);
 
-/// Why this thread was just given NULL.
+/// Returns the reason why the last call on this thread returned NULL.
 const char *benchmark_tls_failure(void);
 
-/// What the handshake agreed on.
+/// Return the negotiated version and cipher.
 const char *benchmark_tls_version(struct benchmark_tls *tls);
 const char *benchmark_tls_cipher(struct benchmark_tls *tls);
 
-/// Like `recv`. After a call that filled all of `count`, more may wait of which epoll knows nothing.
+/// Like `recv`. If a call fills all `count` bytes, OpenSSL may hold more data that epoll will not report.
 long benchmark_tls_receive(struct benchmark_tls *tls, void *bytes, size_t count);
 
-/// Like `send`. The next call must begin with all the bytes that were not taken.
+/// Like `send`. The next call must start with all the bytes that were not sent.
 long benchmark_tls_send(struct benchmark_tls *tls, const void *bytes, size_t count);
 
 #endif
