@@ -1,7 +1,7 @@
 import Glibc
 import Synchronization
 
-/// The file of the audit log. It is opened anew each second in which it is written, so that it can be rotated by renaming it.
+/// The audit log's file. It is reopened in each second in which it is written, so it can be rotated by renaming.
 final class AuditFile: Sendable {
     private let path: String
     private let opened: Mutex<(descriptor: Int32, second: time_t)>
@@ -10,7 +10,8 @@ final class AuditFile: Sendable {
         let descriptor = Self.open(path)
         guard descriptor >= 0 else {
             throw StartFailure(
-                .configuration, "\(path): aviary.auditFile cannot be written: \(String(cString: strerror(errno)))")
+                .configuration, "\(path): cannot open aviary.auditFile for writing: \(String(cString: strerror(errno)))"
+            )
         }
         self.path = path
         opened = Mutex((descriptor, time(nil)))
@@ -20,7 +21,7 @@ final class AuditFile: Sendable {
         Glibc.open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0o600)
     }
 
-    /// - Returns: false if the file has not taken it: then it must go elsewhere.
+    /// - Returns: false if the write failed. The caller must then log the line elsewhere.
     func append(line: String) -> Bool {
         let bytes = Array((line + "\n").utf8)
         return opened.withLock { file in

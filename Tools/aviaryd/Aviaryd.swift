@@ -6,49 +6,55 @@ import PosixIO
 import UnixSignals
 import ZooKeeperServer
 
-/// The server: one durable replica that ZooKeeper's clients use.
+/// The server program: one durable replica that serves ZooKeeper clients.
 @main
 struct Aviaryd: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "aviaryd",
-        abstract: "Serves ZooKeeper's clients from a durable tree of znodes.",
+        abstract: "Run a ZooKeeper-compatible server, standalone or as a member of a cluster.",
         discussion: """
-            Give it a directory of its own, or a zoo.cfg as ZooKeeper has it:
+            Start it with a data directory or with a ZooKeeper configuration file:
 
               aviaryd --data-dir /var/lib/aviary
               aviaryd --config /etc/zookeeper/conf/zoo.cfg
 
-            Then connect with any ZooKeeper client to 127.0.0.1:2181, or ask for statistics: echo srvr | nc 127.0.0.1 2181
+            Then connect any ZooKeeper client to 127.0.0.1:2181, or check the server with: echo srvr | nc 127.0.0.1 2181
 
-            A write is acknowledged when it is on disk. By default only this machine is served; name an address with \
-            --client-address (0.0.0.0 or :: for all) to serve others. Options on the command line win over the file. \
-            For TLS see aviaryctl certificates --help.
+            A standalone server listens only on loopback by default. To accept remote clients, set --client-address \
+            (0.0.0.0 or :: for all addresses). Command-line options override the configuration file. For TLS, see \
+            aviaryctl certificates --help.
 
-            SIGTERM and Ctrl-C stop it cleanly: outstanding requests are answered, a checkpoint is made, and the next \
-            start replays nothing. It may be killed at any time without losing an acknowledged write. SIGHUP is ignored.
+            Writes are synced to disk before they are acknowledged, so killing the server loses no acknowledged write. \
+            SIGTERM or Ctrl-C shuts it down cleanly: it answers outstanding requests and writes a checkpoint, so the \
+            next start needs no replay. SIGHUP is ignored.
 
-            Exit status: 0 stopped as asked; 64 wrong command line; 65 the directory is damaged or from a newer version; \
-            69 the address cannot be listened on; 73 the directory cannot be used; 74 the server stopped while serving, because its disk or store failed or the servers' trees differ; \
-            78 wrong configuration.
+            Exit status:
+              0   stopped on request
+              64  invalid command line
+              65  the data is corrupt, or was written by a newer release
+              69  cannot listen on the address
+              73  cannot use the data directory
+              74  the disk or the store failed, or the servers' trees differ
+              78  invalid configuration
             """,
         version: "aviaryd \(Release.version), protocol of ZooKeeper 3.9")
 
     static func main() async {
-        // The parser takes what stands before an equals sign for the name of an option.
+        // Split `-Dname=value`, because ArgumentParser would take `-Dname` for the option's name.
         let arguments = CommandLine.arguments.dropFirst().flatMap { argument in
             argument.hasPrefix("-D") && argument != "-D" ? ["-D", String(argument.dropFirst(2))] : [argument]
         }
         await main(arguments)
     }
 
-    @OptionGroup(title: "Where") var place: PlaceOptions
+    @OptionGroup(title: "Configuration and storage") var place: PlaceOptions
     @OptionGroup(title: "Clients") var clients: ClientOptions
     @OptionGroup(title: "Cluster") var cluster: ClusterOptions
-    @OptionGroup(title: "Log messages") var messages: MessageOptions
+    @OptionGroup(title: "Server log") var messages: MessageOptions
 
     @Flag(
         name: .customLong("unsafe-no-sync"),
-        help: "Acknowledge writes before they are on disk. A crash loses them. For comparison only.")
+        help: "Acknowledge writes before they are synced to disk. A crash can lose them. For benchmarks only.")
     var isUnsafe = false
 
     func run() async throws {
@@ -57,7 +63,7 @@ struct Aviaryd: AsyncParsableCommand {
         let logger = Logger(label: "aviaryd")
         // Hooks for certificate and log rotation send SIGHUP. Nothing needs it: the server watches those files itself.
         signal(SIGHUP, SIG_IGN)
-        // Many systems begin with 1024 and allow far more to who asks.
+        // Many systems set a soft limit of 1024 file descriptors and a far higher hard limit.
         DescriptorLimit.raise()
         do {
             var settings = try Settings(place: place, clients: clients, cluster: cluster, isUnsafe: isUnsafe)
@@ -69,7 +75,10 @@ struct Aviaryd: AsyncParsableCommand {
             for warning in settings.protection.warnings { logger.warning("\(warning)") }
             if settings.isLocalByDefault {
                 logger.info(
-                    "only this machine is served; clientPortAddress=0.0.0.0, or --client-address, serves others")
+                    """
+                    listening on loopback only; to accept remote clients, set clientPortAddress=0.0.0.0 or \
+                    --client-address
+                    """)
             }
             try await runUntilSignal(ServerService(settings: settings, logger: logger))
         } catch let failure as StartFailure {

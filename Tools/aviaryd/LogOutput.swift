@@ -1,7 +1,7 @@
 import Glibc
 import Logging
 
-/// Writes log messages to standard error or a file, one a line.
+/// Writes log messages to standard error or to a file, one per line.
 struct LogOutput: LogHandler {
     enum Format: String, Sendable, CaseIterable {
         case text
@@ -58,7 +58,7 @@ struct LogOutput: LogHandler {
             + ".\(digits(now.tv_nsec / 1_000_000, 3))Z"
     }
 
-    /// In quotation marks if it has blanks or control characters in it.
+    /// Quotes the text if it is empty or contains spaces, quotation marks or control characters.
     private static func quoted(_ text: String) -> String {
         text.isEmpty
             || text.unicodeScalars.contains { $0.value <= 0x20 || $0 == "\"" || (0x7F...0xA0).contains($0.value) }

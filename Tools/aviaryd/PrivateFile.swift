@@ -1,21 +1,22 @@
 import Glibc
 
-/// Small files that nobody but their owner may read, or this process and root.
+/// Reads small secret files that only their owner, or root and this process's group, may read.
 enum PrivateFile {
-    /// - Throws: if it cannot be read, is not a file, is open to others, or is longer than `byteCountMax`.
+    /// - Throws: if the file is unreadable, is not a regular file, is accessible to other users, or is longer than
+    ///   `byteCountMax`.
     static func read(_ path: String, byteCountMax: Int) throws(TextFileError) -> [UInt8] {
-        // Without waiting, should it be no file but a pipe.
+        // Non-blocking, in case the path is a pipe.
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw TextFileError(reason: String(cString: strerror(errno))) }
         defer { close(descriptor) }
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw TextFileError(reason: String(cString: strerror(errno))) }
-        guard status.st_mode & S_IFMT == S_IFREG else { throw TextFileError(reason: "it is not a file") }
-        // Orchestrators mount secrets as files of root's that a group of this process may read; it could not change that.
+        guard status.st_mode & S_IFMT == S_IFREG else { throw TextFileError(reason: "it is not a regular file") }
+        // Orchestrators mount secrets as root-owned, group-readable files, and this process cannot change their mode.
         let isMounted = status.st_uid == 0 && geteuid() != 0 && status.st_mode & 0o037 == 0
         guard status.st_mode & 0o077 == 0 || isMounted else {
             let mode = String(status.st_mode & 0o777, radix: 8)
-            throw TextFileError(reason: "others may read it (its mode is 0\(mode)): run chmod 600 \(path)")
+            throw TextFileError(reason: "other users can access it (mode 0\(mode)): run chmod 600 \(path)")
         }
         var bytes = [UInt8](repeating: 0, count: byteCountMax + 1)
         var count = 0

@@ -1,7 +1,7 @@
 import Glibc
 import ZooKeeperServer
 
-/// What `envi` shows of machine and process, under the keys that ZooKeeper uses where it has them.
+/// The host and process details that `envi` shows, under ZooKeeper's keys where it has them.
 enum ProcessEnvironment {
     static var entries: [ServerConfiguration.EnvironmentEntry] {
         var system = utsname()
@@ -22,7 +22,7 @@ enum ProcessEnvironment {
         return entries
     }
 
-    /// The characters of a fixed array up to its first zero.
+    /// Decodes a fixed-size C string.
     private static func text<Characters>(_ characters: Characters) -> String {
         withUnsafeBytes(of: characters) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
     }

@@ -14,7 +14,12 @@ struct SecondTreeRecord {
         do throws(FileError) {
             try RealFileSystem().replaceFile(path, with: bytes.span.bytes)
         } catch {
-            throw StartFailure(.configuration, "\(reason); do not restart it before that: \(error)")
+            throw StartFailure(
+                .configuration,
+                """
+                \(reason); do not restart the server before that, because the file second-tree could not be \
+                written: \(error)
+                """)
         }
     }
 

@@ -11,9 +11,9 @@ struct ServerService {
     let settings: Settings
     let logger: Logger
 
-    /// Returns when it was stopped as asked, its data checkpointed and marked clean.
+    /// Returns after a requested shutdown, when the data is checkpointed and marked clean.
     ///
-    /// - Throws: `StartFailure` if it cannot start, or if its replica stopped by itself.
+    /// - Throws: `StartFailure` if the server cannot start, or if its replica stops because of a failure.
     func run() async throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let outcome: Result<Void, any Error>
@@ -61,7 +61,8 @@ struct ServerService {
             logger.info("the data directory is empty: listening briefly for members of an existing cluster")
             return watch
         } catch {
-            logger.info("cannot check for members of an existing cluster", metadata: ["reason": "\(error)"])
+            logger.info(
+                "cannot check for members of an existing cluster", metadata: ["reason": "\(socketErrorText(error))"])
             return nil
         }
     }
@@ -71,14 +72,14 @@ struct ServerService {
         do {
             server = try await start(on: eventLoop)
         } catch is CancellationError {
-            return logger.info("stopped before the other servers were there")
+            return logger.info("stopped before the cluster was bootstrapped")
         }
         if let watch { server.endWait(onContactWith: watch) }
         let reason = try await waitForEnd(of: server)
         do {
             try await server.stop()
         } catch let error as EngineError {
-            // An engine that has stopped by itself repeats its reason here.
+            // An engine that stopped because of a failure repeats its reason here.
             if reason == nil { throw StartFailure(error) }
         }
         if let reason { throw StartFailure(.disk, "the replica stopped: \(reason)") }
@@ -103,13 +104,15 @@ struct ServerService {
         } catch let error as SecurePortError {
             throw StartFailure(.unavailable, "\(error); choose another secureClientPort or secureClientPortAddress")
         } catch let error as IOError {
-            throw StartFailure(.unavailable, unavailable("\(error)"))
+            throw StartFailure(.unavailable, unavailable(socketErrorText(error)))
         } catch let error as NIOConnectionError {
-            throw StartFailure(.unavailable, unavailable("\(error)"))
+            throw StartFailure(
+                .unavailable,
+                unavailable(error.connectionErrors.first.map { socketErrorText($0.error) } ?? "the host is unknown"))
         }
     }
 
-    /// The cluster to be a member of, and what the data directory says of it; nil alone.
+    /// The cluster settings and the state of the data directory; nil for a standalone server.
     private func cluster() throws(EngineError) -> (settings: ClusterSettings, state: DirectoryState)? {
         guard let cluster = settings.cluster else { return nil }
         let state = try DataDirectory.prepareMember(
@@ -120,13 +123,13 @@ struct ServerService {
 
     private func unavailable(_ cause: String) -> String {
         let place = "\(settings.server.clientAddress):\(settings.server.clientPort)"
-        let isInUse = cause.contains("98") || cause.contains("in use")
+        let isInUse = cause.contains("in use")
         return isInUse
-            ? "\(place) is in use by another process; stop that one, or choose another port with --client-port"
-            : "\(place) cannot be listened on: \(cause); choose an address of this machine with --client-address"
+            ? "\(place) is in use by another process; stop that process, or choose another port with --client-port"
+            : "cannot listen on \(place): \(cause); choose an address of this machine with --client-address"
     }
 
-    /// - Returns: why the replica stopped by itself; nil if the process was asked to stop.
+    /// - Returns: the failure that stopped the replica; nil if the process was asked to stop.
     private func waitForEnd(of server: RunningServer) async throws -> String? {
         try await withTaskCancellationHandler {
             try await server.waitForEnd()
@@ -135,12 +138,12 @@ struct ServerService {
         }
     }
 
-    /// One line that says what an operator wants to know first.
+    /// Logs the startup warnings and a one-line summary.
     private func announce(_ server: RunningServer) async throws {
         let summary = try await server.startSummary()
         if summary.isUnsafeNoSync {
             logger.warning(
-                "UNSAFE: writes are acknowledged before they are on disk (--unsafe-no-sync); a crash loses them")
+                "UNSAFE: writes are acknowledged before they are synced (--unsafe-no-sync); a crash can lose them")
         }
         for notice in summary.notices { logger.warning("\(notice)") }
         let places =

@@ -5,9 +5,9 @@ import ReplicaEngine
 import SystemPackage
 import ZooKeeperServer
 
-/// The cluster, from file, command line, `myid` and the secret's file.
+/// Builds the cluster settings from the configuration file, the command line, `myid` and the peer secret file.
 extension Settings {
-    /// Reads and checks it; the client port may be that of this server's own entry.
+    /// Reads and validates the cluster settings. This server's `server.N` line can also set the client port.
     mutating func readCluster(
         _ options: ClusterOptions, clients: ClientOptions, file: ConfigurationFile?
     ) throws(StartFailure) {
@@ -33,7 +33,9 @@ extension Settings {
             throw StartFailure(isUsage ? .usage : .configuration, error.description)
         }
         if options.initialize, cluster == nil {
-            throw StartFailure(.usage, "--initialize founds a cluster, and the configuration names no servers")
+            throw StartFailure(
+                .usage,
+                "--initialize bootstraps a cluster, but no servers are configured: add server.N lines or --server")
         }
         cluster?.isInitializing = options.initialize
         if options.servers.isEmpty { cluster?.listPath = file?.dynamicConfigurationFile }
@@ -112,7 +114,7 @@ extension Settings {
             warnings.append(
                 ConfigurationNote(
                     file: first.file, line: first.line,
-                    text: "the servers of the command line count, and not those here"))
+                    text: "ignoring the server.N lines: --server overrides them"))
         }
         return try Self.servers(ofCommandLine: options)
     }
@@ -136,7 +138,7 @@ extension Settings {
         do throws(TextFileError) {
             return try TextFile.read(path)
         } catch {
-            throw StartFailure(.configuration, "\(path): the file cannot be read: \(error.reason)")
+            throw StartFailure(.configuration, "\(path): cannot read the file: \(error.reason)")
         }
     }
 
@@ -144,21 +146,22 @@ extension Settings {
         guard let path = options.peerSecretFile ?? file?.peerSecretFile else { return nil }
         let bytes: [UInt8]
         do throws(TextFileError) {
-            // One byte for each of the two that may end a line.
+            // Allow for a trailing CR LF.
             bytes = try PrivateFile.read(path, byteCountMax: Limits.peerSecretByteCountMax + 2)
         } catch {
-            throw StartFailure(.configuration, "\(path): the secret of the servers cannot be used: \(error.reason)")
+            throw StartFailure(.configuration, "\(path): cannot use the peer secret file: \(error.reason)")
         }
         guard let secret = PeerSecret(fileContent: bytes) else {
             throw StartFailure(
                 .configuration,
-                "\(path): the secret of the servers has \(bytes.count) bytes: write \(Limits.peerSecretByteCountMin) to "
-                    + "\(Limits.peerSecretByteCountMax) random ones, for example with openssl rand -hex 32")
+                "\(path): the peer secret has \(bytes.count) bytes, but needs \(Limits.peerSecretByteCountMin) to "
+                    + "\(Limits.peerSecretByteCountMax); generate one with openssl rand -hex 32")
         }
         return secret
     }
 
-    /// The port behind the `;` of this server's line is a plain one, as in ZooKeeper, unless it is the secure one.
+    /// Decides whether to open a plain client port. As in ZooKeeper, the port after the `;` of this server's line is
+    /// plain, unless it equals the TLS port.
     private mutating func judgePlainPort(_ own: ServerEntry?, _ clients: ClientOptions, _ file: ConfigurationFile?)
         throws(StartFailure)
     {
@@ -169,7 +172,8 @@ extension Settings {
         guard isListed, let own, own.secureClientPort == nil, let secure = server.security.securePort,
             file?.clientPortLine == 0
         else { return }
-        let text = "\(own.name) opens port \(server.clientPort) WITHOUT TLS; for TLS alone write ;\(secure) there"
+        let text =
+            "\(own.name) opens port \(server.clientPort) WITHOUT TLS; to allow only TLS, end the line with ;\(secure)"
         warnings.append(ConfigurationNote(file: own.file, line: own.line, text: text))
     }
 

@@ -6,7 +6,7 @@ import ReplicaEngine
 import SystemPackage
 import ZooKeeperServer
 
-/// What the process is to do: configuration file and command line together, checked, before anything is touched.
+/// The validated settings from the configuration file and the command line. Building them changes nothing on disk.
 struct Settings {
     var dataDirectory: String
     var server: ServerConfiguration
@@ -15,10 +15,10 @@ struct Settings {
     var onlyServer: (member: ConfiguredServer, secret: PeerSecret?)?
     var engine: EngineOptions
     var isUnsafe: Bool
-    /// Nil for a server that stands alone.
+    /// Nil for a standalone server.
     var cluster: ClusterSettings?
     var warnings: [ConfigurationNote] = []
-    /// Nobody said which addresses are served, and so only this machine is.
+    /// Whether the server listens only on loopback because no client address was configured.
     var isLocalByDefault = false
 
     init(
@@ -28,13 +28,13 @@ struct Settings {
         guard let directory = place.dataDir ?? file?.dataDirectory else {
             if let path = place.config {
                 throw StartFailure(
-                    .configuration, "\(path): dataDir is missing; add dataDir=/var/lib/aviary, or give --data-dir")
+                    .configuration, "\(path): dataDir is missing; add dataDir=/var/lib/aviary, or pass --data-dir")
             }
-            throw StartFailure(.usage, "no directory: give --data-dir PATH, or --config zoo.cfg; see --help")
+            throw StartFailure(.usage, "no data directory: pass --data-dir PATH or --config zoo.cfg; see --help")
         }
         dataDirectory = directory
         server = file?.server ?? ServerConfiguration()
-        // Only a file of ZooKeeper's, or whoever names it, asks for the port that ZooKeeper has.
+        // ZooKeeper's default admin port opens only with a configuration file or an explicit admin setting.
         if place.config == nil, clients.adminPort == nil,
             !place.systemProperties.contains(where: { $0.name.hasPrefix("zookeeper.admin.") })
         {
@@ -118,7 +118,7 @@ struct Settings {
                 "quorum.auth.serverRequireSasl is true, and the servers would not authenticate each other: they do not "
                     + "use SASL; set aviary.peerSecretFile or sslQuorum")
         }
-        // The own member only says where to listen; the other servers get its host from the list of servers.
+        // This server's own entry only sets where it listens. The other servers get its host from the server list.
         guard file?.listensForPeersEverywhere == true,
             let own = settings.members.firstIndex(where: { $0.replica == settings.ownReplica }),
             !settings.members[own].isOnLoopback
@@ -132,7 +132,7 @@ struct Settings {
         return onlyIPv6?.hasPrefix("0") == true ? "::" : "0.0.0.0"
     }
 
-    /// Nil if there is neither a file nor anything beside it.
+    /// Nil if there is neither a configuration file nor a system property.
     private static func read(
         _ place: PlaceOptions, _ cluster: ClusterOptions, forcesAdminPort: Bool
     ) throws(StartFailure) -> ConfigurationFile? {
@@ -157,23 +157,23 @@ struct Settings {
         do throws(TextFileError) {
             return try TextFile.bytes(path)
         } catch {
-            throw StartFailure(.configuration, "\(path): the configuration file cannot be read: \(error.reason)")
+            throw StartFailure(.configuration, "\(path): cannot read the configuration file: \(error.reason)")
         }
     }
 
-    /// What the command line gives for an option, if it makes sense.
+    /// Checks an option's value against its range; nil if the option is absent.
     private static func number(
         _ value: Int?, _ range: ClosedRange<Int>, _ name: String
     ) throws(StartFailure) -> Int? {
         guard let value else { return nil }
         guard range.contains(value) else {
             throw StartFailure(
-                .usage, "--\(name) \(value): give a number from \(range.lowerBound) to \(range.upperBound)")
+                .usage, "--\(name) \(value): the value must be from \(range.lowerBound) to \(range.upperBound)")
         }
         return value
     }
 
-    /// The command line wins over the file.
+    /// Applies the command-line options, which override the file.
     private static func apply(_ options: ClientOptions, to server: inout ServerConfiguration) throws(StartFailure) {
         let day = 86_400_000
         if let port = try number(options.clientPort, 0...65_535, "client-port") { server.clientPort = port }
@@ -204,7 +204,7 @@ struct Settings {
             guard let set = FourLetterWordSet(parsing: words) else {
                 throw StartFailure(
                     .usage,
-                    "--four-letter-words \(words): there are "
+                    "--four-letter-words \(words): unknown word; valid words are "
                         + FourLetterWord.allCases.map(\.rawValue).joined(separator: ", ") + ", and * for all of them")
             }
             server.fourLetterWords = set
@@ -216,13 +216,13 @@ struct Settings {
         let highest = server.sessionTimeoutMillisecondsMax ?? 20 * server.tickTimeMilliseconds
         if lowest > highest {
             throw StartFailure(
-                .usage, "the shortest session timeout (\(lowest) ms) is above the longest (\(highest) ms)")
+                .usage, "the minimum session timeout (\(lowest) ms) is greater than the maximum (\(highest) ms)")
         }
         do {
             _ = try SocketAddress.makeAddressResolvingHost(server.clientAddress, port: server.clientPort)
         } catch {
             let text =
-                "there is no address \(server.clientAddress) (\(error)); use one of this machine, such as 127.0.0.1"
+                "cannot resolve \(server.clientAddress): \(socketErrorText(error)); use an address of this machine, such as 127.0.0.1"
             if clients.clientAddress == nil, let file, let path = place.config, file.clientAddressLine > 0 {
                 throw StartFailure(.configuration, "\(path):\(file.clientAddressLine): clientPortAddress: \(text)")
             }

@@ -2,7 +2,7 @@ import Glibc
 import ReplicaEngine
 import ZooKeeperServer
 
-/// Why the process ends with an error: what is said of it, and the exit status.
+/// A fatal error: its message and the exit status.
 struct StartFailure: Error {
     var status: ExitStatus
     var text: String
@@ -14,7 +14,7 @@ struct StartFailure: Error {
 
     init(_ error: EngineError) { self.init(ExitStatus(error.kind), error.description) }
 
-    /// Runs something that reads a configuration.
+    /// Runs `body`, and converts a `ConfigurationError` to a `StartFailure`.
     static func ofConfiguration<Result>(
         _ body: () throws(ConfigurationError) -> Result
     ) throws(StartFailure) -> Result {
@@ -25,21 +25,21 @@ struct StartFailure: Error {
         }
     }
 
-    /// Says it on standard error, whatever the log's level.
+    /// Writes the message to standard error, regardless of the log level.
     func say() {
         StandardError.write(line: "aviaryd: \(text)")
     }
 }
 
-/// With what the process ends; numbers of sysexits.h.
+/// The exit statuses, from sysexits.h.
 enum ExitStatus: Int32 {
     /// EX_USAGE: the command line is wrong.
     case usage = 64
-    /// EX_DATAERR: what is on disk is damaged, or was made by a newer version.
+    /// EX_DATAERR: the data is corrupt, or was written by a newer release.
     case damaged = 65
-    /// EX_UNAVAILABLE: the address cannot be listened on.
+    /// EX_UNAVAILABLE: the server cannot listen on its address.
     case unavailable = 69
-    /// EX_CANTCREAT: the data directory cannot be made or written, or is in use.
+    /// EX_CANTCREAT: the data directory cannot be created or written, or is in use.
     case directory = 73
     /// EX_IOERR: the disk failed while serving.
     case disk = 74
@@ -55,12 +55,12 @@ enum ExitStatus: Int32 {
     }
 }
 
-/// Standard error, one line a call, so that lines of several threads do not mix.
+/// Writes to standard error with one system call per line, so that lines from several threads do not interleave.
 enum StandardError {
     static func write(line: String) {
         var text = line + "\n"
         text.withUTF8 { bytes in
-            // What cannot be said there cannot be said at all.
+            // A failure here cannot be reported anywhere.
             _ = Glibc.write(STDERR_FILENO, bytes.baseAddress, bytes.count)
         }
     }

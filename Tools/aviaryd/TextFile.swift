@@ -5,9 +5,9 @@ struct TextFileError: Error {
     var reason: String
 }
 
-/// Small text files, read whole.
+/// Reads small text files in full.
 enum TextFile {
-    /// - Throws: as `bytes`, or if it is not UTF-8.
+    /// - Throws: the errors of `bytes`, or if the file is not UTF-8.
     static func read(_ path: String) throws(TextFileError) -> String {
         guard let text = String(validating: try bytes(path), as: UTF8.self) else {
             throw TextFileError(reason: "it is not UTF-8")
