@@ -19,7 +19,7 @@ import Testing
         #expect(findings(comment) == [])
     }
 
-    @Test("one that does not exist is a finding, on the line of its name")
+    @Test("a citation of a missing article is reported on the line of its name")
     func missing() {
         #expect(findings("let a = 1\n/// See the article\n/// *Protocol*.").map(\.line) == [3])
         #expect(findings("(article *0006*)").map(\.rule) == ["article"])

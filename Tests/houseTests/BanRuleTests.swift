@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct BanRuleTests {
     @Test(
-        "each ban fires where it holds",
+        "each ban fires in the code that it applies to",
         arguments: [
             (storageFile, "let now = Date()", "clock"),
             (storageFile, "func write(_ bytes: Data)", "foundation"),
@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test(
-        "none fires where it does not hold",
+        "no ban fires on allowed code",
         arguments: [
             (toolFile, "let now = Date()\nlet bytes: Data = read()\nTask { await run() }"),
             (testFile, "let die = Int.random(in: 1...6, using: &generator)\nall.shuffle(using: &generator)"),
@@ -64,7 +64,7 @@ import Testing
         #expect(rules(path, text) == [])
     }
 
-    @Test("a finding names the file, the line, and what to do instead")
+    @Test("a finding has the file, the line and the advice")
     func form() {
         let findings = BanRule.check(SwiftSource(SourceFile(storageFile, "let a = 1\nlet now = Date()\n")))
         #expect(

@@ -3,7 +3,7 @@ import Testing
 @testable import house
 
 @Suite struct DeadRuleTests {
-    @Test("what nothing names is a finding, and what a test names is none")
+    @Test("an unused declaration is reported, and one that a test uses is not")
     func unused() {
         let source = SwiftSource(SourceFile(coreFile, "struct Sample {\n    func count() {}\n    func sum() {}\n}"))
         let test = SwiftSource(SourceFile(testFile, "let sample = Sample()\nsample.sum()"))

@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct ImportRuleTests {
     @Test(
-        "a layer does not take what its rules refuse",
+        "a module that is forbidden for the layer is reported",
         arguments: [
             (coreFile, "import Foundation"), (coreFile, "import Glibc"), (coreFile, "import Synchronization"),
             (coreFile, "@_exported import Dispatch"), (storageFile, "import Glibc"),
@@ -16,7 +16,7 @@ import Testing
     }
 
     @Test(
-        "what the rules of a layer allow is no finding",
+        "a module that is allowed for the layer is accepted",
         arguments: [
             (coreFile, "package import CoreTypes\nimport Swift"), (storageFile, "import Synchronization"),
             ("Sources/Storage/PosixIO/Sample.swift", "import Glibc\nimport CPosix"),
@@ -27,7 +27,7 @@ import Testing
         #expect(rules(path, text) == [])
     }
 
-    @Test("a target of the manifest stands below what it needs")
+    @Test("a target must be declared after its dependencies")
     func manifest() {
         let log = #".target(name: "Log", dependencies: ["Disk", nio], path: "Log"),"#
         let disk = #".target(name: "Disk", path: "Disk"),"#

@@ -17,7 +17,7 @@ import Testing
         LayoutRule.check(Repository(files: files, topLevel: topLevel ?? names)).map(\.rule)
     }
 
-    @Test("a module with a catalog and tests is well")
+    @Test("a module with a catalog and tests is accepted")
     func complete() {
         #expect(rules(whole) == [])
     }
@@ -35,7 +35,7 @@ import Testing
         #expect(rules(whole + [SourceFile("Tests/CrashTests/conftest.py", "def test_x(): pass")]) == ["tests"])
     }
 
-    @Test("the top level holds nothing else", arguments: ["notes.txt", "Makefile", "Examples"])
+    @Test("any other top-level entry is reported", arguments: ["notes.txt", "Makefile", "Examples"])
     func topLevel(name: String) {
         #expect(rules(whole, names + [name]) == ["top-level"])
     }

@@ -8,7 +8,7 @@ import Testing
         return LengthRule.check(sources, others: [file], exceptions: exceptions).map(\.rule)
     }
 
-    @Test("a file of 500 lines is well, one of 501 is not", arguments: ["a.swift", "a.py", "a.c", "a.h"])
+    @Test("a file may have 500 lines but not 501", arguments: ["a.swift", "a.py", "a.c", "a.h"])
     func files(path: String) {
         let line = path.hasSuffix(".py") ? "# line\n" : "// line\n"
         #expect(rules(SourceFile(path, String(repeating: line, count: 500))) == [])
@@ -16,7 +16,7 @@ import Testing
     }
 
     @Test(
-        "a function of 70 lines is well, one of 71 is not, whatever kind it is",
+        "a function of any kind may have 70 lines but not 71",
         arguments: [
             "func run(_ body: () -> Void = { work() }) -> Int {\n", "init(_ name: String) {\n", "deinit {\n",
             "subscript(index: Int) -> Int {\n", "var count: Int {\n", "func run()\nwhere T: Equatable {\n",
@@ -46,7 +46,7 @@ import Testing
         #expect(rules(SourceFile("a.py", head + body + "\nafter()\n")) == ["function-length"])
     }
 
-    @Test("an exception grants its lines and no more, and must go when it is not needed")
+    @Test("an exception allows exactly its line count, and is reported when no longer needed")
     func exceptions() {
         let file = SourceFile("a.swift", String(repeating: "// line\n", count: 510))
         let exception = { LengthException(path: "a.swift", function: nil, lineCount: $0) }
@@ -57,7 +57,7 @@ import Testing
         #expect(rules(SourceFile("b.swift", "// line\n"), [exception(510)]) == ["length-exception"])
     }
 
-    @Test("the house grants no exceptions")
+    @Test("the project has no length exceptions")
     func none() {
         #expect(LengthException.all.isEmpty)
     }

@@ -7,12 +7,12 @@ import Testing
         Lexer([UInt8](text.utf8)).tokens.filter { $0.kind == .word }.map(\.text)
     }
 
-    @Test("comments are no code, nested ones and unfinished ones too")
+    @Test("comments produce no tokens, even if nested or unterminated")
     func comments() {
         #expect(words("a // b\nc /* d /* e */ f */ g /* h") == ["a", "c", "g"])
     }
 
-    @Test("what a string says is no code, what is interpolated into it is")
+    @Test("string contents are not code, but interpolations are")
     func strings() {
         #expect(words(#"a "b \(c + "d \(e)") f" g"#) == ["a", "c", "e", "g"])
         #expect(words(##"a #"b \(c) \#(d) "# e"##) == ["a", "d", "e"])
@@ -26,7 +26,7 @@ import Testing
         #expect(lexer.tokens.filter { $0.kind == .word }.map(\.line) == [1, 4, 7])
     }
 
-    @Test("any bytes are split without a trap", arguments: 0..<200 as Range<UInt64>)
+    @Test("lexing arbitrary bytes does not trap", arguments: 0..<200 as Range<UInt64>)
     func anyBytes(seed: UInt64) {
         let alphabet = [UInt8]("a\"#\\()/*\n{}[]!:. \u{80}".utf8)
         var state = seed &* 0x9E37_79B9_7F4A_7C15 | 1

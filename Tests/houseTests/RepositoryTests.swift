@@ -3,7 +3,7 @@ import Testing
 @testable import house
 
 @Suite struct RepositoryTests {
-    @Test("the checkout itself is read whole, without what is built or ignored")
+    @Test("reads the whole checkout except build products and ignored files")
     func checkout() throws {
         let depth = "Tests/houseTests/RepositoryTests.swift".split(separator: "/").count
         let root = "/" + #filePath.split(separator: "/").dropLast(depth).joined(separator: "/")

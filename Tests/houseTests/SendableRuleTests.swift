@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct SendableRuleTests {
     @Test(
-        "unchecked without a reason above is a finding",
+        "an unchecked conformance without a justification is reported",
         arguments: [
             "final class Log: @unchecked Sendable {}",
             "/// Holds the log.\nfinal class Log: @unchecked Sendable {}",

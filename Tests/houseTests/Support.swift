@@ -1,6 +1,6 @@
 @testable import house
 
-/// The rules that fire on one Swift text, in order, without those about the repository as a whole.
+/// The names of the rules that fire on one Swift file, in order. Repository-wide rules are not run.
 func rules(_ path: String, _ text: String) -> [String] {
     let source = SwiftSource(SourceFile(path, text))
     let findings = ImportRule.check(source) + BanRule.check(source) + SendableRule.check(source)

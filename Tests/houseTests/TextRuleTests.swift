@@ -8,14 +8,15 @@ import Testing
     }
 
     @Test(
-        "work put off is a finding, in comments and documents too", arguments: ["TO" + "DO", "FIX" + "ME", "XX" + "X"])
+        "a reminder of postponed work is reported, also in comments and documents",
+        arguments: ["TO" + "DO", "FIX" + "ME", "XX" + "X"])
     func later(word: String) {
         #expect(rules("a\n// \(word): later\n") == ["later"])
         #expect(rules("\(word)S and a\(word) and \(word.lowercased())") == [])
     }
 
     @Test(
-        "a path of one machine is a finding",
+        "a machine-specific path is reported",
         arguments: ["/wo" + "rk/main", "/ho" + "me/someone", "/ro" + "ot/x", "/Us" + "ers/x", "/opt/sw" + "ift/usr"])
     func machine(path: String) {
         #expect(rules("cd \(path)\n") == ["machine-path"])

@@ -1,9 +1,9 @@
 import Foundation
 
-/// `house [root]`: checks the rules of the house that no compiler checks.
+/// The lint checks the project rules that the compiler cannot check. Its optional argument is the checkout's root.
 ///
-/// Every finding is one line, `file:line: rule: what to do instead`. Ends with 0 when there is none, 1 when there is
-/// one, 2 when the checkout could not be read.
+/// Each finding is one line: `file:line: rule: advice`. The exit code is 0 without findings, 1 with findings, and 2 if
+/// the checkout could not be read.
 @main
 struct House {
     static func main() {
@@ -24,7 +24,7 @@ struct House {
         }
     }
 
-    /// All findings of all rules, by path and line.
+    /// The findings of all rules, sorted by path and line.
     static func check(_ repository: Repository, exceptions: [LengthException] = LengthException.all) -> [Finding] {
         var findings: [Finding] = []
         let sources = repository.files.filter(\.isSwift).map(SwiftSource.init)

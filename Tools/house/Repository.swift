@@ -1,14 +1,14 @@
 import Foundation
 
-/// What the rules look at: the text files of a checkout and the names of its top level.
+/// The input of the rules: the text files of a checkout and the names at its top level.
 struct Repository {
     var files: [SourceFile]
-    /// Folders and files of the top level, hidden ones included, ignored ones not.
+    /// The folders and files at the top level, including hidden ones and excluding ignored ones.
     var topLevel: [String]
 
-    /// Names that are not the repository's: build products, environments, data directories.
+    /// Whether the name is a build product, a virtual environment or a data directory.
     ///
-    /// The same as in `.gitignore`; a name that begins with `.build` is a scratch folder of the package manager.
+    /// The list matches `.gitignore`. A name that begins with `.build` is a scratch folder of the package manager.
     static func isIgnored(_ name: String) -> Bool {
         name.hasPrefix(".build") || ignored.contains(name) || name.hasSuffix(".profraw")
     }
@@ -45,14 +45,14 @@ struct Repository {
     }
 }
 
-/// One departure from the rules of the house, and what to do about it.
+/// One violation of a lint rule, and how to fix it.
 struct Finding: Hashable, Comparable, CustomStringConvertible {
     var path: String
-    /// Counted from 1; 1 too when the finding is about the whole file or folder.
+    /// One-based. It is 1 for a finding about a whole file or folder.
     var line: Int
     /// The rule's short name.
     var rule: String
-    /// An instruction, not a complaint.
+    /// An instruction for fixing the violation.
     var advice: String
 
     var description: String { "\(path):\(line): \(rule): \(advice)" }

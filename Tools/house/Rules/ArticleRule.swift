@@ -5,7 +5,7 @@ import Foundation
 /// The citation is between asterisks. It is a decision's number, or a file name in any case and with spaces for hyphens.
 enum ArticleRule {
     private static let word = Data("article".utf8)
-    /// What may stand between the word and the name: a space, or the end of a line and the begin of the next comment.
+    /// The characters allowed between the word and the name: spaces, line breaks and comment markers.
     private static let gap = Set(" \n/#".utf8)
     private static let star = UInt8(ascii: "*")
 

@@ -1,11 +1,11 @@
-/// A run of tokens that must not stand in certain code, and what to write in its place.
+/// A token sequence that is forbidden in certain code, with advice on what to write instead.
 struct Ban {
     var rule: String
     /// The texts of consecutive tokens.
     var texts: [String]
     var advice: String
     var applies: @Sendable (Zone) -> Bool
-    /// Looked at when the texts match; the index is that of the first of them.
+    /// An extra condition, evaluated when the texts match. The index is that of the first matched token.
     var condition: @Sendable (SwiftSource, Int) -> Bool
 
     init(
@@ -29,7 +29,8 @@ extension Ban {
     private static let outsideNetwork: @Sendable (Zone) -> Bool = { $0.layer != .network }
     private static let outsideFacade: @Sendable (Zone) -> Bool = { $0.isInside && $0.module != "ZooKeeperClient" }
 
-    /// No argument label `using` in the parentheses that open at the last matched token.
+    /// A condition that holds if the argument list has no `using` label. The list opens `distance` tokens after the
+    /// match.
     private static func lacksGenerator(_ distance: Int) -> @Sendable (SwiftSource, Int) -> Bool {
         { source, index in
             let open = index + distance
@@ -38,7 +39,7 @@ extension Ban {
         }
     }
 
-    /// A type or a value is meant, not a member of something, a label or a declaration.
+    /// A condition that holds if the token names a type or value, and not a member, label or declaration.
     private static let standsAlone: @Sendable (SwiftSource, Int) -> Bool = { source, index in
         let before = source.token(index - 1).text
         return before != "." && before != "func" && before != "case" && source.token(index + 1).text != ":"
@@ -53,21 +54,26 @@ extension Ban {
         Ban("random", ["shuffled", "("], "pass a generator: shuffled(using:)", when: lacksGenerator(1)),
         Ban("random", ["shuffle", "("], "pass a generator: shuffle(using:)", when: lacksGenerator(1)),
         Ban("random", ["randomElement", "("], "pass a generator: randomElement(using:)", when: lacksGenerator(1)),
-        Ban("random", ["SystemRandomNumberGenerator"], "randomness is an input of the core", in: core),
-        Ban("hashed-order", ["Dictionary"], "use a sorted array or a table of your own", in: core, when: standsAlone),
-        Ban("hashed-order", ["Set"], "use a sorted array or a table of your own", in: core, when: standsAlone),
+        Ban("random", ["SystemRandomNumberGenerator"], "pass a generator in: Core must be deterministic", in: core),
+        Ban(
+            "hashed-order", ["Dictionary"], "use a sorted array or a deterministic hash table", in: core,
+            when: standsAlone),
+        Ban("hashed-order", ["Set"], "use a sorted array or a deterministic hash table", in: core, when: standsAlone),
         Ban("task", ["Task", "{"], "async is for the facade and the tools; use the driver's thread", in: inside),
         Ban("task", ["Task", "("], "async is for the facade and the tools; use the driver's thread", in: inside),
         Ban("task", ["Task", "."], "async is for the facade and the tools; use the driver's thread", in: inside),
-        Ban("force", ["try", "!"], "handle the error, or let it through with try"),
-        Ban("force", ["as", "!"], "use as? and say what to do otherwise"),
+        Ban("force", ["try", "!"], "handle the error, or propagate it with try"),
+        Ban("force", ["as", "!"], "use as? and handle the failure"),
         Ban(
             "invariant", ["precondition", "("], "use invariant(_:_:): precondition is silent in optimised builds",
             in: library),
         Ban(
-            "invariant", ["preconditionFailure", "("], "use invariant(false, ...), which says what broke", in: library),
+            "invariant", ["preconditionFailure", "("], "use invariant(false, ...), which prints its message",
+            in: library),
         Ban("isolation", ["nonisolated", "(", "unsafe", ")"], "give the state an owner, a Mutex or an Atomic"),
-        Ban("isolation", ["@", "preconcurrency"], "wait for the library, or wrap it in Network", in: outsideNetwork),
+        Ban(
+            "isolation", ["@", "preconcurrency"], "wait until the library supports Sendable, or wrap it in Network",
+            in: outsideNetwork),
         Ban("access", ["public"], "use package: public is for the facade and the client library", in: outsideFacade),
         Ban("access", ["open", "class"], "make the class final"),
         Ban("sleep", ["sleep", "("], "wait for the event itself; a test that sleeps is a bug", in: tests),

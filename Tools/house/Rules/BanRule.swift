@@ -1,4 +1,4 @@
-/// The ban list, and the two bans that are more than a run of tokens: force unwraps and `[Key: Value]` in Core.
+/// Applies the ban list, and two bans that are not simple token sequences: force unwraps, and `[Key: Value]` in Core.
 enum BanRule {
     private static let bansByFirstText = Dictionary(grouping: Ban.all) { $0.texts[0] }
 
@@ -8,7 +8,8 @@ enum BanRule {
         for (index, token) in source.tokens.enumerated() {
             if token.kind == .string {
                 if token.text.contains(uncheckedFlag) {
-                    findings.append(source.finding(token, "flags", "build with checks: they are the invariants"))
+                    findings.append(
+                        source.finding(token, "flags", "do not build unchecked: the runtime checks enforce invariants"))
                 }
                 continue
             }
@@ -18,21 +19,22 @@ enum BanRule {
                 }
             }
             if token.text == "!", isForceUnwrap(index, in: source) {
-                findings.append(source.finding(token, "force", "unwrap with guard let, or say why with invariant"))
+                findings.append(source.finding(token, "force", "unwrap with guard let, or assert with invariant"))
             }
             if token.text == "[", zone.layer == .core, isDictionary(index, in: source) {
                 findings.append(
                     source.finding(
-                        token, "hashed-order", "use a sorted array or a table of your own: no order to trust"))
+                        token, "hashed-order",
+                        "use a sorted array or a deterministic hash table: dictionary order varies"))
             }
         }
         return findings
     }
 
-    /// Spelled apart, so that this file does not find itself.
+    /// Split in two, so that the rule does not match this file.
     private static let uncheckedFlag = "-O" + "unchecked"
 
-    /// A `!` close behind an operand, and no operator after it.
+    /// Whether the `!` directly follows an operand and is not part of an operator.
     private static func isForceUnwrap(_ index: Int, in source: SwiftSource) -> Bool {
         let token = source.tokens[index]
         let before = source.token(index - 1)
@@ -43,7 +45,7 @@ enum BanRule {
         return before.kind != .symbol || [")", "]", "}", "?"].contains(before.text)
     }
 
-    /// `[:]`, or `[` a type's name `:` another's. Labelled subscripts begin with a small letter.
+    /// Matches `[:]` and `[Type: Type`. A labelled subscript does not match, because its label begins in lower case.
     private static func isDictionary(_ index: Int, in source: SwiftSource) -> Bool {
         if source.matches(["[", ":", "]"], at: index) { return true }
         guard let first = source.token(index + 1).text.first, first.isUppercase else { return false }

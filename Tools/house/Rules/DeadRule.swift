@@ -1,15 +1,15 @@
-/// What is declared in `Sources` and named nowhere else in the repository is not used.
+/// Reports declarations in `Sources` whose names appear nowhere else in the repository's Swift code.
 enum DeadRule {
     private static let declarations: Set<String> = [
         "func", "var", "let", "struct", "class", "enum", "protocol", "typealias",
     ]
-    /// Called by SwiftNIO, and by nobody here.
+    /// Protocol witnesses that only SwiftNIO calls.
     private static let witnesses: Set<String> = [
         "userInboundEventTriggered", "channelReadComplete", "OutboundIn", "_channelCore", "localAddress0",
         "remoteAddress0", "register0", "bind0", "connect0", "read0", "write0", "flush0", "close0",
         "triggerUserOutboundEvent0", "channelRead0", "errorCaught0",
     ]
-    /// Its numbers are ZooKeeper's, all of them.
+    /// Files that list all of ZooKeeper's codes, whether used or not.
     private static let tables: Set<String> = ["Sources/Core/ZooKeeperWire/Codes.swift"]
 
     static func check(_ sources: [SwiftSource]) -> [Finding] {

@@ -1,8 +1,8 @@
-/// An example of the README or of an article is a piece of a file that is compiled and run: the two must be the same, line
-/// by line.
+/// Checks that each example in the README or an article matches, line by line, an excerpt of a file that is compiled
+/// and run.
 ///
-/// A comment before the block names the file and the piece, `<!-- example: PATH NAME -->`; in the file the piece stands
-/// between the comments `// NAME: begin` and `// NAME: end`.
+/// A comment before the code block names the file and the excerpt: `<!-- example: PATH NAME -->`. In the file, the
+/// excerpt is between the comments `// NAME: begin` and `// NAME: end`.
 enum ExampleRule {
     private static let marker = "<!-- example: "
 
@@ -27,12 +27,12 @@ enum ExampleRule {
             return "add \(path), or name the file that tests this example"
         }
         guard let tested = piece(name, of: file) else {
-            return "mark what is shown in \(path) with '// \(name): begin' and '// \(name): end'"
+            return "mark the example in \(path) with '// \(name): begin' and '// \(name): end'"
         }
         return tested == shown ? nil : "make this block the same as the marked lines of \(path)"
     }
 
-    /// The lines between the marks, without the indentation of the first mark.
+    /// The lines between the markers, without the indentation of the first marker.
     private static func piece(_ name: Substring, of file: SourceFile) -> [String]? {
         let lines = file.lines
         guard let first = lines.firstIndex(where: { $0.drop { $0 == " " } == "// \(name): begin" }) else { return nil }

@@ -1,10 +1,10 @@
-/// Who may import what.
+/// Checks the dependencies between modules.
 ///
-/// `Package.swift` is the one list of what a module needs, and the tests are built with a check that no module imports
-/// more. This rule adds what no compiler checks: arrows between targets point down, and of the modules that come with
-/// Swift, which need no entry in the manifest, each layer takes only what its rules allow.
+/// `Package.swift` lists each module's dependencies, and the test build checks that no module imports others. This rule
+/// adds two checks. A target may depend only on targets declared before it. Each layer may import only the toolchain
+/// modules allowed for it; these need no entry in the manifest.
 enum ImportRule {
-    /// Of the modules that come with Swift, those that the library may not use everywhere.
+    /// The toolchain modules whose use is restricted.
     private static let withSwift: Set<String> = [
         "Foundation", "FoundationEssentials", "Glibc", "Dispatch", "Synchronization",
     ]
@@ -12,10 +12,10 @@ enum ImportRule {
     private static func allowed(in zone: Zone) -> Set<String> {
         switch zone.layer {
         case .core: []
-        // The only one that calls the system.
+        // PosixIO is the only module that makes system calls.
         case .storage where zone.module == "PosixIO": ["Glibc", "Synchronization"]
         case .storage, .engine, .network: ["Synchronization"]
-        // For JSON, and for errors that other libraries show.
+        // Foundation is needed for JSON, and for errors that other libraries display.
         case .facade: ["Synchronization", "FoundationEssentials"]
         case .tool, .benchmark, .test, .package: withSwift
         }
@@ -34,19 +34,19 @@ enum ImportRule {
             guard let module = [1, 2].map({ source.token(index + $0) }).first(where: { refused.contains($0.text) })
             else { return nil }
             return source.finding(
-                module, "import", "\(module.text) is not for \(zone.module); move what needs it to a layer that may")
+                module, "import",
+                "\(zone.module) may not import \(module.text); move the code that needs it to a layer that may")
         }
     }
 
-    /// `import` is also a word that a label may be called.
+    /// Distinguishes the `import` keyword from a label or member with that name.
     private static func startsStatement(_ index: Int, in source: SwiftSource) -> Bool {
         let before = source.token(index - 1)
         return source.tokens[index].kind == .word && before.text != "." && before.text != "("
             && source.token(index + 1).text != ":"
     }
 
-    /// A target of the manifest stands below everything that it needs, so that no arrow points up and a reader can begin
-    /// at the first line.
+    /// Checks that each target is declared after its dependencies, so that the manifest can be read from the top.
     private static func checkManifest(_ source: SwiftSource) -> [Finding] {
         var above: Set<String> = []
         var findings: [Finding] = []
@@ -58,13 +58,14 @@ enum ImportRule {
             else { continue }
             let end = source.indexAfterClosing(index + 1)
             let name = source.token(index + 4)
-            // One without a path is not declared here: it is what another one needs, under a condition.
+            // A target without a path is a conditional dependency, not a declaration.
             guard (index..<end).contains(where: { source.matches(["path", ":"], at: $0) }) else { continue }
             if let list = (index..<end).first(where: { source.matches(["dependencies", ":", "["], at: $0) }) {
                 for token in source.tokens[list..<source.indexAfterClosing(list + 2)]
                 where token.kind == .string && !above.contains(token.text) {
                     findings.append(
-                        source.finding(token, "import", "\(name.text) stands above \(token.text): arrows point down"))
+                        source.finding(
+                            token, "import", "declare \(token.text) before \(name.text), which depends on it"))
                 }
             }
             above.insert(name.text)

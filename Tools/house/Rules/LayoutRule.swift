@@ -1,4 +1,5 @@
-/// Where things are: the top level, a DocC catalog for every module, tests for every module and in every test folder.
+/// Checks the layout: only known entries at the top level, a DocC catalog and tests for every module, and a test in
+/// every test folder.
 enum LayoutRule {
     static let topLevel: Set<String> = [
         "Package.swift", "Sources", "Tests", "Benchmarks", "Tools", "docs", "README.md",
@@ -12,12 +13,12 @@ enum LayoutRule {
         repository.topLevel.filter { !$0.hasPrefix(".") && !topLevel.contains($0) }.map {
             Finding(
                 path: $0, line: 1, rule: "top-level",
-                advice: "move it: the top level holds \(topLevel.sorted().joined(separator: ", ")) and dot-files")
+                advice: "move it: the top level allows only \(topLevel.sorted().joined(separator: ", ")) and dot-files")
         }
     }
 
-    /// A module is a folder of Swift sources below `Sources`; those of C and system libraries document themselves in
-    /// their headers.
+    /// A module is a folder of Swift sources below `Sources`. C modules and system libraries are documented in their
+    /// headers instead.
     private static func checkModules(_ repository: Repository) -> [Finding] {
         var folders: [String: String] = [:]
         for file in repository.files where file.isSwift && file.path.hasPrefix("Sources/") {

@@ -1,4 +1,4 @@
-/// Files of at most 500 lines, functions of at most 70.
+/// Limits files to 500 lines and functions to 70.
 enum LengthRule {
     static let fileLineCountMax = 500
     static let functionLineCountMax = 70
@@ -22,7 +22,7 @@ enum LengthRule {
             }
             guard count > max else { return }
             let rule = function == nil ? "file-length" : "function-length"
-            let advice = "\(what) has \(count) lines, at most \(max): split it by what it is responsible for"
+            let advice = "\(what) has \(count) lines, and the limit is \(max): split it by responsibility"
             findings.append(Finding(path: path, line: line, rule: rule, advice: advice))
         }
         for file in files where file.isSwift || file.isPython || file.isC {
@@ -42,16 +42,16 @@ enum LengthRule {
             }
         }
         for (index, exception) in exceptions.enumerated() where !used.contains(index) {
-            let advice = "nothing here is called that any more: remove its entry in LengthException.swift"
+            let advice = "no such file or function exists any more: remove its entry in LengthException.swift"
             findings.append(Finding(path: exception.path, line: 1, rule: "length-exception", advice: advice))
         }
         return findings
     }
 }
 
-/// A file or function that may be longer than the rule says, for now.
+/// A file or function that may temporarily exceed the length limit.
 ///
-/// The list only shrinks: an entry that allows more than is needed is a finding itself.
+/// The list can only shrink: an entry that allows more lines than needed is itself a finding.
 struct LengthException {
     var path: String
     /// The function's name, or nil for the whole file.

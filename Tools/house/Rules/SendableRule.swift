@@ -1,6 +1,6 @@
-/// `@unchecked Sendable` stands below a comment that names what makes it true.
+/// Requires a comment above each unchecked `Sendable` conformance that explains why it is safe.
 enum SendableRule {
-    /// One of these words is in an honest justification.
+    /// The justification must contain one of these words.
     private static let reasons = ["lock", "mutex", "thread", "loop", "atomic", "immutable", "never changes"]
 
     static func check(_ source: SwiftSource) -> [Finding] {
@@ -10,12 +10,11 @@ enum SendableRule {
             guard !reasons.contains(where: comment.contains) else { return nil }
             return source.finding(
                 source.tokens[index], "sendable",
-                "say in a comment above which lock or thread makes this true, or make it checked")
+                "add a comment above that names the lock or thread that makes this safe, or make it checked")
         }
     }
 
-    /// The block of comment lines above the declaration that a line belongs to, attributes and the like between them
-    /// skipped.
+    /// The comment block above the declaration that contains the line, skipping attributes and up to three code lines.
     private static func commentAbove(line: Int, in source: SwiftSource) -> String {
         let codeLines = Set(source.tokens.map(\.line))
         var text = source.comments[line] ?? ""

@@ -1,4 +1,4 @@
-/// What must not stand in any text of the repository, comments and documents included.
+/// Bans reminders of postponed work and machine-specific paths in all text files, including comments and documents.
 enum TextRule {
     private struct Pattern {
         var rule: String
@@ -14,10 +14,10 @@ enum TextRule {
         }
     }
 
-    private static let later = "do it now, or file it where work is tracked"
-    private static let machine = "name it relative to the checkout, or take it from the environment"
+    private static let later = "do it now, or file an issue"
+    private static let machine = "use a path relative to the checkout, or take it from the environment"
 
-    /// Spelled apart, so that this file does not find itself.
+    /// Split in two, so that the rule does not match this file.
     private static let patterns = [
         Pattern("later", "TO" + "DO", later, startsWord: true),
         Pattern("later", "FIX" + "ME", later, startsWord: true),

@@ -1,4 +1,4 @@
-/// Where a function begins and how many lines it has, its signature included.
+/// A function's first line and its length, including the signature.
 struct Function: Equatable {
     var name: String
     var line: Int
@@ -9,7 +9,7 @@ struct Function: Equatable {
         "case", "typealias", "associatedtype", "import",
     ]
 
-    /// Functions, initialisers, subscripts and computed properties, nested ones too.
+    /// Finds all functions, initializers, subscripts and computed properties, including nested ones.
     static func all(in source: SwiftSource) -> [Function] {
         var functions: [Function] = []
         for (index, token) in source.tokens.enumerated() where token.kind == .word {
@@ -34,7 +34,7 @@ struct Function: Equatable {
         }
     }
 
-    /// The index of the brace that opens the body; nil for a requirement of a protocol and for a stored property.
+    /// The index of the brace that opens the body; nil for a protocol requirement or a stored property.
     private static func body(after index: Int, isProperty: Bool, in source: SwiftSource) -> Int? {
         var index = index + 1
         while index < source.tokens.count {
@@ -54,7 +54,7 @@ struct Function: Equatable {
         return nil
     }
 
-    /// Functions of a Python file, by their indentation; nested ones too.
+    /// Finds the functions of a Python file by indentation, including nested ones.
     static func all(inPython file: SourceFile) -> [Function] {
         let lines = file.lines
         var functions: [Function] = []

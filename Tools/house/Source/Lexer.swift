@@ -1,14 +1,14 @@
 /// Splits Swift text into tokens and comments, in one pass.
 ///
-/// It knows just enough of the language not to take a comment or a string for code: nested block comments, raw and
-/// multi-line strings, and interpolation, which *is* code. Regular expression literals between slashes are not known.
+/// It knows just enough Swift to distinguish comments and strings from code: nested block comments, raw and multi-line
+/// strings, and interpolations, which are code. It does not recognize regular expression literals between slashes.
 struct Lexer {
     private let bytes: [UInt8]
     private var position = 0
     private var line = 1
     private var followsSpace = true
     private(set) var tokens: [Token] = []
-    /// The text of the comments that stand on a line, by line.
+    /// The comment text on each line, by line number.
     private(set) var comments: [Int: String] = [:]
 
     init(_ bytes: [UInt8]) {
@@ -32,7 +32,7 @@ struct Lexer {
         followsSpace = false
     }
 
-    /// Up to the end of the text, or to the parenthesis that ends an interpolation.
+    /// Lexes to the end of the text, or to the parenthesis that closes an interpolation.
     private mutating func lexCode(untilParenthesis: Bool) {
         var depth = 0
         while position < bytes.count {
@@ -106,14 +106,14 @@ struct Lexer {
         followsSpace = true
     }
 
-    /// How many `#` stand here before a quote; nil when no quote follows them.
+    /// The number of `#` characters before a quote at this position; nil if no quote follows them.
     private func poundsBeforeQuote() -> Int? {
         var count = 0
         while peek(count) == UInt8(ascii: "#") { count += 1 }
         return peek(count) == UInt8(ascii: "\"") ? count : nil
     }
 
-    /// A literal from its first quote on. Its token is appended before those of its interpolations.
+    /// Lexes a string literal from its opening quote. Its token precedes the tokens of its interpolations.
     private mutating func lexString(poundCount: Int) {
         let isLong = peek(1) == UInt8(ascii: "\"") && peek(2) == UInt8(ascii: "\"")
         let quoteCount = isLong ? 3 : 1
@@ -154,21 +154,21 @@ struct Lexer {
     }
 }
 
-/// A piece of Swift code, as far as the rules need to tell pieces apart. Comments are no tokens.
+/// A token of Swift code, classified only as finely as the rules need. Comments are not tokens.
 struct Token: Equatable {
     enum Kind: Equatable {
         /// A word: a name, a keyword, a number, `#if`.
         case word
-        /// One character that is none of the others.
+        /// Any other single character.
         case symbol
-        /// A whole literal; what is interpolated into it follows as tokens of its own.
+        /// A whole string literal. Its interpolations follow as separate tokens.
         case string
     }
 
     var kind: Kind
     var text: String
-    /// Counted from 1.
+    /// One-based.
     var line: Int
-    /// White space, a comment or the start of the file stands before it.
+    /// Whether white space, a comment or the start of the file precedes the token.
     var followsSpace: Bool
 }

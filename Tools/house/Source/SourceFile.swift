@@ -19,14 +19,14 @@ struct SourceFile {
 
     var text: String { String(decoding: bytes, as: UTF8.self) }
 
-    /// The lines without their ends. A last line without an end counts as one.
+    /// The lines without their terminators. An unterminated last line is included.
     var lines: [Substring] {
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         if lines.last?.isEmpty == true { lines.removeLast() }
         return lines
     }
 
-    /// How many lines `lines` has, without making them.
+    /// The same as `lines.count`, without allocating the lines.
     var lineCount: Int {
         var count = 0
         for byte in bytes where byte == UInt8(ascii: "\n") { count += 1 }

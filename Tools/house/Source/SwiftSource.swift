@@ -3,7 +3,7 @@ struct SwiftSource {
     var file: SourceFile
     var zone: Zone?
     var tokens: [Token]
-    /// The comments that stand on a line, by line.
+    /// The comment text on each line, by line number.
     var comments: [Int: String]
 
     init(_ file: SourceFile) {
@@ -14,7 +14,7 @@ struct SwiftSource {
         self.comments = lexer.comments
     }
 
-    /// The token at an index, or an empty one outside.
+    /// The token at an index, or an empty token if the index is out of range.
     func token(_ index: Int) -> Token {
         tokens.indices.contains(index) ? tokens[index] : Token(kind: .symbol, text: "", line: 0, followsSpace: true)
     }

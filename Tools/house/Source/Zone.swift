@@ -1,4 +1,4 @@
-/// The layer and the module that a file belongs to, told from its path.
+/// The layer and module of a file, derived from its path.
 struct Zone: Equatable {
     enum Layer: String {
         case core, storage, engine, network, facade, tool, benchmark, test, package
@@ -31,7 +31,7 @@ struct Zone: Equatable {
         "Core": .core, "Storage": .storage, "Engine": .engine, "Network": .network,
     ]
 
-    /// Core, Storage, Engine and Network: where the strict rules hold.
+    /// Whether the layer is Core, Storage, Engine or Network, where the strict rules apply.
     var isInside: Bool {
         switch layer {
         case .core, .storage, .engine, .network: true
