@@ -1,13 +1,13 @@
 // swift-tools-version: 6.2
-// Targets stand in dependency order, grouped by layer; a layer imports only what is below it.
-// The tests are built with --explicit-target-dependency-import-check, and `house` checks that no arrow points up.
+// Targets are listed in dependency order, grouped by layer. A layer imports only lower layers.
+// The tests are built with --explicit-target-dependency-import-check, and the lint checks the layering.
 
 import PackageDescription
 
 /// A deprecation in a dependency's next release must not stop an unchanged commit from building. `Tools/test` fails on it.
 let warnings: [SwiftSetting] = [.treatAllWarnings(as: .error), .treatWarning("DeprecatedDeclaration", as: .warning)]
 
-/// What every target of the house is compiled with.
+/// The compiler settings shared by the project's targets.
 let house: [SwiftSetting] =
     [
         .swiftLanguageMode(.v6),
@@ -17,7 +17,7 @@ let house: [SwiftSetting] =
         .enableExperimentalFeature("Lifetimes"),
     ] + warnings
 
-/// Below the network every unsafe expression says so.
+/// The layers below the network use strict memory safety, so every unsafe expression must be marked.
 let strict: [SwiftSetting] = house + [.strictMemorySafety()]
 
 let nioCore: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
@@ -31,7 +31,7 @@ let metrics: Target.Dependency = .product(name: "CoreMetrics", package: "swift-m
 let argumentParser: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let serviceLifecycle: Target.Dependency = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
 let unixSignals: Target.Dependency = .product(name: "UnixSignals", package: "swift-service-lifecycle")
-/// What replicas need to reach each other over TCP, including SwiftNIO and OpenSSL.
+/// The modules that embedded replicas need to connect over TCP. They bring in SwiftNIO and OpenSSL.
 let overNetwork: Target.Dependency = .target(name: "PeerTransport", condition: .when(traits: ["Network"]))
 let overTLS: Target.Dependency = .target(name: "TLS", condition: .when(traits: ["Network"]))
 let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
@@ -194,9 +194,9 @@ let tools: [Target] = [
         path: "Benchmarks/aviary-bench", swiftSettings: house),
 ]
 
-/// One test target per module, named after it, in a folder of its own.
+/// Declares the test target of a module, which is named after it and has its own folder.
 ///
-/// - Parameter data: the folder of what the tests read, which is no source.
+/// - Parameter data: the folder of test data, which is excluded from the sources.
 func tests(_ module: String, _ more: Target.Dependency..., data: String? = nil) -> Target {
     .testTarget(
         name: "\(module)Tests", dependencies: [.target(name: module), "TestSupport"] + more,
@@ -215,22 +215,22 @@ let verification: [Target] = [
     tests("PosixIO", "CoreTypes", system),
     tests("DurableLog", "PosixIO", "CoreTypes", system, data: "Golden"),
     tests("LMDB", "CoreTypes", "PosixIO", system),
-    // A process whose system calls a test of the store records.
+    // A workload whose system calls a store test records.
     .executableTarget(
         name: "store-workload", dependencies: ["CoreTypes", "ZnodeTree", "ZnodeStore", "ZooKeeperWire", system],
         path: "Tests/StoreWorkload", swiftSettings: house),
-    // LMDB under a seed, and the store's audit of every state that it leaves.
+    // Runs a seeded LMDB workload, and checks every resulting state with the store's audit.
     .executableTarget(
         name: "lmdb-workload", dependencies: ["CoreTypes", "LMDB", "PosixIO", "ZnodeStore", "TestSupport", system],
         path: "Tests/LMDBWorkload", swiftSettings: house),
-    // Very many inputs to what decodes requests and configuration files.
+    // Feeds a large number of inputs to the decoders of requests and configuration files.
     .executableTarget(
         name: "decoder-inputs", dependencies: ["CoreTypes", "ZooKeeperServer", "ZooKeeperWire"],
         path: "Tests/DecoderInputs", swiftSettings: house),
     // A program with an embedded store, which a test kills.
     .executableTarget(
         name: "embedded-workload", dependencies: ["Aviary"], path: "Tests/EmbeddedWorkload", swiftSettings: house),
-    // Small programs as people write them, which a test kills too.
+    // Small programs in the style of real applications, which a test also kills.
     .executableTarget(
         name: "sample-programs", dependencies: ["Aviary", "AviaryClient"], path: "Tests/SamplePrograms",
         swiftSettings: [.swiftLanguageMode(.v6)] + warnings),
@@ -259,7 +259,7 @@ let verification: [Target] = [
         logging, system),
     tests("AviaryCommon", "CoreTypes", "ZooKeeperWire"),
     tests("Aviary", "CoreTypes", "ZooKeeperWire", "ReplicaEngine", "PosixIO", system),
-    // Programs that embed a store, built as their authors would build them.
+    // Tests of programs that embed a store, compiled with an application's ordinary settings.
     .testTarget(
         name: "ProgramTests",
         dependencies: ["Aviary", "TestSupport"],

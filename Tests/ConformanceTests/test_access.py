@@ -115,7 +115,7 @@ def test_long_lists_are_off_or_bounded(server):
         for first in range(0, 110_000, 10_000):
             wire.set_watches(0, exist=[f"/{number}" for number in range(first, first + 10_000)])
         assert all(b"not in the whitelist" in four_letter_word(server.port, word) for word in (b"wchp", b"wchc", b"dump"))
-        assert b"are not listed" in ask(server, "/commands/wchp")[1]
+        assert b"too many entries to list" in ask(server, "/commands/wchp")[1]
 
 
 @pytest.mark.parametrize("arguments", [["{}"], ["get", "/{}"], ["ls", "--tls", "{}"], ["ls", "--login", "{}"], ["create", "/{}"]])

@@ -53,7 +53,7 @@ def test_a_server_is_restored_from_one_file(server, tmp_path):
         last = client.create("/later", b"1", include_data=True)[1].czxid
         server.kill()
         shutil.rmtree(server.data)
-        assert "can be made" in aviaryctl("restore", backup, server.data, "--dry-run")
+        assert "can be restored" in aviaryctl("restore", backup, server.data, "--dry-run")
         assert not server.data.exists()
         made = aviaryctl_json("restore", backup, server.data)
         assert made["restored"] and made["first_zxid"] > last
@@ -202,11 +202,11 @@ def test_snapshots_on_request(server, tmp_path):
 
 
 def test_what_cannot_be_done_is_said(server, tmp_path):
-    assert "no server answers there" in aviaryctl("snapshot", server.data, status=UNAVAILABLE)
+    assert "no server is responding" in aviaryctl("snapshot", server.data, status=UNAVAILABLE)
     server.start()
     letter = tmp_path / "letter"
     letter.write_text("dear reader")
-    assert "not replaced" in aviaryctl("snapshot", server.data, "--to", letter, status=DIRECTORY)
+    assert "refusing to overwrite" in aviaryctl("snapshot", server.data, "--to", letter, status=DIRECTORY)
     assert letter.read_text() == "dear reader"
     aviaryctl("snapshot", server.data, "--to", tmp_path / "none" / "x", status=DIRECTORY)
     backup = tmp_path / "backup"

@@ -33,25 +33,25 @@ def failure(folder, line, status=1, meanwhile=lambda process: None):
 
 
 @pytest.mark.parametrize("line, words", [
-    ("server --seconds inf", "--seconds is"),
+    ("server --seconds inf", "--seconds must be"),
     ("server --servers nobody", "is not a server"),
     ("server --servers mine=", "is not a server"),
     ("server --servers =./aviaryd", "a plain name"),
     ("server --tls-version 1.1", "--tls-version"),
     ("server --workloads set/1x1@0", "is not a workload"),
-    ("server --workloads multi/1x1", "the floor does not answer"),
-    ("cluster --servers etcd --workloads list/1x1", "etcd is sent"),
-    ("reads --workloads set/1x1", "workloads that read"),
-    ("sweep --workload create/1x1", "neither creates"),
+    ("server --workloads multi/1x1", "the floor server does not support"),
+    ("cluster --servers etcd --workloads list/1x1", "etcd supports only"),
+    ("reads --workloads set/1x1", "get or mixed workloads"),
+    ("sweep --workload create/1x1", "must not be create"),
     ("scale --sizes 10,many", "--sizes"),
-    ("scale watches --servers etcd", "cannot take part"),
-    ("crowd --connections 0", "--connections is"),
-    ("timeline --replicas 2", "--replicas is"),
-    ("slow-disk --writers 0", "--writers is"),
-    ("counts --requests 0", "--requests is"),
+    ("scale watches --servers etcd", "is not supported"),
+    ("crowd --connections 0", "--connections must be"),
+    ("timeline --replicas 2", "--replicas must be"),
+    ("slow-disk --writers 0", "--writers must be"),
+    ("counts --requests 0", "--requests must be"),
     ("goals everything", "everything"),
-    ("recovery --servers floor", "cannot take part"),
-    ("embedded --seconds nan", "--seconds is"),
+    ("recovery --servers floor", "is not supported"),
+    ("embedded --seconds nan", "--seconds must be"),
     ("disk --sizes 100", "multiples of 512"),
     ("lmdb --keys 0", "keys"),
 ])
@@ -62,13 +62,13 @@ def test_bad_arguments(tmp_path, line, words):
 @pytest.mark.parametrize("line, words", [
     ("compare missing text", "read missing"),
     ("compare text text", "text, line 1"),
-    ("compare empty empty", "no figure in common"),
+    ("compare empty empty", "no result in common"),
     ("counts --limits text", "is not a bound"),
     ("counts --limits empty", "has no limit"),
     ("disk --history text", "text, line 1"),
     ("disk --report text", "Not a directory"),
-    ("crowd --aviaryd missing", "there is no aviaryd"),
-    ("crowd --wrapper false", "ended while starting"),
+    ("crowd --aviaryd missing", "aviaryd not found"),
+    ("crowd --wrapper false", "exited during startup"),
 ])
 def test_files_that_will_not_do(tmp_path, line, words):
     (tmp_path / "text").write_text("something else\n")
@@ -76,7 +76,7 @@ def test_files_that_will_not_do(tmp_path, line, words):
     assert words in failure(tmp_path, line)
 
 
-@pytest.mark.parametrize("is_there, words", [(False, "there is no aviaryctl"), (True, "Exec format error")])
+@pytest.mark.parametrize("is_there, words", [(False, "aviaryctl not found"), (True, "Exec format error")])
 def test_a_program_that_does_not_start_ends_nobody_else(tmp_path, is_there, words):
     """Its number was -1, and to kill that is to kill all processes: so this runs where it can see none but its own."""
     (tmp_path / "aviaryd").symlink_to(Aviary.executable.resolve())

@@ -50,7 +50,7 @@ def check_changes(replicas, bystanders):
 
 def test_the_lead_moves_when_it_is_told_to(cluster):
     target = cluster.followers()[-1]
-    assert "ask the one that leads" in aviaryctl("leader", "move", target.data, status=1)
+    assert "run the command on the leader" in aviaryctl("leader", "move", target.data, status=1)
 
     def leads():
         if target.mode == "leader":
@@ -61,7 +61,7 @@ def test_the_lead_moves_when_it_is_told_to(cluster):
             command = [Aviary.find().with_name("aviaryctl"), "leader", "move", leader.data, "--to", str(target.number)]
             moved = subprocess.run(command, capture_output=True, timeout=20, text=True)
             # Who is named is who leads, at that moment.
-            assert (moved.returncode == 0) == (moved.stdout == f"server {target.number} leads now\n"), moved
+            assert (moved.returncode == 0) == (moved.stdout == f"server {target.number} is now the leader\n"), moved
         return False
 
     wait_until(leads, 20, f"{target.name} leads", pause=0.5)
@@ -74,7 +74,7 @@ def test_the_servers_are_listed(cluster):
         with kazoo(replica) as client:
             data, stat = client.get("/zookeeper/config")
             assert data.decode().split("\n") == [*lines, "version=1"] and stat.data_length == len(data)
-        assert "leads, from slot" in replica.output
+        assert "leader changed leader=" in replica.output
 
 
 def test_every_server_serves(cluster):
@@ -185,7 +185,7 @@ def test_leader_stops(cluster, report):
     with Bystander(one.port) as first, Bystander(two.port) as second:
         time.sleep(0.2)
         assert leader.stop() == 0
-        assert "the lead is given up" in leader.output
+        assert "leadership transferred" in leader.output
         assert cluster.leader() is not leader
         time.sleep(0.2)
         cluster.start(leader)

@@ -216,14 +216,14 @@ def test_properties_of_the_java_machine(server, monkeypatch):
 
 def test_what_protects_and_is_not_served_is_refused(server):
     configure(server, *usual(server), "sessionRequireClientSASLAuth=true")
-    assert "name a JAAS file" in server.refuse(status=CONFIGURATION_IS_WRONG)
+    assert "to a JAAS file" in server.refuse(status=CONFIGURATION_IS_WRONG)
 
 
 
 def test_properties_on_the_command_line(server):
     configure(server, *usual(server))
     server.start(["-Djute.maxbuffer=2000000", "-D", "zookeeper.4lw.commands.whitelist=ruok", "-Dnonsense=1"])
-    assert "nonsense is no system property" in server.output
+    assert "nonsense is ignored: ZooKeeper does not read it" in server.output
     assert b"not in the whitelist" in four_letter_word(server.port, b"mntr")
     with Wire(server.port) as wire:
         wire.connect()

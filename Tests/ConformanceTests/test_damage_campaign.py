@@ -140,7 +140,7 @@ def repair(folder: pathlib.Path, znodes: dict, context: str, generator: random.R
         outcome = "made anew"
     found = run("verify", folder)
     assert found.returncode == GOOD, f"{context}: {mended.stdout}\nleft it damaged:\n{found.stdout}{found.stderr}"
-    is_said = any(words in mended.stdout for words in ("cannot be proven", "LOST"))
+    is_said = any(words in mended.stdout for words in ("cannot be proven", "cannot be verified", "LOST", "the log was truncated"))
     assert is_said or dump(folder) == znodes, f"{context}: made whole without a write:\n{mended.stdout}"
     return outcome
 

@@ -125,7 +125,7 @@ def test_not_into_a_cluster_that_is_there(cluster):
         client.create("/theirs")
     first.stop()
     first.data = data
-    assert "served alone" in first.refuse()
+    assert "standalone data" in first.refuse()
     start_alone(first)
     with kazoo(first) as client:
         assert client.exists("/mine") and not client.exists("/theirs")

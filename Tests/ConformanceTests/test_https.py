@@ -90,7 +90,7 @@ def test_foreign_and_revoked_certificates_and_reload(server, keys, tmp_path):
     port = enable_admin(server, SECURE_ADMIN | {"aviary.tlsDirectory": keys.server()})
     server.start()
     assert get(port, "/livez", keys.context(Keys(tmp_path / "foreign").app)) is None
-    server.wait_for_output("HTTPS client refused .*signed by nobody in the trust store")
+    server.wait_for_output("HTTPS client refused .*not signed by a trusted CA")
     assert get(port, "/livez", keys.context(keys.other), {"Host": "zk1.example"}) == b"ok\n"
     replace(keys.server() / "revoked.pem", keys.revocation_list(keys.other))
     wait_until(lambda: get(port, "/livez", keys.context(keys.other)) is None, 10, "it is refused", pause=0.1)

@@ -78,7 +78,7 @@ def test_incomplete_and_waiting_reads_share_one_memory_budget(tmp_path):
         waiting.send(frame_start(4 << 20, Op.MULTI_READ) + bytes((4 << 20) - 8))
         wait_until(lambda: leader.figure("bytes_received_count") > before + (4 << 20), 20, "the request has arrived")
         last.send(frame_start(LIMIT, Op.MULTI_READ))
-        leader.wait_for_output("all may have")
+        leader.wait_for_output("too many large requests")
 
 
 def test_lists_of_names_are_limited_by_the_reply_alone(shared):

@@ -90,7 +90,7 @@ def test_memory_for_them_is_bounded(server):
         wires[8].connect()
         wires[8].send(struct.pack(">i", MOST) + b"x" * 1_000)
         assert wires[8].is_closed()
-        wait_until(lambda: "all may have" in server.output, 5, "the log says why")
+        wait_until(lambda: "too many large requests" in server.output, 5, "the log says why")
         wires[0].close()
         with kazoo(server, timeout=30) as client:
             client.create("/large", value(b"e"))

@@ -71,7 +71,7 @@ def test_digest_md5_with_kazoo(server, jaas):
         root.set("/own", b"2")
     check_refused(server, digest("app", "mistaken"))
     check_refused(server, digest("nobody", "mistaken"))
-    server.wait_for_output("sasl:app.*the password is wrong", "there is no such user")
+    server.wait_for_output("sasl:app.*wrong password", "no such user")
 
 
 def test_digest_md5_with_java(server, jaas, keys):
@@ -190,7 +190,7 @@ def test_users_of_the_server(server, users, tmp_path):
         assert root.get_acls("/a")[0] == [make_acl("user", "app", all=True)] and not root.exists("/no")
     (tmp_path / "login").write_text("app:with:colon\n")
     assert aviaryctl("get", "/a", "-s", server.hosts, "--login", tmp_path / "login") == "hello"
-    assert "only those who log in" in aviaryctl("get", "/a", "-s", server.hosts, status=1)
+    assert "requires authentication" in aviaryctl("get", "/a", "-s", server.hosts, status=1)
     aviaryctl("user", "remove", users, "app")
     server.wait_for_output("reloaded")
     assert errors("user", b"app:with:colon", "/no") == [-115]

@@ -55,7 +55,7 @@ def test_a_lost_directory_is_readmitted(cluster, report):
             f"a replica whose directory was lost served after {serving:.1f} s and voted after"
             f" {time.monotonic() - before:.1f} s; {WRITES} znodes"
         )
-        victim.wait_for_output("is readmitted as incarnation")
+        victim.wait_for_output("voter readmitted")
         assert figures(victim)["zk_readmissions"] == "1"
         client.set("/kept", b"2")
     cluster.wait_until_equal()

@@ -186,7 +186,7 @@ def test_probes_follow_the_cluster(tmp_path):
         wait_until(lambda: int(figures(leader)["zk_leader_uptime"]) > 0, 10, "it has led for a tick")
         assert "zk_learners" not in figures(cluster.followers()[0])
         assert f"serverId={leader.number}\n" in four_letter_word(leader.port, b"conf").decode()
-        assert f"server {leader.number} of 3, which leads" in get(leader.admin_port, "/")[1]
+        assert f"server {leader.number} of 3, leader" in get(leader.admin_port, "/")[1]
         check_known(get(leader.admin_port, "/metrics")[1])
         check_described(get(leader.admin_port, "/metrics")[1])
         for replica in others:
@@ -235,7 +235,7 @@ def test_a_port_that_is_taken_is_no_reason_not_to_serve(server, tmp_path):
     with Aviary(tmp_path / "other") as other:
         other.settings |= {"admin.enableServer": "true", "admin.serverPort": server.admin_port}
         other.start()
-        assert "nothing is answered over HTTP" in other.output
+        assert "cannot open the HTTP port" in other.output
 
 
 def test_a_snapshot_for_whom_the_root_names(server, tmp_path):
@@ -345,6 +345,6 @@ def test_what_happens_to_many_clients_is_one_line(server):
         assert wire.is_closed()
         wire.close()
     server.stop()
-    lines = [line for line in server.output.splitlines() if "connection cut off" in line]
+    lines = [line for line in server.output.splitlines() if "connection dropped" in line]
     counts = [int(match[1]) if (match := re.search(r"clients=(\d+)", line)) else 1 for line in lines]
     assert sum(counts) == 300 and len(lines) <= 30, lines

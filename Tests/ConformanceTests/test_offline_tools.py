@@ -45,13 +45,13 @@ def test_what_there_is(server, tmp_path):
     assert found["would_start"] and not found["clean_stop"] and found["ephemerals"] == 1
     assert found["znodes"] == 4 + 51 + 1 + 1
     text = aviaryctl("inspect", server.data)
-    assert "after an unclean end" in text and "verdict" in text
+    assert "after an unclean stop" in text and "verdict" in text
 
     lines = aviaryctl("store", "dump", server.data, "--json").splitlines()
     znodes = {znode["path"]: znode for znode in map(json.loads, lines)}
     assert len(znodes) == found["znodes"] and znodes["/jobs"]["cversion"] == 50
     assert "50 children" in aviaryctl("store", "tree", server.data, "--depth", 1)
-    assert "no such znode" in aviaryctl("store", "get", server.data, "/config", status=NO_SUCH_ZNODE)
+    assert "does not exist" in aviaryctl("store", "get", server.data, "/config", status=NO_SUCH_ZNODE)
     assert "/alive" in aviaryctl("store", "top", server.data)
     assert aviaryctl_json("log", "stats", server.data)["operations"]["delete"] == 2
     assert aviaryctl("log", "tail", server.data, "-n", 1).count("create /later") == 1
@@ -81,7 +81,7 @@ def test_the_past_comes_back(server, tmp_path):
     changes = [line for line in aviaryctl("snapshot", "diff", past, now, status=DIFFERENT).splitlines() if line[0] in "+-"]
     assert changes == ["- /config", "- /config/database", "+ /later"]
     assert aviaryctl("snapshot", "diff", now, server.data) == ""
-    assert "whole" in aviaryctl("snapshot", "verify", past)
+    assert "intact" in aviaryctl("snapshot", "verify", past)
 
     shutil.rmtree(server.data)
     aviaryctl("restore", past, server.data)
@@ -96,7 +96,7 @@ def test_lines_of_json_become_a_directory(server, tmp_path):
     by_hand = ['{"path": "/by/hand", "data": "1"}', '{"path": "/by/n-0000000007", "czxid": 5}', '{"path": "/by"}']
     file.write_text(lines + "\n".join(by_hand))
     new = tmp_path / "new"
-    assert "1 ephemerals were left out" in aviaryctl("import", file, new)
+    assert "skipped 1 ephemeral znodes" in aviaryctl("import", file, new)
     changes = aviaryctl("snapshot", "diff", server.data, new, status=DIFFERENT).splitlines()
     assert sorted(changes) == ["+ /by", "+ /by/hand", "+ /by/n-0000000007", "- /alive", "~ /  stat"]
     file.write_text('{"path": "/a"}\n{"data": 1}\n')
@@ -146,7 +146,7 @@ def test_a_locked_znode_is_opened(server, tmp_path):
     assert re.search(r"/locked: digest:gone:\S+:cdrwa\nis now world:anyone:cdrwa ip:10.0.0.0/8:r", said), said
     aviaryctl("edit", "set", server.data, "/locked", "v2")
     aviaryctl("edit", "rm", server.data, "/later")
-    assert "no such znode" in aviaryctl("edit", "rm", server.data, "/none", status=NO_SUCH_ZNODE)
+    assert "does not exist" in aviaryctl("edit", "rm", server.data, "/none", status=NO_SUCH_ZNODE)
     aviaryctl("snapshot", server.data, "--to", tmp_path / "backup")
     aviaryctl("restore", tmp_path / "backup", tmp_path / "new")
     assert "never started" in aviaryctl("edit", "rm", tmp_path / "new", "/locked", status=IN_USE)
@@ -166,7 +166,7 @@ def test_each_part_vouches_for_the_others(server, tmp_path):
         for number in range(200):
             client.create(f"/more-{number}", b"x" * number)
     server.stop()
-    assert "give the store's state" in aviaryctl("verify", "--replay", server.data)
+    assert "reproduce the store's state" in aviaryctl("verify", "--replay", server.data)
 
 
 def test_a_running_server_tells_of_itself(server):
@@ -174,7 +174,7 @@ def test_a_running_server_tells_of_itself(server):
     server.start()
     status = aviaryctl_json("status", server.data)
     assert status["server_state"] == "standalone" and int(status["znode_count"]) > 50
-    assert "does not lead" in aviaryctl("leader", "move", server.data, status=1)
+    assert "is not the leader" in aviaryctl("leader", "move", server.data, status=1)
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])

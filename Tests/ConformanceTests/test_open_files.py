@@ -49,7 +49,7 @@ def test_more_clients_than_files(server):
         crowd = [socket.create_connection(("127.0.0.1", server.port)) for _ in range(LIMIT * 2)]
         for _ in range(80):
             assert first.set("/x", DATA).error == 0
-        server.wait_for_output("the system allows 256")
+        server.wait_for_output("the limit is 256")
         for connection in crowd:
             connection.close()
         wait_until(lambda: b"Mode:" in four_letter_word(server.port, b"srvr"), 30, "there is room for others again")
@@ -64,10 +64,10 @@ def test_no_file_left(server):
         limit = ["prlimit", f"--pid={server.process.pid}"]
         subprocess.run([*limit, "--nofile=8:"], check=True)
         with Wire(server.port, seconds=60) as second:
-            wait_until(lambda: "no connection can be taken" in server.output, 30, "the server says why")
+            wait_until(lambda: "cannot accept connections" in server.output, 30, "the server says why")
             for index in range(80):
                 assert first.create(f"/x{index}", b"1").error == 0
-            assert server.output.count("no connection can be taken") == 1
+            assert server.output.count("cannot accept connections") == 1
             subprocess.run([*limit, f"--nofile={LIMIT}:"], check=True)
             second.connect()
             assert second.get("/x79").error == 0

@@ -275,9 +275,9 @@ def test_loss_of_quorum_is_reported_everywhere(cluster):
     status, text = http(port, "/readyz")
     assert status == 503 and reason in text
     page = http(port, "/")[1]
-    assert reason in page and page.count("<b>away</b>") == 2 and "follows" not in page
+    assert reason in page and page.count("<b>unreachable</b>") == 2 and "<td>follower</td>" not in page
     text = aviaryctl("cluster", "status", one.data, status=69)
-    assert reason in text and "handed over" not in text
+    assert reason in text and "change of voters" not in text
     cluster.start(two)
     one.wait_for_output("server is ready", seconds=30)
     assert http(port, "/readyz")[0] == 200

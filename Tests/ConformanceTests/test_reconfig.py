@@ -98,7 +98,7 @@ def test_add_demote_promote_remove(cluster):
     assert seen_by(two)[4] == "guest" and four.mode == "leaderelection"
     assert "server 4 joins, and gets a vote" in change(two, "add", entry(four), "--dry-run")
     assert seen_by(two)[4] == "guest"
-    assert "a write needs 3, and 1 of those" in change(two, "add", entry(four))
+    assert "a write needs 3, and 1 of the healthy" in change(two, "add", entry(four))
     assert voters(two) == [1, 2, 3, 4]
     leader = cluster.leader()
     with kazoo(leader) as client:
@@ -110,13 +110,13 @@ def test_add_demote_promote_remove(cluster):
         change(leader, "promote", leader.number)
         assert voters(leader) == [1, 2, 3, 4] and not states
     change(one, "remove", 1)
-    one.wait_for_output("no member of the cluster", "it may be stopped")
+    one.wait_for_output("not a member of the cluster", "and may be stopped")
     assert one.mode == "leaderelection" and one.stop() == 0
     two.kill()
     assert write(four, "/after") == {"before", "observed", "after"}
     # Its configuration is that of the first day.
     cluster.start(two)
-    two.wait_for_output("the configuration differs .* configured: server.1=.*; the list: server.2=.*server.4=")
+    two.wait_for_output("the configuration differs .* configured: server.1=.*; list: server.2=.*server.4=")
 
 
 def test_refusals_say_why_and_change_nothing(cluster):
@@ -125,23 +125,23 @@ def test_refusals_say_why_and_change_nothing(cluster):
     wait_for_health(one, "away", three)
     cluster.leader()
     for arguments, reason in [
-        (["remove", 2], "would be no healthy quorum (3 is away)"),
+        (["remove", 2], "would have no healthy quorum (3 is away)"),
         (["add", entry(cluster[4])], "--risk-outage"),
-        (["remove", 1, 2, 3], "nobody would vote"),
+        (["remove", 1, 2, 3], "no voter would remain"),
         (["remove", 7], "there is no server 7"),
-        (["add", f"4=127.0.0.1:{one.peer_port}"], "has host and peer port of server.1"),
-        (["add", "4=0.0.0.0:2888"], "no address to connect to"),
+        (["add", f"4=127.0.0.1:{one.peer_port}"], "has the same host and peer port as server.1"),
+        (["add", "4=0.0.0.0:2888"], "not an address that peers can connect to"),
         (["add", "4=zk4.invalid:2888", "--dry-run"], "give the servers a secret"),
-        (["add", "4=a\x1b[2J:2888"], "is not N=host:port"),
-        (["set", "leaders=west"], "neither a server's number nor a group"),
-        (["set", "neverLead=1:2"], "a quorum in which nobody may lead"),
+        (["add", "4=a\x1b[2J:2888"], "expected N=host:port"),
+        (["set", "leaders=west"], "neither a server ID nor a group"),
+        (["set", "neverLead=1:2"], "a quorum in which no server may lead"),
         (["set", "leaseMilliseconds=5"], "from 50 to 1000"),
     ]:
         assert reason in change(one, *arguments, status=1)
-    assert "is none of" in change(one, "set", "colour=red", status=64)
+    assert "unknown setting" in change(one, "set", "colour=red", status=64)
     assert aviaryctl_json("cluster", "status", one.data)["version"] == 0
     # Forced, it waits for those who are missing, and server 2 votes until then.
-    assert "stop no server" in change(one, "remove", 2, "--risk-outage", "--wait", 1, status=69)
+    assert "do not stop any server" in change(one, "remove", 2, "--risk-outage", "--wait", 1, status=69)
     assert seen_by(one)[2] == "leaving" and write(one, "/meanwhile")
     cluster.start(three)
     wait_until(lambda: seen_by(one).get(2) == "guest", 20, "the change is complete")
@@ -154,7 +154,7 @@ def test_who_was_away_hears_of_it(cluster):
     arrive([two, three], cluster[4], cluster[5])
     change(two, "replace", 1, entry(cluster[4]))
     one.launch()
-    one.wait_for_output("no member of the cluster")
+    one.wait_for_output("not a member of the cluster")
     erase(one)
     change(two, "add", entry(cluster[5]))
     two.kill()
@@ -174,7 +174,7 @@ def test_a_server_moves_and_the_file_is_written_back(cluster):
         replica.dynamic = replica.folder / "zoo.cfg.dynamic"
     one, two, three = first = begin(cluster, 3)
     (one.peer_port,) = free_ports(1)
-    assert "server 1 moves" in change(two, "add", entry(one))
+    assert "server 1 changes its address" in change(two, "add", entry(one))
     for replica in first:
         wait_until(lambda: entry(one) in replica.dynamic.read_text(), 10, "the file has the new port")
     assert one.stop() == 0

@@ -216,9 +216,9 @@ def test_a_large_snapshot_is_waited_for(short_logs, report):
             f"an empty directory had {TREE_MEGABYTES} MB after {time.monotonic() - begun:.1f} s, and somebody else waited"
             f" for {bystander.worst * 1000:.0f} ms at most"
         )
-    victim.wait_for_output("of another one: ")
+    victim.wait_for_output("receiving a snapshot from a peer: ")
     wait_until(lambda: any("verifying, " in replica.output for replica in cluster), 10, "somebody verifies")
-    donors = [replica for replica in cluster if "takes a snapshot of this one" in replica.output]
+    donors = [replica for replica in cluster if "sending a snapshot to a peer" in replica.output]
     assert len(donors) == 1, "it went from one donor to the next"
     check_equal(cluster)
 
@@ -329,7 +329,7 @@ def test_aviaryctl_knows_a_replica_of_a_cluster(cluster):
 
     whole = run("verify", str(victim.data))
     assert whole.returncode == 0, whole.stdout + whole.stderr
-    assert "founded by 1, 2, 3" in whole.stdout
+    assert "initial members 1, 2, 3" in whole.stdout
     flip_blocks(victim.data / "store" / "znodes.mdb", 100_000, random.Random(5), 2 * BLOCK)
     damaged = run("verify", str(victim.data))
     assert damaged.returncode == DAMAGED and "DAMAGED store" in damaged.stdout

@@ -100,7 +100,7 @@ def test_an_old_segment_that_no_start_needs_is_moved_away(tmp_path):
             snapshot.unlink()
         first = min((server.data / "log").glob("log-0*"))
         first.write_bytes(bytes(first.stat().st_size))
-        assert "that no start needs" in aviaryctl("repair", server.data, "--dry-run", status=DAMAGED)
+        assert "obsolete segments" in aviaryctl("repair", server.data, "--dry-run", status=DAMAGED)
         aviaryctl("repair", server.data)
         assert not first.exists() and any((server.data / "snapshots").iterdir())
         aviaryctl("verify", server.data)
@@ -130,11 +130,11 @@ def test_an_identity_has_a_copy(server):
     assert copy.read_bytes() == whole
     flip(identity)
     assert "DAMAGED identity" in aviaryctl("verify", server.data, status=DAMAGED)
-    assert "anew from its copy" in aviaryctl("repair", server.data)
+    assert "restored from its copy" in aviaryctl("repair", server.data)
     assert identity.read_bytes() == whole
     flip(identity)
     server.start()
-    assert "anew from its copy" in server.output
+    assert "from its copy" in server.output
     with kazoo(server) as client:
         assert client.exists("/a")
     server.stop()

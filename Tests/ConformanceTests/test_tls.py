@@ -75,16 +75,16 @@ def test_the_server_says_why_it_refuses(server, keys, tmp_path):
     assert openssl(server, keys, keys.app, "-tls1_2") and openssl(server, keys, keys.app, "-tls1_3")
     for_servers = x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.SERVER_AUTH])
     cases = [
-        (keys.app, ["-tls1", "-cipher", "ALL:@SECLEVEL=0"], "no version of TLS that is allowed"),
-        (keys.app, ["-tls1_1", "-cipher", "ALL:@SECLEVEL=0"], "no version of TLS that is allowed"),
-        (keys.app, ["-tls1_2", "-cipher", "ECDHE-ECDSA-AES128-SHA"], "no cipher suite that is allowed"),
-        (keys.app, ["-tls1_2", "-verify_hostname", "elsewhere.invalid"], "it refuses this end: bad certificate"),
-        (keys.app, ["-tls1_3", "-verify_hostname", "elsewhere.invalid"], "it refuses this end: bad certificate"),
-        (None, [], "it shows no certificate"),
+        (keys.app, ["-tls1", "-cipher", "ALL:@SECLEVEL=0"], "no enabled TLS version"),
+        (keys.app, ["-tls1_1", "-cipher", "ALL:@SECLEVEL=0"], "no enabled TLS version"),
+        (keys.app, ["-tls1_2", "-cipher", "ECDHE-ECDSA-AES128-SHA"], "no enabled cipher suite"),
+        (keys.app, ["-tls1_2", "-verify_hostname", "elsewhere.invalid"], "the peer sent an alert: bad certificate"),
+        (keys.app, ["-tls1_3", "-verify_hostname", "elsewhere.invalid"], "the peer sent an alert: bad certificate"),
+        (None, [], "presented no certificate"),
         (keys.issue("CN=old", ends=-DAY), [], "CN=old.*certificate has expired"),
         (keys.issue("CN=young", begins=DAY), [], "CN=young.*certificate is not yet valid"),
         (keys.other, [], "CN=other.*certificate revoked"),
-        (Keys(tmp_path / "foreign").app, [], "signed by nobody in the trust store"),
+        (Keys(tmp_path / "foreign").app, [], "not signed by a trusted CA"),
         (keys.issue("CN=web", for_servers), [], "CN=web.*not for a client"),
     ]
     for key, options, reason in cases:
@@ -93,7 +93,7 @@ def test_the_server_says_why_it_refuses(server, keys, tmp_path):
     assert who(server, None) is None
     server.wait_for_output("does not speak TLS")
     assert server.figure("unsuccessful_handshake") == len(cases) + 1
-    assert server.output.count("no version of TLS") == 1
+    assert server.output.count("no enabled TLS version") == 1
 
 
 def test_chains(server, keys):
@@ -175,7 +175,7 @@ def test_stores(server, keys, tmp_path, kind):
     assert who(server.start(), keys.context(keys.app))["x509"] == "CN=app"
     server.stop()
     server.settings["ssl.keyStore.location"] = trust
-    assert "holds no private key" in server.refuse(status=CONFIGURATION_IS_WRONG)
+    assert "contains no private key" in server.refuse(status=CONFIGURATION_IS_WRONG)
 
 
 def test_one_port_for_both(server, keys):
@@ -191,7 +191,7 @@ def test_the_secure_port_alone_and_the_swift_client(server, keys, tmp_path):
     there = ["--server", server.secure_hosts, "--tls"]
     aviaryctl("create", "/a", "hello", *there, keys.app.parent)
     assert aviaryctl("get", "/a", *there, keys.app.parent) == "hello"
-    assert "signed by nobody" in aviaryctl("ls", "--timeout=1", *there, Keys(tmp_path / "foreign").trust, status=69)
+    assert "not signed by a trusted CA" in aviaryctl("ls", "--timeout=1", *there, Keys(tmp_path / "foreign").trust, status=69)
     aviaryctl("certificates", keys.folder, "--server=1=localhost")
     server.wait_for_output("reloaded")
     assert "not for 127.0.0.1" in aviaryctl("ls", "--timeout=1", *there, keys.app.parent, status=69)
@@ -221,7 +221,7 @@ def test_files_change_and_connections_stay(server, keys):
         first = shown()
         # The key of somebody else, and the old certificate.
         replace(file, first.public_bytes(Encoding.PEM) + keys.app.read_bytes())
-        server.wait_for_output("stays in use: .*key.pem")
+        server.wait_for_output("reload failed.*key.pem")
         assert shown() == first
         keys.renew()
         wait_until(lambda: shown() == read(file)[1], 10, "the new certificate is shown", pause=0.1)
@@ -290,7 +290,7 @@ def test_handshakes_that_never_end_keep_nobody_out(server, keys):
         wait_until(lambda: server.figure("strangers") == 12, 10, "there is no more room")
         wait_until(lambda: who(server, keys.context(keys.app)), 8, "one of them gives way", pause=0.2)
         wait_until(lambda: server.figure("strangers") == 0, 20, "their time is over", pause=0.2)
-    assert server.output.count("too many connections have not proved") == 1
+    assert server.output.count("too many unauthenticated connections") == 1
 
 
 def test_an_address_that_fails_all_the_time_is_not_answered(server, keys):
@@ -299,7 +299,7 @@ def test_an_address_that_fails_all_the_time_is_not_answered(server, keys):
         with contextlib.suppress(OSError), Wire(server.secure_port, source="127.0.0.2") as wire:
             wire.send(b"\x16\x03\x01\x00\x04\x63\x00\x00\x00")
             wire.socket.recv(100)
-    server.wait_for_output("127.0.0.2.*failed too often")
+    server.wait_for_output("127.0.0.2.*too many recent authentication failures")
     assert who(server, keys.context(keys.app))
 
 
@@ -312,4 +312,4 @@ def test_wrong_arguments_make_nothing(tmp_path, option):
 def test_keys_are_private_and_the_authority_stays(keys):
     assert {path.stat().st_mode & 0o077 for path in keys.folder.rglob("*")} == {0}
     (keys.folder / "authority.pem").unlink()
-    assert "put it back" in aviaryctl("certificates", keys.folder, "--client=new", status=73)
+    assert "the CA key is missing" in aviaryctl("certificates", keys.folder, "--client=new", status=73)

@@ -88,7 +88,7 @@ def test_who_is_not_that_server_gets_nothing(cluster, keys, tmp_path):
     key, usual = "ssl.quorum.keyStore.location", dict(third.settings)
     cases = [
         ({"sslQuorum": "false"}, "does not speak TLS"),
-        ({key: Keys(tmp_path / "foreign").server(3) / "key.pem"}, "signed by nobody"),
+        ({key: Keys(tmp_path / "foreign").server(3) / "key.pem"}, "not signed by a trusted CA"),
         ({key: keys.app}, "not for a server"),
         ({key: keys.server(2) / "key.pem"}, "not for server 3, but for urn:aviary:server:2"),
         ({key: keys.issue("CN=127.0.0.1")}, "CN=127.0.0.1 is not for server 3: it names neither"),

@@ -54,7 +54,7 @@ def test_one_server_after_another(cluster, former, tmp_path, report):
         # 0.2 already has the current command version.
         if former.parent.name == RELEASE_0_1:
             for replica in cluster:
-                replica.wait_for_output("version [0-9]+ of the commands is in force")
+                replica.wait_for_output("command version activated|version [0-9]+ of the commands is in force")
         time.sleep(1)
         load.stop()
         judge(cluster, load, disturbances, report)
@@ -73,7 +73,7 @@ def test_behind_the_last_one_there_is_no_way_back(cluster, former):
         client.create("/after", b"kept")
         # The next write after all are connected brings it.
         wait_until(
-            lambda: client.set("/after", b"kept") and all("is in force" in replica.output for replica in cluster),
+            lambda: client.set("/after", b"kept") and all("version activated" in replica.output or "is in force" in replica.output for replica in cluster),
             20, "the new version is in force", pause=0.2,
         )
     assert cluster[1].stop() == 0

@@ -133,7 +133,7 @@ def test_everything_comes_over_and_goes_back(zookeeper, tmp_path, snapshot_count
 
 
 def test_what_cannot_be_imported_is_said(zookeeper, tmp_path):
-    assert "no data of ZooKeeper's" in aviaryctl("import-zookeeper", tmp_path, tmp_path / "new", status=DIRECTORY)
+    assert "no ZooKeeper data found" in aviaryctl("import-zookeeper", tmp_path, tmp_path / "new", status=DIRECTORY)
     zookeeper.start()
     with Wire(zookeeper.port) as wire:
         wire.connect()
