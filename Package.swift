@@ -8,7 +8,7 @@ import PackageDescription
 let warnings: [SwiftSetting] = [.treatAllWarnings(as: .error), .treatWarning("DeprecatedDeclaration", as: .warning)]
 
 /// The compiler settings shared by the project's targets.
-let house: [SwiftSetting] =
+let standard: [SwiftSetting] =
     [
         .swiftLanguageMode(.v6),
         .enableUpcomingFeature("ExistentialAny"),
@@ -18,7 +18,7 @@ let house: [SwiftSetting] =
     ] + warnings
 
 /// The layers below the network use strict memory safety, so every unsafe expression must be marked.
-let strict: [SwiftSetting] = house + [.strictMemorySafety()]
+let strict: [SwiftSetting] = standard + [.strictMemorySafety()]
 
 let nioCore: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
@@ -100,18 +100,18 @@ let network: [Target] = [
         name: "COpenSSL", path: "Sources/Network/COpenSSL",
         linkerSettings: [.linkedLibrary("ssl"), .linkedLibrary("crypto")]),
     .target(
-        name: "Cryptography", dependencies: ["COpenSSL"], path: "Sources/Network/Cryptography", swiftSettings: house),
+        name: "Cryptography", dependencies: ["COpenSSL"], path: "Sources/Network/Cryptography", swiftSettings: standard),
     .target(
         name: "TLS",
         dependencies: ["COpenSSL", "Cryptography", "CoreTypes", "PosixIO", nioCore, nioPosix, asn1, logging, system],
-        path: "Sources/Network/TLS", swiftSettings: house),
+        path: "Sources/Network/TLS", swiftSettings: standard),
     .target(name: "CKerberos", path: "Sources/Network/CKerberos"),
     .target(
-        name: "Login", dependencies: ["CKerberos", "Cryptography"], path: "Sources/Network/Login", swiftSettings: house),
+        name: "Login", dependencies: ["CKerberos", "Cryptography"], path: "Sources/Network/Login", swiftSettings: standard),
     .target(
         name: "Clustering",
         dependencies: ["CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", logging],
-        path: "Sources/Network/Clustering", swiftSettings: house),
+        path: "Sources/Network/Clustering", swiftSettings: standard),
     .target(
         name: "Simulation",
         dependencies: [
@@ -125,14 +125,14 @@ let network: [Target] = [
             "CoreTypes", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", "Clustering", "TLS", "Cryptography",
             system, nioCore, nioPosix, logging,
         ],
-        path: "Sources/Network/PeerTransport", swiftSettings: house),
+        path: "Sources/Network/PeerTransport", swiftSettings: standard),
     .target(
         name: "ControlSocket", dependencies: ["PosixIO", system, nioCore, nioPosix],
         path: "Sources/Network/ControlSocket",
-        swiftSettings: house),
+        swiftSettings: standard),
     .target(
         name: "HTTPPort", dependencies: ["TLS", nioCore, nioPosix, nioHTTP], path: "Sources/Network/HTTPPort",
-        swiftSettings: house),
+        swiftSettings: standard),
     .target(
         name: "ZooKeeperServer",
         dependencies: [
@@ -140,13 +140,13 @@ let network: [Target] = [
             "PeerTransport", "Clustering", "ControlSocket", "HTTPPort", "TLS", "Login", "Cryptography", nioCore,
             nioPosix, logging, system,
         ],
-        path: "Sources/Network/ZooKeeperServer", swiftSettings: house),
+        path: "Sources/Network/ZooKeeperServer", swiftSettings: standard),
 ]
 
 let facade: [Target] = [
     .target(
         name: "AviaryCommon", dependencies: ["CoreTypes", "ZooKeeperWire", deque], path: "Sources/AviaryCommon",
-        swiftSettings: house),
+        swiftSettings: standard),
     .target(
         name: "Aviary",
         dependencies: [
@@ -154,14 +154,14 @@ let facade: [Target] = [
             "SnapshotFile", "ReplicaEngine", "DirectoryTools", "Clustering", "AviaryCommon", overNetwork, overTLS,
             system, deque, logging, metrics,
         ],
-        path: "Sources/Aviary", swiftSettings: house),
+        path: "Sources/Aviary", swiftSettings: standard),
     .target(
         name: "AviaryClient",
         dependencies: ["AviaryCommon", "CoreTypes", "ZooKeeperWire", "TLS", nioCore, nioPosix, logging, deque],
-        path: "Sources/AviaryClient", swiftSettings: house),
+        path: "Sources/AviaryClient", swiftSettings: standard),
     .target(
         name: "AviaryService", dependencies: ["Aviary", serviceLifecycle], path: "Sources/AviaryService",
-        swiftSettings: house),
+        swiftSettings: standard),
 ]
 
 let tools: [Target] = [
@@ -171,7 +171,7 @@ let tools: [Target] = [
             "CoreTypes", "PosixIO", "DurableLog", "ReplicaEngine", "ZooKeeperServer", nioCore, nioPosix, logging,
             argumentParser, unixSignals, system,
         ],
-        path: "Tools/aviaryd", swiftSettings: house),
+        path: "Tools/aviaryd", swiftSettings: standard),
     .executableTarget(
         name: "aviaryctl",
         dependencies: [
@@ -179,19 +179,19 @@ let tools: [Target] = [
             "ControlSocket", "Aviary", "AviaryClient", "Login", "PosixIO", "TLS", argumentParser, system,
         ],
         path: "Tools/aviaryctl",
-        swiftSettings: house),
+        swiftSettings: standard),
     .executableTarget(
         name: "simulate", dependencies: ["Simulation", "CoreTypes", argumentParser], path: "Tools/simulate",
-        swiftSettings: house),
-    .executableTarget(name: "house", path: "Tools/house", swiftSettings: house),
+        swiftSettings: standard),
+    .executableTarget(name: "lint", path: "Tools/lint", swiftSettings: standard),
     .target(name: "CBenchmark", path: "Benchmarks/CBenchmark"),
     .target(
         name: "BenchmarkSupport", dependencies: ["CBenchmark", "CLMDB", "CoreTypes", histogram],
-        path: "Benchmarks/BenchmarkSupport", swiftSettings: house),
+        path: "Benchmarks/BenchmarkSupport", swiftSettings: standard),
     .executableTarget(
         name: "aviary-bench",
         dependencies: ["BenchmarkSupport", "Aviary", "CoreTypes", argumentParser],
-        path: "Benchmarks/aviary-bench", swiftSettings: house),
+        path: "Benchmarks/aviary-bench", swiftSettings: standard),
 ]
 
 /// Declares the test target of a module, which is named after it and has its own folder.
@@ -200,13 +200,13 @@ let tools: [Target] = [
 func tests(_ module: String, _ more: Target.Dependency..., data: String? = nil) -> Target {
     .testTarget(
         name: "\(module)Tests", dependencies: [.target(name: module), "TestSupport"] + more,
-        path: "Tests/\(module)Tests", exclude: data.map { [$0] } ?? [], swiftSettings: house)
+        path: "Tests/\(module)Tests", exclude: data.map { [$0] } ?? [], swiftSettings: standard)
 }
 
 let verification: [Target] = [
     .target(
         name: "TestSupport", dependencies: ["CoreTypes", "PosixIO", "LMDB", system], path: "Tests/TestSupport",
-        swiftSettings: house),
+        swiftSettings: standard),
     tests("CoreTypes"),
     tests("ZooKeeperWire", "CoreTypes", data: "Golden"),
     tests("Consensus", "CoreTypes", data: "testdata"),
@@ -218,18 +218,18 @@ let verification: [Target] = [
     // A workload whose system calls a store test records.
     .executableTarget(
         name: "store-workload", dependencies: ["CoreTypes", "ZnodeTree", "ZnodeStore", "ZooKeeperWire", system],
-        path: "Tests/StoreWorkload", swiftSettings: house),
+        path: "Tests/StoreWorkload", swiftSettings: standard),
     // Runs a seeded LMDB workload, and checks every resulting state with the store's audit.
     .executableTarget(
         name: "lmdb-workload", dependencies: ["CoreTypes", "LMDB", "PosixIO", "ZnodeStore", "TestSupport", system],
-        path: "Tests/LMDBWorkload", swiftSettings: house),
+        path: "Tests/LMDBWorkload", swiftSettings: standard),
     // Feeds a large number of inputs to the decoders of requests and configuration files.
     .executableTarget(
         name: "decoder-inputs", dependencies: ["CoreTypes", "ZooKeeperServer", "ZooKeeperWire"],
-        path: "Tests/DecoderInputs", swiftSettings: house),
+        path: "Tests/DecoderInputs", swiftSettings: standard),
     // A program with an embedded store, which a test kills.
     .executableTarget(
-        name: "embedded-workload", dependencies: ["Aviary"], path: "Tests/EmbeddedWorkload", swiftSettings: house),
+        name: "embedded-workload", dependencies: ["Aviary"], path: "Tests/EmbeddedWorkload", swiftSettings: standard),
     // Small programs in the style of real applications, which a test also kills.
     .executableTarget(
         name: "sample-programs", dependencies: ["Aviary", "AviaryClient"], path: "Tests/SamplePrograms",
@@ -267,11 +267,11 @@ let verification: [Target] = [
         swiftSettings: [.swiftLanguageMode(.v6)] + warnings),
     // Checks the client against a server that a test has started.
     .executableTarget(
-        name: "client-check", dependencies: ["AviaryClient"], path: "Tests/ClientCheck", swiftSettings: house),
+        name: "client-check", dependencies: ["AviaryClient"], path: "Tests/ClientCheck", swiftSettings: standard),
     tests("AviaryClient"),
     tests("AviaryService", "Aviary", logging, metrics, serviceLifecycle),
     tests("BenchmarkSupport", "CoreTypes", "ZooKeeperWire"),
-    tests("house"),
+    tests("lint"),
 ]
 
 let package = Package(

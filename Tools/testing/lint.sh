@@ -15,7 +15,7 @@ lint() {
     phase "lint"
     check "swift format: run swift format -i -r Package.swift ${folders[*]}" \
         swift format lint --strict --parallel -r Package.swift "${folders[@]}"
-    check "house" .build/debug/house .
+    check "project lint" .build/debug/lint .
     wait_for_installer
     need_linters || { fail "lint: the linters for Python and shell are missing, see above"; return; }
     mapfile -t python < <(new_files py python)

@@ -5,7 +5,7 @@ import Foundation
 /// Each finding is one line: `file:line: rule: advice`. The exit code is 0 without findings, 1 with findings, and 2 if
 /// the checkout could not be read.
 @main
-struct House {
+struct Lint {
     static func main() {
         let root = CommandLine.arguments.dropFirst().first ?? "."
         do {
@@ -13,13 +13,13 @@ struct House {
             let findings = check(repository)
             for finding in findings { print(finding) }
             if findings.isEmpty {
-                print("house: \(repository.files.count) files, nothing to say")
+                print("lint: \(repository.files.count) files, nothing to say")
             } else {
-                print("house: \(findings.count) finding\(findings.count == 1 ? "" : "s")")
+                print("lint: \(findings.count) finding\(findings.count == 1 ? "" : "s")")
             }
             exit(findings.isEmpty ? 0 : 1)
         } catch {
-            FileHandle.standardError.write(Data("house: cannot read \(root): \(error)\n".utf8))
+            FileHandle.standardError.write(Data("lint: cannot read \(root): \(error)\n".utf8))
             exit(2)
         }
     }

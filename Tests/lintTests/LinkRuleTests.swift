@@ -1,6 +1,6 @@
 import Testing
 
-@testable import house
+@testable import lint
 
 @Suite struct LinkRuleTests {
     private let others = [
@@ -64,6 +64,6 @@ import Testing
     @Test("the lint runs the rule")
     func isRun() {
         let repository = Repository(files: [SourceFile("README.md", "[a](gone.md)\n")], topLevel: [])
-        #expect(House.check(repository, exceptions: []).map(\.rule) == ["link"])
+        #expect(Lint.check(repository, exceptions: []).map(\.rule) == ["link"])
     }
 }

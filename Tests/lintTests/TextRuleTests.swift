@@ -1,6 +1,6 @@
 import Testing
 
-@testable import house
+@testable import lint
 
 @Suite struct TextRuleTests {
     private func rules(_ text: String) -> [String] {

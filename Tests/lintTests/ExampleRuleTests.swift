@@ -1,6 +1,6 @@
 import Testing
 
-@testable import house
+@testable import lint
 
 @Suite struct ExampleRuleTests {
     private let path = "Tests/AviaryTests/ReadmeExample.swift"

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import house
+@testable import lint
 
 @Suite struct ArticleRuleTests {
     private func findings(_ comment: String) -> [Finding] {

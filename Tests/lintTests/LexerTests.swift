@@ -1,6 +1,6 @@
 import Testing
 
-@testable import house
+@testable import lint
 
 @Suite struct LexerTests {
     private func words(_ text: String) -> [String] {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import house
+@testable import lint
 
 @Suite struct LengthRuleTests {
     private func rules(_ file: SourceFile, _ exceptions: [LengthException] = []) -> [String] {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import house
+@testable import lint
 
 @Suite struct DeadRuleTests {
     @Test("an unused declaration is reported, and one that a test uses is not")

@@ -1,4 +1,4 @@
-@testable import house
+@testable import lint
 
 /// The names of the rules that fire on one Swift file, in order. Repository-wide rules are not run.
 func rules(_ path: String, _ text: String) -> [String] {
