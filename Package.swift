@@ -165,32 +165,33 @@ let facade: [Target] = [
 ]
 
 let tools: [Target] = [
+    .target(name: "ToolOutput", path: "Tools/ToolOutput", swiftSettings: standard),
     .executableTarget(
         name: "aviaryd",
         dependencies: [
             "CoreTypes", "PosixIO", "DurableLog", "ReplicaEngine", "ZooKeeperServer", nioCore, nioPosix, logging,
-            argumentParser, unixSignals, system,
+            "ToolOutput", argumentParser, unixSignals, system,
         ],
         path: "Tools/aviaryd", swiftSettings: standard),
     .executableTarget(
         name: "aviaryctl",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "DurableLog", "ReplicaEngine", "DirectoryTools",
-            "ControlSocket", "Aviary", "AviaryClient", "Login", "PosixIO", "TLS", argumentParser, system,
+            "ControlSocket", "Aviary", "AviaryClient", "Login", "PosixIO", "TLS", "ToolOutput", argumentParser, system,
         ],
         path: "Tools/aviaryctl",
         swiftSettings: standard),
     .executableTarget(
-        name: "simulate", dependencies: ["Simulation", "CoreTypes", argumentParser], path: "Tools/simulate",
+        name: "simulate", dependencies: ["Simulation", "CoreTypes", "ToolOutput", argumentParser], path: "Tools/simulate",
         swiftSettings: standard),
     .executableTarget(name: "lint", path: "Tools/lint", swiftSettings: standard),
     .target(name: "CBenchmark", path: "Benchmarks/CBenchmark"),
     .target(
-        name: "BenchmarkSupport", dependencies: ["CBenchmark", "CLMDB", "CoreTypes", histogram],
+        name: "BenchmarkSupport", dependencies: ["CBenchmark", "CLMDB", "CoreTypes", "ToolOutput", histogram],
         path: "Benchmarks/BenchmarkSupport", swiftSettings: standard),
     .executableTarget(
         name: "aviary-bench",
-        dependencies: ["BenchmarkSupport", "Aviary", "CoreTypes", argumentParser],
+        dependencies: ["BenchmarkSupport", "Aviary", "CoreTypes", "ToolOutput", argumentParser],
         path: "Benchmarks/aviary-bench", swiftSettings: standard),
 ]
 

@@ -1,5 +1,7 @@
 import ArgumentParser
 import BenchmarkSupport
+import CoreTypes
+import ToolOutput
 
 /// The options shared by the measuring subcommands.
 struct CommonOptions: ParsableArguments {
@@ -39,16 +41,16 @@ struct CommonOptions: ParsableArguments {
         _ title: String, _ findings: Findings, _ machine: MachineDescription, _ members: [(String, JSONValue)] = []
     ) throws {
         if json {
-            let lines = JSONValue.array(machine.lines.map { .string($0) })
+            let lines = JSONValue.list(machine.lines.map { .text($0) })
             Swift.print(
                 JSONValue.object([("machine", lines)] + members + [("findings", try JSONValue(encoding: findings))])
-                    .text())
+                    .formatted(.indented))
         }
         var run = RunRecord(title: title, label: label, machine: machine.lines, findings: findings)
         if let report {
             let page = try ReportPage(directory: report)
             try page.add(run)
-            Progress.say("wrote \(page.path)")
+            ProgressReporter.step("wrote \(page.path)")
         }
         run.findings.charts = []
         if let history { try run.append(to: history) }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import BenchmarkSupport
+import CoreTypes
 
 /// Compares two histories.
 struct CompareCommand: ParsableCommand {
@@ -30,7 +31,7 @@ struct CompareCommand: ParsableCommand {
     func run() throws {
         let comparison = try HistoryComparison(
             before: RunRecord.read(before), after: RunRecord.read(after), tolerancePercent: tolerancePercent)
-        print(json ? try JSONValue(encoding: comparison).text() : comparison.text)
+        print(json ? try JSONValue(encoding: comparison).formatted(.indented) : comparison.text)
         if requireNoWorse && comparison.changes.contains(where: { $0.verdict == .worse }) { throw ExitCode(2) }
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import BenchmarkSupport
+import CoreTypes
 
 /// The options shared by all load comparisons.
 struct ComparisonOptions: ParsableArguments {
@@ -44,7 +45,7 @@ struct ComparisonOptions: ParsableArguments {
     var json: [(String, JSONValue)] {
         [
             ("valueBytes", .integer(valueByteCount)), ("keys", .integer(keys)), ("depth", .integer(depth)),
-            ("roundSeconds", .number(rounds.seconds)),
+            ("roundSeconds", .rounded(rounds.seconds)),
         ]
     }
 }

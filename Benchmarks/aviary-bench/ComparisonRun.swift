@@ -1,5 +1,6 @@
 import ArgumentParser
 import BenchmarkSupport
+import CoreTypes
 
 /// Runs one comparison: starts the servers, runs the workloads, prints tables or JSON, and evaluates the bounds.
 struct ComparisonRun {
@@ -24,8 +25,8 @@ struct ComparisonRun {
         var holds: Bool { figure.map(requirement.holds) ?? false }
         var json: JSONValue {
             .object([
-                ("requirement", .string(requirement.description)), ("figure", figure.map { .number($0) } ?? .null),
-                ("holds", .boolean(holds)),
+                ("requirement", .text(requirement.description)), ("figure", figure.map { .rounded($0) } ?? .none),
+                ("holds", .flag(holds)),
             ])
         }
     }
@@ -72,15 +73,15 @@ struct ComparisonRun {
         findings.add(freshness, of: recipes)
         let reads = comparesReads ? [("reads", report.readsJSON(outcomes))] : []
         let members: [(String, JSONValue)] = [
-            ("tls", .object(agreements.map { ($0, .string($1)) })), ("replicas", .integer(replicaCount)),
-            ("connections", placement.map { .string($0.rawValue) } ?? .null),
-            ("tunedZooKeeper", .array(ServerRecipe.tunedOptions(replicaCount: replicaCount).map { .string($0) })),
+            ("tls", .object(agreements.map { ($0, .text($1)) })), ("replicas", .integer(replicaCount)),
+            ("connections", placement.map { .text($0.rawValue) } ?? .none),
+            ("tunedZooKeeper", .list(ServerRecipe.tunedOptions(replicaCount: replicaCount).map { .text($0) })),
             ("floors", comparison.floors.json), ("workloads", report.json(outcomes)),
             (
                 "oldAnswers",
-                .array(zip(recipes, freshness).map { .object([("name", .string($0.name)), ("figures", $1.json)]) })
+                .list(zip(recipes, freshness).map { .object([("name", .text($0.name)), ("figures", $1.json)]) })
             ),
-            ("requirements", .array(verdicts.map(\.json))),
+            ("requirements", .list(verdicts.map(\.json))),
         ]
         try common.publish(title, findings, machine, options.json + reads + members)
         let isFresh = !mustBeFresh || isAsFresh(freshness, report.primary)

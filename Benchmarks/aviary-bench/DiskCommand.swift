@@ -1,5 +1,7 @@
 import ArgumentParser
 import BenchmarkSupport
+import CoreTypes
+import ToolOutput
 
 /// Measures the disk baselines.
 struct DiskCommand: ParsableCommand {
@@ -41,7 +43,7 @@ struct DiskCommand: ParsableCommand {
         for mode in DiskFloor.Mode.allCases {
             let counts = mode == .growingBy100Bytes ? [100] : sizes.split(separator: ",").compactMap { Int($0) }
             for byteCount in counts {
-                Progress.say("\(mode.rawValue), \(byteCount) bytes")
+                ProgressReporter.step("\(mode.rawValue), \(byteCount) bytes")
                 let before = machine.writtenBytes()
                 let histogram = try DiskFloor.measure(
                     mode, byteCount: byteCount, directory: directory, nanoseconds: UInt64(seconds * 1e9))
@@ -63,14 +65,14 @@ struct DiskCommand: ParsableCommand {
                 }
                 rows.append(
                     .object([
-                        ("mode", .string(mode.rawValue)), ("bytes", .integer(byteCount)), ("rate", .number(rate)),
+                        ("mode", .text(mode.rawValue)), ("bytes", .integer(byteCount)), ("rate", .rounded(rate)),
                         ("p50", .integer(histogram.percentile(0.5))), ("p99", .integer(histogram.percentile(0.99))),
                         ("p999", .integer(histogram.percentile(0.999))), ("max", .integer(histogram.maximum)),
-                        ("diskBytesPerWrite", perWrite.map { .number($0) } ?? .null),
+                        ("diskBytesPerWrite", perWrite.map { .rounded($0) } ?? .none),
                     ]))
             }
         }
         common.print([table.text])
-        try common.publish("disk", findings, machine, [("writes", .array(rows))])
+        try common.publish("disk", findings, machine, [("writes", .list(rows))])
     }
 }

@@ -1,6 +1,8 @@
 import ArgumentParser
 import Aviary
 import BenchmarkSupport
+import CoreTypes
+import ToolOutput
 
 /// Compares the embedded library with its disk and LMDB baselines.
 struct EmbeddedCommand: AsyncParsableCommand {
@@ -82,7 +84,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
         let measurement = try EmbeddedMeasurement(
             directory: directory, keyCount: keys, valueByteCount: valueByteCount,
             nanoseconds: UInt64(seconds * 1e9), options: options)
-        Progress.say("creating \(keys) znodes")
+        ProgressReporter.step("creating \(keys) znodes")
         try await measurement.prepare()
         let scratch = "\(directory)/lmdb-floor"
         defer {
@@ -134,7 +136,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
         let busy = Double(ProcessorUse.now.busyNanoseconds - machine.busyNanoseconds)
         let used = Double(ProcessUsage.own.since(own).processorNanoseconds)
         figures.othersCPU.append(max(0, busy - used) / Double(monotonicNanoseconds() - startedAt))
-        Progress.say(
+        ProgressReporter.step(
             "round \(round + 1)/\(rounds): 1 writer \(time(figures.oneWriter)) (raw \(time(figures.bareWrite))),"
                 + " \(writers) writers \(rate(figures.ownWriters)) (own znodes), \(rate(figures.manyWriters)) (all)"
                 + " against raw \(rate(figures.bareGroups)), gets"
@@ -175,14 +177,14 @@ struct EmbeddedCommand: AsyncParsableCommand {
             let holds = bound.holds(figure)
             isKept = isKept && holds
             common.print(["\(holds ? "met" : "MISSED"): \(bound) (\(Figures.ratio(figure)))"])
-            verdicts.append(.object([("requirement", .string(bound.description)), ("holds", .boolean(holds))]))
+            verdicts.append(.object([("requirement", .text(bound.description)), ("holds", .flag(holds))]))
         }
         try common.publish(
             "embedded", figures.findings(writerCount: writers), machine,
             [
                 ("rounds", figures.json),
-                ("ratios", .object(Self.names.map { ($0, .number(figures.spread($0).median)) })),
-                ("requirements", .array(verdicts)),
+                ("ratios", .object(Self.names.map { ($0, .rounded(figures.spread($0).median)) })),
+                ("requirements", .list(verdicts)),
             ])
         if !isKept { throw ExitCode(2) }
     }

@@ -1,4 +1,5 @@
 import BenchmarkSupport
+import CoreTypes
 
 /// The results of the embedded benchmark. Each array has one element per round.
 struct EmbeddedRounds {
@@ -124,7 +125,7 @@ struct EmbeddedRounds {
     /// The per-round results as JSON.
     var json: JSONValue {
         func series(_ name: String, _ values: [Double]) -> (String, JSONValue) {
-            (name, .array(values.map { .number($0) }))
+            (name, .list(values.map { .rounded($0) }))
         }
         return .object([
             series("bareWriteP50", Self.percentile(0.5, bareWrite)),
@@ -134,7 +135,7 @@ struct EmbeddedRounds {
             series("ownWritersRate", ownWriters), series("ownWritersP99", Self.percentile(0.99, ownLatencies)),
             series("syncsPerWrite", syncsPerWrite), series("rawGetsRate", rawGets),
             series("storeGetsRate", storeGets), series("deltaGetsRate", deltaGets), series("othersCPU", othersCPU),
-            ("emptyCodeRatios", .array(emptyCode.map { .array($0.map { .number($0) }) })),
+            ("emptyCodeRatios", .list(emptyCode.map { .list($0.map { .rounded($0) }) })),
         ])
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import BenchmarkSupport
+import ToolOutput
 
 /// Measures all performance goals.
 struct GoalsCommand: AsyncParsableCommand {
@@ -60,7 +61,7 @@ struct GoalsCommand: AsyncParsableCommand {
         for part in Part.allCases where parts.isEmpty || parts.contains(part) {
             let found = try await measure(part, experiment)
             // Print each part's goals immediately, because the user may interrupt the hour-long run.
-            for goal in found.goals { Progress.say(goal.line) }
+            for goal in found.goals { ProgressReporter.step(goal.line) }
             findings.add(found)
         }
         if rounds.count < 5 { findings.notes.append("fewer than five rounds are not enough to confirm a goal") }

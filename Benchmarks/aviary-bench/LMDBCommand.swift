@@ -1,5 +1,7 @@
 import ArgumentParser
 import BenchmarkSupport
+import CoreTypes
+import ToolOutput
 
 /// Measures the LMDB baselines.
 struct LMDBCommand: ParsableCommand {
@@ -37,7 +39,7 @@ struct LMDBCommand: ParsableCommand {
         var findings = Findings()
         var rows: [JSONValue] = []
         for style in LMDBFloor.KeyStyle.allCases {
-            Progress.say("measuring key layout \(style.rawValue)")
+            ProgressReporter.step("measuring key layout \(style.rawValue)")
             let scratch = "\(directory)/lmdb-floor"
             defer { ScratchDirectory.remove(scratch) }
             let floor = try LMDBFloor(style, directory: scratch, keyCount: keys, rowByteCount: rowByteCount)
@@ -52,12 +54,12 @@ struct LMDBCommand: ParsableCommand {
                 findings.add(figure.name, style.rawValue, "rate", .perSecond, [figure.rate])
                 rows.append(
                     .object([
-                        ("keys", .string(style.rawValue)), ("operation", .string(figure.name)),
-                        ("rate", .number(figure.rate)),
+                        ("keys", .text(style.rawValue)), ("operation", .text(figure.name)),
+                        ("rate", .rounded(figure.rate)),
                     ]))
             }
         }
         common.print([table.text])
-        try common.publish("lmdb", findings, machine, [("figures", .array(rows))])
+        try common.publish("lmdb", findings, machine, [("figures", .list(rows))])
     }
 }

@@ -1,5 +1,7 @@
 import ArgumentParser
 import BenchmarkSupport
+import CoreTypes
+import ToolOutput
 
 /// Measures crash recovery time.
 struct RecoveryCommand: ParsableCommand {
@@ -74,12 +76,12 @@ struct RecoveryCommand: ParsableCommand {
                 documents.append(document)
                 isKept = isKept && kept
             } catch let error as LostData {
-                Progress.say("\(recipe.name): \(error)")
+                ProgressReporter.step("\(recipe.name): \(error)")
                 throw ExitCode(3)
             }
         }
         try common.publish(
-            "recovery", findings, machine, [("znodes", .integer(znodes)), ("servers", .array(documents))])
+            "recovery", findings, machine, [("znodes", .integer(znodes)), ("servers", .list(documents))])
         if !isKept { throw ExitCode(2) }
     }
 
@@ -92,7 +94,7 @@ struct RecoveryCommand: ParsableCommand {
         options.roundCount = rounds
         options.loadNanoseconds = UInt64(seconds * 1e9)
         let measurement = try RecoveryMeasurement(options, recipe: recipe, directory: directory)
-        Progress.say("\(recipe.name): loading \(znodes) znodes")
+        ProgressReporter.step("\(recipe.name): loading \(znodes) znodes")
         try measurement.load()
         common.print([
             "\(recipe.name): loaded at \(Figures.rate(measurement.loadRate)); memory after the load:"
@@ -107,7 +109,7 @@ struct RecoveryCommand: ParsableCommand {
         var resident = [measurement.memoryAfterLoad.residentBytes]
         for number in 0..<rounds {
             let round = try measurement.round(seed: UInt64(number + 1))
-            Progress.say(
+            ProgressReporter.step(
                 "\(recipe.name): restarted, first read after \(Figures.time(Double(round.firstReadNanoseconds)))")
             times.append(Double(round.firstReadNanoseconds) / 1e9)
             resident += [round.memoryAfterRestart.residentBytes, round.memoryWhenIdle.residentBytes]
@@ -134,8 +136,8 @@ struct RecoveryCommand: ParsableCommand {
         if let most = residentMebibytesMax { isKept = judge("VmRSS", mebibytes, most, "MiB") && isKept }
         return (
             .object([
-                ("name", .string(recipe.name)), ("loadRate", .number(measurement.loadRate)),
-                ("afterLoad", json(measurement.memoryAfterLoad)), ("rounds", .array(documents)),
+                ("name", .text(recipe.name)), ("loadRate", .rounded(measurement.loadRate)),
+                ("afterLoad", json(measurement.memoryAfterLoad)), ("rounds", .list(documents)),
             ]), isKept
         )
     }
@@ -164,11 +166,11 @@ struct RecoveryCommand: ParsableCommand {
     private func document(_ round: RecoveryMeasurement.Round) -> JSONValue {
         .object([
             ("firstReadNanoseconds", .integer(round.firstReadNanoseconds)),
-            ("acknowledgedSets", .integer(round.acknowledgedCount)), ("rateBeforeKill", .number(round.rateBeforeKill)),
+            ("acknowledgedSets", .integer(round.acknowledgedCount)), ("rateBeforeKill", .rounded(round.rateBeforeKill)),
             ("verified", .integer(round.verifiedCount)), ("beforeKill", json(round.memoryBeforeKill)),
             ("afterRestart", json(round.memoryAfterRestart)), ("afterReading", json(round.memoryAfterReading)),
             ("idle", json(round.memoryWhenIdle)),
-            ("counters", .object(round.counters.sorted { $0.key < $1.key }.map { ($0.key, .number($0.value)) })),
+            ("counters", .object(round.counters.sorted { $0.key < $1.key }.map { ($0.key, .rounded($0.value)) })),
         ])
     }
 }

@@ -1,3 +1,4 @@
+import CoreTypes
 import Testing
 
 @testable import BenchmarkSupport
@@ -116,10 +117,10 @@ struct TextTests {
     @Test("JSON is quoted, ordered, and has no infinities")
     func json() {
         let value = JSONValue.object([
-            ("b", .string("a\"\\\n\u{1}")), ("a", .array([.number(.infinity), .integer(3), .null, .boolean(true)])),
+            ("b", .text("a\"\\\n\u{1}")), ("a", .list([.rounded(.infinity), .integer(3), .none, .flag(true)])),
             ("e", .object([])),
         ])
-        let text = value.text().filter { $0 != " " && $0 != "\n" }
+        let text = value.formatted(.indented).filter { $0 != " " && $0 != "\n" }
         #expect(text == #"{"b":"a\"\\\n\u0001","a":[null,3,null,true],"e":{}}"#)
     }
 

@@ -3,6 +3,7 @@ import Aviary
 import AviaryClient
 import CoreTypes
 import Glibc
+import ToolOutput
 
 /// The connection options of the client commands.
 struct ServerOptions: ParsableArguments {
@@ -56,7 +57,7 @@ struct ServerOptions: ParsableArguments {
             // The command has succeeded, so an error from closing does not matter.
             try? await client.close()
         } catch let error as AviaryError {
-            say("aviaryctl: \(error.message)")
+            printError("aviaryctl: \(error.message)")
             switch error.code {
             case .noNode: throw ExitCode(66)
             case .timedOut, .system, .notReady, .stopped, .closed, .outcomeUnknown: throw ExitCode.unavailable

@@ -3,6 +3,7 @@ import ControlSocket
 import CoreTypes
 import Glibc
 import ReplicaEngine
+import ToolOutput
 
 /// Shows and changes the membership of a running cluster.
 struct ClusterCommand: AsyncParsableCommand {
@@ -140,7 +141,7 @@ struct ClusterCommand: AsyncParsableCommand {
             let leader = try await ClusterView(directory).leader
             if let to, to != leader { return try await LeaderCommand.Move.move(directory, to: to) }
             guard let leader else {
-                say("aviaryctl: this server knows of no leader")
+                printError("aviaryctl: this server knows of no leader")
                 throw ExitCode.unavailable
             }
             print(leader)
@@ -178,7 +179,7 @@ struct ChangeOptions: ParsableArguments {
         if riskOutage { fields.append(("risk", "outage")) }
         let plan = try await ask(ControlMessage(fields), directory)
         let steps = plan.values("step")
-        for step in steps { if json { say(step) } else { print(step) } }
+        for step in steps { if json { printError(step) } else { print(step) } }
         fflush(nil)
         if !dryRun {
             try confirm()
@@ -191,9 +192,9 @@ struct ChangeOptions: ParsableArguments {
 
     private func confirm() throws {
         guard !yes, isatty(STDIN_FILENO) == 1 else { return }
-        say("Continue? [y/N]")
+        printError("Continue? [y/N]")
         if ["y", "yes"].contains(readLine()?.lowercased()) { return }
-        say("aviaryctl: nothing was changed")
+        printError("aviaryctl: nothing was changed")
         throw ExitCode(1)
     }
 
@@ -204,7 +205,7 @@ struct ChangeOptions: ParsableArguments {
             let view = try await ClusterView(directory)
             guard let awaited = view.awaited, wait > 0 else { return view }
             guard ContinuousClock.now - begun < .seconds(wait) else {
-                say(
+                printError(
                     """
                     aviaryctl: the reconfiguration is not complete yet: \(awaited); it continues in the \
                     background, so do not stop any server until it completes
@@ -214,7 +215,7 @@ struct ChangeOptions: ParsableArguments {
             }
             if ContinuousClock.now - told >= .seconds(2) {
                 told = .now
-                say("waiting: \(awaited)")
+                printError("waiting: \(awaited)")
             }
             try await Task.sleep(for: .milliseconds(50))
         }
@@ -244,7 +245,7 @@ private struct ClusterView {
         let listed = rows.compactMap { try? ServerEntry(number: $0[0], value: $0[3], file: "", line: 1) }
         return try numbers.map { number in
             if let entry = listed.first(where: { $0.member.id.rawValue == number }) { return entry }
-            say("aviaryctl: there is no server \(number): the servers are \(listed.map(\.member.id).listed)")
+            printError("aviaryctl: there is no server \(number): the servers are \(listed.map(\.member.id).listed)")
             throw ExitCode(1)
         }
     }

@@ -3,6 +3,7 @@ import CoreTypes
 import DirectoryTools
 import ReplicaEngine
 import SystemPackage
+import ToolOutput
 
 /// The location of a data directory and its transaction log.
 struct DirectoryOptions: ParsableArguments {
@@ -52,17 +53,17 @@ struct PastOptions: ParsableArguments {
     func write(_ directory: StoppedDirectory, to file: FilePath) throws(EngineError) -> PastSnapshot.Written {
         let past = PastSnapshot(
             of: directory, at: moment, from: base.map { FilePath($0) }, to: file, isLossy: lossy)
-        let written = try past.run { say($0) }
+        let written = try past.run { printError($0) }
         if written.laterSlotCount > 0 {
-            say(
+            printError(
                 """
                 \(written.laterSlotCount) slots are left out, because this server accepted them but does not \
                 know whether they were committed; 
                 """
                     + "use aviaryctl recover-quorum to include them")
         }
-        for slot in written.lostSlots { say("LOST: the writes in slot \(slot.rawValue)") }
-        if let reason = written.lostLog { say("LOST: the writes after slot \(written.slot.rawValue): \(reason)") }
+        for slot in written.lostSlots { printError("LOST: the writes in slot \(slot.rawValue)") }
+        if let reason = written.lostLog { printError("LOST: the writes after slot \(written.slot.rawValue): \(reason)") }
         return written
     }
 }

@@ -4,6 +4,7 @@ import DirectoryTools
 import DurableLog
 import Glibc
 import ReplicaEngine
+import ToolOutput
 
 /// Edits individual znodes in the data directory of a stopped server.
 struct EditCommand: AsyncParsableCommand {
@@ -46,7 +47,7 @@ struct EditCommand: AsyncParsableCommand {
             try await store.close()
         } catch {
             guard let error = error as? AviaryError else { throw error }
-            say("aviaryctl: \(error.message)")
+            printError("aviaryctl: \(error.message)")
             switch error.code {
             case .noNode: throw ExitCode(66)
             case .damaged, .newerVersion: throw ExitCode.damaged
@@ -72,7 +73,7 @@ struct EditCommand: AsyncParsableCommand {
                 : "the directory was never started; start the server once first"
             throw EngineError(.directoryNotUsable, "\(place.directory): \(reason)")
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
     }

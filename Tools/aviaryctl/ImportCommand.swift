@@ -4,6 +4,7 @@ import DirectoryTools
 import FoundationEssentials
 import Glibc
 import ReplicaEngine
+import ToolOutput
 import ZnodeTree
 import ZooKeeperWire
 
@@ -32,7 +33,7 @@ struct ImportCommand: ParsableCommand {
 
     func run() throws {
         do throws(EngineError) {
-            var (count, ephemeralCount, progress) = (0, 0, ProgressLines())
+            var (count, ephemeralCount, progress) = (0, 0, ProgressReporter())
             let now = WallClockTime(rawValue: Int64(Date().timeIntervalSince1970 * 1_000))
             let new = NewDirectory(directory, logDirectory: logDirectory)
             let base = try TreeMaker.make(new, now: now) { maker throws(EngineError) in
@@ -54,7 +55,7 @@ struct ImportCommand: ParsableCommand {
             if ephemeralCount > 0 { print("skipped \(ephemeralCount) ephemeral znodes") }
             print("\(directory): imported \(count) znodes; ready to start; base \(base.text)")
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
     }

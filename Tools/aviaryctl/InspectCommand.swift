@@ -5,6 +5,7 @@ import DirectoryTools
 import DurableLog
 import ReplicaEngine
 import SystemPackage
+import ToolOutput
 
 /// Summarizes a data directory.
 struct InspectCommand: ParsableCommand {
@@ -29,7 +30,7 @@ struct InspectCommand: ParsableCommand {
         do throws(EngineError) {
             summary = DirectorySummary(try StoppedDirectory(place.directory, logDirectory: place.logDirectory))
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
         if json { print(jsonObject(members(summary))) } else { lines(summary).forEach { print($0) } }

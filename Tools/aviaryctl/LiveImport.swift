@@ -4,6 +4,7 @@ import CoreTypes
 import DirectoryTools
 import Glibc
 import ReplicaEngine
+import ToolOutput
 import ZnodeTree
 import ZooKeeperWire
 
@@ -216,11 +217,11 @@ extension LiveImport {
         while true {
             let wasTold = isTold
             number += 1
-            var progress = ProgressLines()
+            var progress = ProgressReporter()
             let pass = try await run { progress.note("pass \(number)", $0, of: nil, "znodes") }
             if wasTold, pass.changeCount == 0 { return pass }
             isTold = isTold || Self.isToldToEnd
-            say(
+            printError(
                 "pass \(number): \(pass.changeCount) of \(mirror.znodeCount) znodes changed"
                     + (pass.examples.isEmpty
                         ? "" : ", such as \(pass.examples.map { shown($0.utf8) }.joined(separator: ", "))")

@@ -4,6 +4,7 @@ import DirectoryTools
 import DurableLog
 import ReplicaEngine
 import SystemPackage
+import ToolOutput
 import ZooKeeperWire
 
 /// Reads the transaction log.
@@ -72,7 +73,7 @@ struct LogCommand: ParsableCommand {
                     place.directory, logDirectory: place.logDirectory, archive: past.archive)
                 try body(try CommandHistory(directory, filter, withResults: withResults))
             } catch {
-                say("aviaryctl: \(error)")
+                printError("aviaryctl: \(error)")
                 throw ExitCode(error)
             }
         }
@@ -136,7 +137,7 @@ struct LogCommand: ParsableCommand {
 
         func run() throws {
             try selection.run(selection.filter, withResults: false) { history throws(EngineError) in
-                var (figures, groups, progress) = (LogStatistics(), GroupFigures(), ProgressLines())
+                var (figures, groups, progress) = (LogStatistics(), GroupFigures(), ProgressReporter())
                 try history.run { entry in
                     figures.add(entry)
                     progress.note("reading the log", history.readByteCount, of: history.byteCount)
@@ -152,7 +153,7 @@ struct LogCommand: ParsableCommand {
     private static func dump(_ selection: Selection, _ filter: CommandHistory.Filter, json: Bool) throws {
         var damagedCount = 0
         try selection.run(filter) { history throws(EngineError) in
-            var (lines, progress) = (LineBuffer(), ProgressLines())
+            var (lines, progress) = (LineBuffer(), ProgressReporter())
             // Flush even after an error, so that the commands read before it are printed.
             defer { lines.flush() }
             try history.run { entry in
@@ -161,7 +162,7 @@ struct LogCommand: ParsableCommand {
                 case .command(let command): return lines.add(command.line(json: json, history.serverIDs))
                 case .damaged(let record):
                     damagedCount += 1
-                    say("DAMAGED slot \(record.slot.rawValue): \(record.path), offset \(record.offset)")
+                    printError("DAMAGED slot \(record.slot.rawValue): \(record.path), offset \(record.offset)")
                     return true
                 }
             }

@@ -1,37 +1,5 @@
 import Glibc
-
-/// Writes a line of progress or an error message to standard error.
-func say(_ text: String) {
-    var line = text + "\n"
-    line.withUTF8 { bytes in
-        // A failure is ignored, because there is nowhere else to report it.
-        _ = Glibc.write(STDERR_FILENO, bytes.baseAddress, bytes.count)
-    }
-}
-
-/// Says how far something is, on standard error: not in its first two seconds, and every two seconds from then on, with its
-/// rate and the time that is left.
-struct ProgressLines {
-    private let begun = ContinuousClock.now
-    private var last = ContinuousClock.now
-
-    /// - Parameters:
-    ///   - what: made only when it is said.
-    ///   - total: nil if nobody knows it.
-    ///   - things: what is counted, if it is not bytes.
-    mutating func note(_ what: @autoclosure () -> String, _ done: UInt64, of total: UInt64?, _ things: String? = nil) {
-        let now = ContinuousClock.now
-        guard now - last >= .seconds(2) else { return }
-        last = now
-        let rate = Double(done) / ((now - begun) / .seconds(1))
-        func amount(_ number: UInt64) -> String { things.map { "\(number) \($0)" } ?? size(number) }
-        var text = "\(what()): \(amount(done))"
-        if let total, total > 0 { text += " of \(amount(total)), \(min(done, total) * 100 / total) %" }
-        text += ", \(amount(UInt64(rate))) a second"
-        if let total, done < total, rate > 0 { text += ", \(Int(Double(total - done) / rate) + 1) s left" }
-        say(text)
-    }
-}
+import ToolOutput
 
 /// Escapes control characters in user data, so that it prints safely on one terminal line.
 func shown(_ bytes: some Collection<UInt8>) -> String {
@@ -45,16 +13,6 @@ func shown(_ bytes: some Collection<UInt8>) -> String {
         }
     }
     return text
-}
-
-/// Formats a byte count with a binary unit, such as "1.5 MiB".
-func size(_ byteCount: some BinaryInteger) -> String {
-    var (value, unit) = (Double(byteCount), 0)
-    let units = ["B", "KiB", "MiB", "GiB", "TiB"]
-    while value >= 1_024, unit < units.count - 1 { (value, unit) = (value / 1_024, unit + 1) }
-    let tenths = Int((value * 10).rounded())
-    return unit == 0 || tenths >= 1_000
-        ? "\(tenths / 10) \(units[unit])" : "\(tenths / 10).\(tenths % 10) \(units[unit])"
 }
 
 /// Formats a zxid or session ID as ZooKeeper's tools do.
@@ -94,7 +52,7 @@ struct LineBuffer {
             } else if errno == EPIPE {
                 isOpen = false
             } else if errno != EINTR {
-                say("aviaryctl: cannot write to standard output: \(String(cString: strerror(errno)))")
+                printError("aviaryctl: cannot write to standard output: \(String(cString: strerror(errno)))")
                 exit(73)
             }
         }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import ReplicaEngine
+import ToolOutput
 
 /// Rebuilds the store of a data directory.
 struct RebuildCommand: ParsableCommand {
@@ -22,11 +23,11 @@ struct RebuildCommand: ParsableCommand {
     @OptionGroup var place: DirectoryOptions
 
     func run() throws {
-        say("reading the snapshots and the transaction log")
+        printError("reading the snapshots and the transaction log")
         do throws(EngineError) {
             print(try StoreRebuild.run(place.directory, logDirectory: place.logDirectory))
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
     }

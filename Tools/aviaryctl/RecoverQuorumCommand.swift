@@ -3,6 +3,7 @@ import CoreTypes
 import DirectoryTools
 import ReplicaEngine
 import SystemPackage
+import ToolOutput
 
 /// Recovers the data of a cluster that has permanently lost its quorum.
 struct RecoverQuorumCommand: ParsableCommand {
@@ -47,10 +48,10 @@ struct RecoverQuorumCommand: ParsableCommand {
                 let log = logDirectories.isEmpty ? nil : logDirectories[index]
                 opened.append(try StoppedDirectory(directory, logDirectory: log))
             }
-            let report = try QuorumRecovery(opened).run(to: FilePath(target)) { say($0) }
+            let report = try QuorumRecovery(opened).run(to: FilePath(target)) { printError($0) }
             if json { print(jsonObject(members(report))) } else { lines(report).forEach { print($0) } }
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
     }

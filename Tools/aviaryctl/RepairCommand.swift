@@ -3,6 +3,7 @@ import CoreTypes
 import DirectoryTools
 import Glibc
 import ReplicaEngine
+import ToolOutput
 
 /// Repairs a corrupt data directory.
 struct RepairCommand: ParsableCommand {
@@ -57,7 +58,7 @@ struct RepairCommand: ParsableCommand {
             }
             let repair = DirectoryRepair(
                 place.directory, logDirectory: place.logDirectory, others: others, isLossy: lossy
-            ) { say($0) }
+            ) { printError($0) }
             let plan = try repair.plan()
             var done: [String] = []
             let isWanted = !isDryRun && !plan.steps.isEmpty && agrees(plan)
@@ -66,7 +67,7 @@ struct RepairCommand: ParsableCommand {
             isBeyondRepair = !plan.obstacles.isEmpty
             isWhole = plan.obstacles.isEmpty && (plan.steps.isEmpty || isWanted)
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
         if isBeyondRepair { throw ExitCode.lossy }
@@ -76,9 +77,9 @@ struct RepairCommand: ParsableCommand {
     /// Asks for confirmation. Returns true without asking if `--yes` was given or standard input is not a terminal.
     private func agrees(_ plan: DirectoryRepair.Plan) -> Bool {
         guard !yes, isatty(STDIN_FILENO) == 1 else { return true }
-        for step in plan.steps { say(text(step)) }
-        for line in plan.steps.flatMap({ lost($0) }) { say("LOST: \(line)") }
-        say("Continue? [y/N]")
+        for step in plan.steps { printError(text(step)) }
+        for line in plan.steps.flatMap({ lost($0) }) { printError("LOST: \(line)") }
+        printError("Continue? [y/N]")
         return readLine()?.lowercased().hasPrefix("y") ?? false
     }
 

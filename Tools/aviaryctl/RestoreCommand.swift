@@ -4,6 +4,7 @@ import DirectoryTools
 import Glibc
 import ReplicaEngine
 import SystemPackage
+import ToolOutput
 
 /// Creates a data directory from a snapshot, or from another directory or archive at a point in time.
 struct RestoreCommand: ParsableCommand {
@@ -84,7 +85,7 @@ struct RestoreCommand: ParsableCommand {
             let work = try makeSnapshot()
             try withExtendedLifetime(work) { () throws(EngineError) in try restore(snapshotPath(in: work).string) }
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
     }
@@ -94,16 +95,16 @@ struct RestoreCommand: ParsableCommand {
             throw EngineError(.directoryNotUsable, "--archive cannot be used, because \(source) is itself an archive")
         }
         let stopped = try StoppedDirectory(archive: source, logDirectory: sourceLogDirectory, in: work)
-        say("reading \(stopped.archive?.string ?? source)")
+        printError("reading \(stopped.archive?.string ?? source)")
         return stopped
     }
 
     private func restore(_ snapshot: String) throws(EngineError) {
-        var (lines, step) = (ProgressLines(), DirectoryRestore.Progress.Step.verifying)
+        var (lines, step) = (ProgressReporter(), DirectoryRestore.Progress.Step.verifying)
         let restore = DirectoryRestore(
             snapshot: snapshot, to: directory, logDirectory: logDirectory, skippedZxidCount: skippedZxidCount
         ) { progress in
-            if progress.step != step { (lines, step) = (ProgressLines(), progress.step) }
+            if progress.step != step { (lines, step) = (ProgressReporter(), progress.step) }
             let things = step == .endingSessions ? "sessions" : nil
             lines.note(step.rawValue, progress.done, of: progress.total, things)
         }

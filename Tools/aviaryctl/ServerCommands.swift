@@ -1,6 +1,7 @@
 import ArgumentParser
 import ControlSocket
 import CoreTypes
+import ToolOutput
 
 /// Sends a control request to the local server that runs on a data directory. A failure is printed and converted to an
 /// exit code.
@@ -9,7 +10,7 @@ func ask(_ question: ControlMessage, _ directory: String) async throws -> Contro
     do throws(ControlClient.NoServer) {
         answer = try await ControlClient.ask(question, in: directory)
     } catch {
-        say(
+        printError(
             """
             aviaryctl: \(directory): no server is responding: \(error.reason); for a stopped server, use aviaryctl \
             inspect
@@ -17,7 +18,7 @@ func ask(_ question: ControlMessage, _ directory: String) async throws -> Contro
         throw ExitCode.unavailable
     }
     if let failure = answer["failure"] {
-        say("aviaryctl: \(failure)")
+        printError("aviaryctl: \(failure)")
         throw ExitCode(1)
     }
     return answer
@@ -74,7 +75,7 @@ struct LeaderCommand: AsyncParsableCommand {
                 return print("the server has stepped down; no new leader is elected yet")
             }
             guard to == nil || leader == "\(to ?? 0)" else {
-                say(
+                printError(
                     """
                     aviaryctl: server \(leader) is now the leader, because server \(to ?? 0) was behind; repeat the \
                     command on the new leader

@@ -5,6 +5,7 @@ import DirectoryTools
 import Glibc
 import ReplicaEngine
 import SystemPackage
+import ToolOutput
 
 /// The commands for snapshot files.
 struct SnapshotCommand: AsyncParsableCommand {
@@ -65,7 +66,7 @@ struct CreateSnapshot: AsyncParsableCommand {
         } catch {
             waiting.cancel()
             if path != nil, StoppedDirectory.isThere(directory) { return try readDirectory() }
-            say(
+            printError(
                 """
                 aviaryctl: \(directory): no server is responding: \(error.reason); start the server, or check \
                 the path of its data directory
@@ -74,7 +75,7 @@ struct CreateSnapshot: AsyncParsableCommand {
             throw ExitCode.unavailable
         }
         guard let file = answer["file"] else {
-            say("aviaryctl: the snapshot failed: \(answer["failure"] ?? "unexpected response from the server")")
+            printError("aviaryctl: the snapshot failed: \(answer["failure"] ?? "unexpected response from the server")")
             throw ExitCode(73)
         }
         let place = file.hasPrefix("/") ? file : "\(directory)/\(file)"
@@ -99,7 +100,7 @@ struct CreateSnapshot: AsyncParsableCommand {
                     ("lost_slots", .list(written.lostSlots.map { .number($0.rawValue) })),
                 ]))
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
     }
@@ -108,7 +109,7 @@ struct CreateSnapshot: AsyncParsableCommand {
         let start = ContinuousClock.now
         while true {
             try await Task.sleep(for: .seconds(2))
-            say("the server is writing the snapshot: \((ContinuousClock.now - start).components.seconds) s")
+            printError("the server is writing the snapshot: \((ContinuousClock.now - start).components.seconds) s")
         }
     }
 

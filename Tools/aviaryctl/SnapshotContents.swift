@@ -4,6 +4,7 @@ import DirectoryTools
 import Glibc
 import ReplicaEngine
 import SystemPackage
+import ToolOutput
 import ZnodeTree
 
 /// A source of znodes: a snapshot file or a stopped server's data directory.
@@ -24,7 +25,7 @@ struct ZnodeSource {
             }
             return tree
         }
-        var progress = ProgressLines()
+        var progress = ProgressReporter()
         let place = try ScratchDirectory(FilePath("\(scratch)/aviaryctl-\(getpid())-\(name)"))
         return try StoppedTree(ofSnapshot: FilePath(path), in: place) { done, total in
             progress.note("unpacking \(path)", done, of: total)
@@ -50,7 +51,7 @@ struct VerifySnapshot: ParsableCommand {
 
     func run() throws {
         do throws(EngineError) {
-            var progress = ProgressLines()
+            var progress = ProgressReporter()
             let found = try DirectoryRestore.verify(file) { done, total in
                 progress.note("verifying", done, of: total)
             }
@@ -67,7 +68,7 @@ struct VerifySnapshot: ParsableCommand {
                 "\(file): intact; \(found.znodeCount) znodes up to zxid \(hexadecimal(found.zxid.rawValue)), "
                     + "\(TimeText.text(found.time)), cluster \(found.cluster.value)")
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
     }
@@ -90,7 +91,7 @@ struct DumpSnapshot: ParsableCommand {
             let tree = try ZnodeSource(path: file).open(scratch: scratch.path, name: "dump")
             try StoreCommand.dump(tree, from: path, json: json)
         } catch let error as EngineError {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
     }
@@ -136,7 +137,7 @@ struct DiffSnapshots: ParsableCommand {
                 return lines.add(json ? jsonObject(members(change)) : line(change))
             }
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
         lines.flush()

@@ -3,6 +3,7 @@ import CoreTypes
 import DirectoryTools
 import FoundationEssentials
 import ReplicaEngine
+import ToolOutput
 import ZnodeTree
 import ZooKeeperWire
 
@@ -34,7 +35,7 @@ struct StoreCommand: ParsableCommand {
             let tree = try StoppedDirectory(place.directory, logDirectory: place.logDirectory).openTree()
             let isWhole = try tree.advance()
             if !isWhole {
-                say(
+                printError(
                     """
                     aviaryctl: slot \(tree.slotToRead.rawValue) of the transaction log is corrupt on this \
                     server, so only the state before it is available; 
@@ -45,7 +46,7 @@ struct StoreCommand: ParsableCommand {
             try body(tree)
             if !isWhole { throw ExitCode.damaged }
         } catch let error as EngineError {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
     }
@@ -56,7 +57,7 @@ struct StoreCommand: ParsableCommand {
         _ body: (ZnodeWalk.Place, inout ZnodeWalk) throws -> Bool
     ) throws {
         guard try tree.znode(at: Array(path.utf8)) != nil else { throw missing(path) }
-        var (progress, count) = (ProgressLines(), 0 as UInt64)
+        var (progress, count) = (ProgressReporter(), 0 as UInt64)
         var walk = try ZnodeWalk(tree, from: Array(path.utf8), onLeave: onLeave)
         while let place = try walk.next(), try body(place, &walk) {
             count += 1
@@ -77,7 +78,7 @@ struct StoreCommand: ParsableCommand {
     }
 
     static func missing(_ path: String) -> ExitCode {
-        say("aviaryctl: \(shown(path.utf8)): the znode does not exist")
+        printError("aviaryctl: \(shown(path.utf8)): the znode does not exist")
         return ExitCode(66)
     }
 

@@ -5,6 +5,7 @@ import Glibc
 import ReplicaEngine
 import Synchronization
 import SystemPackage
+import ToolOutput
 
 /// Checks a whole data directory for corruption.
 struct VerifyCommand: ParsableCommand {
@@ -38,21 +39,21 @@ struct VerifyCommand: ParsableCommand {
             return try VerifySnapshot.parse([place.directory] + (json ? ["--json"] : [])).run()
         }
         var findings: [DirectoryCheck.Finding]
-        let progress = Mutex(ProgressLines())
+        let progress = Mutex(ProgressReporter())
         do throws(EngineError) {
             findings = try DirectoryCheck(place.directory, logDirectory: place.logDirectory).run { part in
-                say("reading \(part)")
+                printError("reading \(part)")
             } onProgress: { done, total in
                 if total > 0 { progress.withLock { $0.note("checking the store", done, of: total, "znodes") } }
             }
             if replay, findings.allSatisfy(\.isWhole) {
                 let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
                 let check = ReplayCheck(directory, scratch: FilePath(place.directory + ".scratch"))
-                let (isWhole, text) = try check.run { say($0) }
+                let (isWhole, text) = try check.run { printError($0) }
                 findings.append(DirectoryCheck.Finding(part: "replay", isWhole: isWhole, text: text))
             }
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
         if json {
@@ -63,7 +64,7 @@ struct VerifyCommand: ParsableCommand {
             }
         }
         guard findings.contains(where: { !$0.isWhole }) else { return }
-        say("to see the repair plan, run: aviaryctl repair \(place.directory) --dry-run")
+        printError("to see the repair plan, run: aviaryctl repair \(place.directory) --dry-run")
         throw ExitCode.damaged
     }
 

@@ -3,6 +3,7 @@ import AviaryClient
 import DirectoryTools
 import Glibc
 import SystemPackage
+import ToolOutput
 
 /// Where a live import learns which znodes are containers or have a TTL: the value of `--types-from`.
 struct ZnodeTypeSource {
@@ -18,7 +19,7 @@ struct ZnodeTypeSource {
         self.logSource = logSource
         self.scratch = scratch
         guard source.contains("://") else {
-            if access(source, R_OK) != 0 { say("warning: \(source) is not readable yet; it is needed at the cutover") }
+            if access(source, R_OK) != 0 { printError("warning: \(source) is not readable yet; it is needed at the cutover") }
             return
         }
         let server = try ZooKeeperAdminServer(url: source)
@@ -39,22 +40,22 @@ struct ZnodeTypeSource {
             } catch {
                 guard isatty(STDIN_FILENO) == 1 else { throw error }
                 tcflush(STDIN_FILENO, TCIFLUSH)
-                say("aviaryctl: \(error)\npress return to read the znode types again, or Ctrl-D to give up")
+                printError("aviaryctl: \(error)\npress return to read the znode types again, or Ctrl-D to give up")
                 guard readLine() != nil else { throw error }
             }
         }
     }
 
     private func readOnce() throws -> ZnodeTypes {
-        say("reading the znode types from \(source)")
+        printError("reading the znode types from \(source)")
         guard let admin else {
-            return try ZnodeTypes(source: source, logSource: logSource, scratch: scratch) { say($0) }
+            return try ZnodeTypes(source: source, logSource: logSource, scratch: scratch) { printError($0) }
         }
         let directory = try ScratchDirectory(FilePath(scratch).appending("aviaryctl-import"))
         defer { extendLifetime(directory) }
         let file = directory.path.appending("downloaded-snapshot")
         try admin.server.downloadSnapshot(to: file, authorization: admin.authorization)
-        return try ZnodeTypes(source: file.string, logSource: nil, scratch: scratch) { say($0) }
+        return try ZnodeTypes(source: file.string, logSource: nil, scratch: scratch) { printError($0) }
     }
 }
 

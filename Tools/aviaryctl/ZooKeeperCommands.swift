@@ -5,6 +5,7 @@ import CoreTypes
 import DirectoryTools
 import ReplicaEngine
 import SystemPackage
+import ToolOutput
 import ZnodeTree
 
 /// Migrates data from ZooKeeper.
@@ -69,13 +70,13 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
         if live { return try await copyLive() }
         do throws(EngineError) {
             let report = try ZooKeeperImport(from: source, logSource: logSource, scratch: scratch.path)
-                .run(into: NewDirectory(directory, logDirectory: logDirectory)) { say($0) }
+                .run(into: NewDirectory(directory, logDirectory: logDirectory)) { printError($0) }
             if json { print(jsonObject(members(report))) } else { lines(report).forEach { print($0) } }
             if report.digest == .differs {
                 throw EngineError(.damaged, "the imported tree does not match ZooKeeper's digest; do not use it")
             }
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
     }
@@ -98,7 +99,7 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             let client = try await MetadataStore.withTimeout(.seconds(10)) {
                 try await ZooKeeperClient.connect(source, options: options)
             }
-            if types == nil { say("warning: \(Self.liveWarning)") }
+            if types == nil { printError("warning: \(Self.liveWarning)") }
             let last = try await LiveImport(client: client, mirror: mirror).follow()
             let zxid = Zxid(rawValue: UInt64(bitPattern: client.lastZxid)).beyondElections()
             let restored = try types.map { try mirror.restore($0.read()) }
@@ -123,10 +124,10 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             if let warning { print("warning: \(warning)") }
             print("\(directory): imported; start the server and point the clients at it; base \(base.text)")
         } catch let error as EngineError {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(error)
         } catch let error as AviaryError {
-            say("aviaryctl: \(error.message)")
+            printError("aviaryctl: \(error.message)")
             switch error.code {
             case .badArguments: throw ExitCode(64)
             case .notAuthorized: throw ExitCode(1)
@@ -204,7 +205,7 @@ struct ExportZooKeeperCommand: ParsableCommand {
 
     func run() throws {
         try StoreCommand.run(place, isOldGood: false) { tree in
-            var progress = ProgressLines()
+            var progress = ProgressReporter()
             let total = tree.tree.nodeCount
             let written = try ZooKeeperExport(tree).run(into: target) {
                 progress.note("writing the snapshot", $0, of: total, "znodes")

@@ -1,5 +1,7 @@
+import CoreTypes
 import Glibc
 import Logging
+import ToolOutput
 
 /// Writes log messages to standard error or to a file, one per line.
 struct LogOutput: LogHandler {
@@ -37,9 +39,9 @@ struct LogOutput: LogHandler {
             let fields =
                 [("time", LogOutput.timestamp()), ("level", "\(event.level)"), ("message", "\(event.message)")]
                 + pairs.map { ($0.key, $0.value) }
-            line = "{" + fields.map { "\(LogOutput.json($0.0)):\(LogOutput.json($0.1))" }.joined(separator: ",") + "}"
+            line = JSONValue.object(fields.map { ($0.0, .text($0.1)) }).formatted(.compact)
         }
-        if file?.append(line: line) != true { StandardError.write(line: line) }
+        if file?.append(line: line) != true { printError(line) }
     }
 
     /// UTC with milliseconds, as in RFC 3339.
@@ -62,24 +64,6 @@ struct LogOutput: LogHandler {
     private static func quoted(_ text: String) -> String {
         text.isEmpty
             || text.unicodeScalars.contains { $0.value <= 0x20 || $0 == "\"" || (0x7F...0xA0).contains($0.value) }
-            ? json(text) : text
-    }
-
-    private static func json(_ text: String) -> String {
-        var result = "\""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": result += "\\\""
-            case "\\": result += "\\\\"
-            case "\n": result += "\\n"
-            case "\r": result += "\\r"
-            case "\t": result += "\\t"
-            case _ where scalar.value < 0x20 || (0x7F...0x9F).contains(scalar.value):
-                let digits = String(scalar.value, radix: 16)
-                result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            default: result.unicodeScalars.append(scalar)
-            }
-        }
-        return result + "\""
+            ? JSONValue.text(text).formatted() : text
     }
 }

@@ -1,5 +1,6 @@
 import Glibc
 import ReplicaEngine
+import ToolOutput
 import ZooKeeperServer
 
 /// A fatal error: its message and the exit status.
@@ -27,7 +28,7 @@ struct StartFailure: Error {
 
     /// Writes the message to standard error, regardless of the log level.
     func say() {
-        StandardError.write(line: "aviaryd: \(text)")
+        printError("aviaryd: \(text)")
     }
 }
 
@@ -51,17 +52,6 @@ enum ExitStatus: Int32 {
         case .directoryInUse, .directoryNotUsable, .diskFull: self = .directory
         case .newerVersion, .damaged, .damagedStore: self = .damaged
         case .stopped: self = .disk
-        }
-    }
-}
-
-/// Writes to standard error with one system call per line, so that lines from several threads do not interleave.
-enum StandardError {
-    static func write(line: String) {
-        var text = line + "\n"
-        text.withUTF8 { bytes in
-            // A failure here cannot be reported anywhere.
-            _ = Glibc.write(STDERR_FILENO, bytes.baseAddress, bytes.count)
         }
     }
 }

@@ -1,3 +1,4 @@
+import CoreTypes
 import Simulation
 
 /// Formats the results of one matrix row.
@@ -26,7 +27,8 @@ struct MatrixReport {
     }
 
     var json: String {
-        let figures = tally.figures.map { "\"\($0.name)\": \($0.count)" }.joined(separator: ", ")
-        return "{\"row\": \"\(tally.row.rawValue)\", \"seed\": \(seed), \(figures)}"
+        jsonObject(
+            [("row", .text(tally.row.rawValue)), ("seed", .number(seed))]
+                + tally.figures.map { ($0.name, .signed(Int64($0.count))) })
     }
 }

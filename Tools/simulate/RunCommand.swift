@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import Simulation
+import ToolOutput
 
 /// Simulates a cluster for each seed, and stops at the first seed that violates a guarantee.
 
@@ -70,12 +71,12 @@ struct RunCommand: ParsableCommand {
         let clock = ContinuousClock()
         let start = clock.now
         var sums = ReportSums()
-        var progress = SeedProgress(total: seeds)
+        var progress = ProgressReporter()
         var exit = ExitCode.success
         for seed in firstSeed..<(firstSeed + seeds) {
             let report = runWorld(options(seed))
             sums.add(report)
-            progress.passed(failedCount: sums.failedCount)
+            progress.note("simulating (\(sums.failedCount) failed)", seed - firstSeed + 1, of: seeds, "seeds")
             if verbose || (report.failure != nil && !keepGoing) { print(report) }
             guard let failure = report.failure else { continue }
             print("FAILED: \(failure)")

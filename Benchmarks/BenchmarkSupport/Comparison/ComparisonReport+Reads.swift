@@ -1,3 +1,5 @@
+package import CoreTypes
+
 /// Reports read performance only, excluding concurrent writes, relative to the primary server.
 extension ComparisonReport {
     private static let readMetrics: [RoundFigures.Metric] = [.readRate, .readP50, .readP99]
@@ -25,18 +27,18 @@ extension ComparisonReport {
 
     /// Returns the rows of `readsText` as JSON.
     package func readsJSON(_ outcomes: [ServerComparison.Outcome]) -> JSONValue {
-        .array(outcomes.flatMap { outcome in names.indices.map { readsJSON(outcome, server: $0) } })
+        .list(outcomes.flatMap { outcome in names.indices.map { readsJSON(outcome, server: $0) } })
     }
 
     private func readsJSON(_ outcome: ServerComparison.Outcome, server: Int) -> JSONValue {
         var members: [(String, JSONValue)] = [
-            ("workload", .string(outcome.workload.description)), ("name", .string(names[server])),
-            ("shareOf", .string(names[primary])),
+            ("workload", .text(outcome.workload.description)), ("name", .text(names[server])),
+            ("shareOf", .text(names[primary])),
         ]
         for metric in Self.readMetrics {
             let median = Self.median(metric, outcome.rounds[server])
             let share = outcome.ratio(metric, of: server, to: primary).median
-            members.append((metric.rawValue, .object([("median", .number(median)), ("share", .number(share))])))
+            members.append((metric.rawValue, .object([("median", .rounded(median)), ("share", .rounded(share))])))
         }
         return .object(members)
     }

@@ -1,3 +1,5 @@
+package import CoreTypes
+
 /// Formats the outcomes of a comparison as text or JSON.
 package struct ComparisonReport {
     let names: [String]
@@ -113,21 +115,21 @@ package struct ComparisonReport {
 
     /// Returns every round of every workload as JSON.
     package func json(_ outcomes: [ServerComparison.Outcome]) -> JSONValue {
-        .array(
+        .list(
             outcomes.map { outcome in
                 .object([
-                    ("workload", .string(outcome.workload.description)),
+                    ("workload", .text(outcome.workload.description)),
                     (
                         "servers",
-                        .array(
+                        .list(
                             names.indices.map { index in
                                 .object([
-                                    ("name", .string(names[index])),
-                                    ("warmUpSeconds", .number(outcome.warmUps[index].seconds)),
-                                    ("isSteady", .boolean(outcome.warmUps[index].isSteady)),
+                                    ("name", .text(names[index])),
+                                    ("warmUpSeconds", .rounded(outcome.warmUps[index].seconds)),
+                                    ("isSteady", .flag(outcome.warmUps[index].isSteady)),
                                     ("repeatedRounds", .integer(outcome.repeatCounts[index])),
                                     ("stalledRuns", .integer(outcome.stallCounts[index])),
-                                    ("rounds", .array(outcome.rounds[index].map(json))),
+                                    ("rounds", .list(outcome.rounds[index].map(json))),
                                 ])
                             })
                     ),
@@ -138,7 +140,7 @@ package struct ComparisonReport {
 
     private func json(_ round: RoundFigures) -> JSONValue {
         var members: [(String, JSONValue)] = RoundFigures.Metric.allCases.map { metric in
-            (metric.rawValue, .number(round.value(metric)))
+            (metric.rawValue, .rounded(round.value(metric)))
         }
         members += [
             ("completed", .integer(round.result.completedCount)),
@@ -159,22 +161,22 @@ package struct ComparisonReport {
             ]
         }
         let counters = round.counters.sorted { $0.key < $1.key }
-        members.append(("counters", .object(counters.map { ($0.key, .number($0.value)) })))
+        members.append(("counters", .object(counters.map { ($0.key, .rounded($0.value)) })))
         return .object(members)
     }
 
     private func ratios(_ outcome: ServerComparison.Outcome) -> JSONValue {
-        .array(
+        .list(
             pairs.map { server, index in
                 .object(
-                    [("of", .string(names[server])), ("to", .string(names[index]))]
+                    [("of", .text(names[server])), ("to", .text(names[index]))]
                         + ([.rate, .p50, .p99, .p999] + RoundFigures.Metric.costs).map { metric in
                             let ratio = outcome.ratio(metric, of: server, to: index)
                             return (
                                 metric.rawValue,
                                 .object([
-                                    ("median", .number(ratio.median)), ("lowest", .number(ratio.lowest)),
-                                    ("highest", .number(ratio.highest)),
+                                    ("median", .rounded(ratio.median)), ("lowest", .rounded(ratio.lowest)),
+                                    ("highest", .rounded(ratio.highest)),
                                 ])
                             )
                         })

@@ -1,3 +1,5 @@
+package import CoreTypes
+
 /// The machine's baseline latencies in nanoseconds, sampled several times during a run. Values are medians unless named
 /// otherwise.
 package struct FloorFigures: Sendable {
@@ -36,7 +38,7 @@ package struct FloorFigures: Sendable {
     }
 
     package var json: JSONValue {
-        func series(_ values: [Double]) -> JSONValue { .array(values.map { .number($0) }) }
+        func series(_ values: [Double]) -> JSONValue { .list(values.map { .rounded($0) }) }
         return .object(
             Self.modes.indices.map { ("write4KiB \(Self.modes[$0].rawValue) p50 ns", series(writes[$0])) } + [
                 ("loopback p50 ns", series(loopback))

@@ -1,3 +1,5 @@
+package import CoreTypes
+
 /// Measures how often reads are stale. As soon as one replica acknowledges a set, the znode is read from another
 /// replica.
 ///
@@ -77,7 +79,7 @@ package struct Freshness: Sendable {
     package var json: JSONValue {
         .object([
             ("reads", .integer(readCount)), ("stale", .integer(staleCount)),
-            ("medianLateNanoseconds", delays.isEmpty ? .null : .number(Spread(delays).median)),
+            ("medianLateNanoseconds", delays.isEmpty ? .none : .rounded(Spread(delays).median)),
         ])
     }
 }

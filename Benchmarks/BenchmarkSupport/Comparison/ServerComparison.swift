@@ -1,4 +1,5 @@
 import Glibc
+import ToolOutput
 
 /// Runs workloads on several servers in alternating rounds, so that changes in the machine's speed affect all servers
 /// equally.
@@ -89,11 +90,11 @@ package final class ServerComparison {
     /// Starts the servers and creates the keys on each.
     package func prepare(_ recipes: [ServerRecipe]) throws {
         for recipe in recipes {
-            Progress.say("starting \(recipe.name)")
+            ProgressReporter.step("starting \(recipe.name)")
             let server = try MeasuredServer(recipe, directory: "\(directory)/\(recipe.name)")
             servers.append(server)
             stallCounts.append(0)
-            Progress.say(
+            ProgressReporter.step(
                 """
                 creating \(recipe.keyCount ?? options.keyCount) znodes on \(recipe.name) at \
                 \(server.addresses[0])
@@ -141,7 +142,7 @@ package final class ServerComparison {
         var found = servers.map { _ in Freshness() }
         for _ in 0..<options.roundCount {
             for (index, server) in servers.enumerated() {
-                Progress.say("measuring stale reads on \(server.name)")
+                ProgressReporter.step("measuring stale reads on \(server.name)")
                 let pairCount = max(1, server.addresses.count * (server.addresses.count - 1))
                 let readsPerPair = max(1, readCount / options.roundCount / pairCount)
                 try again(server) {
@@ -164,7 +165,7 @@ package final class ServerComparison {
                     stallCounts[index] < Self.stallCountMax
                 else { throw stall }
                 stallCounts[index] += 1
-                Progress.say("\(stall); retrying with new sessions")
+                ProgressReporter.step("\(stall); retrying with new sessions")
             }
         }
     }
@@ -179,7 +180,7 @@ package final class ServerComparison {
             }
             let others = figures.value(.othersCPU) + figures.value(.stolenCPU)
             let isDisturbed = others > options.othersMax
-            Progress.say(
+            ProgressReporter.step(
                 "\(workload) round \(round + 1)/\(options.roundCount) \(server.name):"
                     + " \(Figures.rate(figures.value(.rate))), p50 \(Figures.time(figures.value(.p50))),"
                     + " p99 \(Figures.time(figures.value(.p99)))"
@@ -209,7 +210,7 @@ package final class ServerComparison {
         }
         let rates = steadiness.rates.map { Figures.rate($0) }
         let shown = rates.count > 8 ? rates.prefix(3) + ["..."] + rates.suffix(4) : rates[...]
-        Progress.say(
+        ProgressReporter.step(
             "\(workload) warm-up \(server.name): \(shown.joined(separator: ", "))"
                 + (steadiness.isSteady ? "" : " - NOT STEADY after \(Figures.decimal(seconds, 0)) s"))
         return (seconds, steadiness.isSteady)
@@ -217,7 +218,7 @@ package final class ServerComparison {
 
     private func measure(_ server: MeasuredServer, _ workload: Workload, seed: UInt64) throws -> RoundFigures {
         sync()
-        if !server.waitUntilIdle() { Progress.say("\(server.name) was still busy when its round began") }
+        if !server.waitUntilIdle() { ProgressReporter.step("\(server.name) was still busy when its round began") }
         let place = try server.place(options.placement)
         var (counters, countersAfter): ([String: Double], [String: Double]) = ([:], [:])
         func look() -> (ProcessUsage, ProcessUsage, ProcessorUse, UInt64?) {
@@ -237,7 +238,7 @@ package final class ServerComparison {
             if let before = counters[name], before != value { moved[name] = value - before }
         }
         if try server.place(options.placement) != place {
-            Progress.say("\(server.name): leader changed during the round")
+            ProgressReporter.step("\(server.name): leader changed during the round")
         }
         let used = usageAfter.since(usage)
         let generator = ownAfter.since(own)

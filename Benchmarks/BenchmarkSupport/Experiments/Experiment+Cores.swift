@@ -1,4 +1,5 @@
 import Glibc
+import ToolOutput
 
 extension Experiment {
     /// Measures the engine loop's CPU time per request for each number of client loops. Afterwards, this process
@@ -26,7 +27,7 @@ extension Experiment {
                         try server.run(
                             plan, atStart: { before = engines[index].look() }, atEnd: { after = engines[index].look() })
                     }
-                    Progress.say("\(workload) round \(round + 1) \(server.name): \(Figures.rate(result.rate))")
+                    ProgressReporter.step("\(workload) round \(round + 1) \(server.name): \(Figures.rate(result.rate))")
                     findings.add("\(workload)", server.name, "rate", .perSecond, [result.rate])
                     for (figure, used) in zip(EngineThread.figures, zip(after, before).map(-)) {
                         findings.add(

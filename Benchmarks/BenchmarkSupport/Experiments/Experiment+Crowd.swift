@@ -1,3 +1,5 @@
+import ToolOutput
+
 extension Experiment {
     /// Measures the time until the last of many clients is served, for a connection storm, a watch fan-out, and
     /// reconnection after a kill.
@@ -12,7 +14,7 @@ extension Experiment {
                         _ = server.waitUntilIdle()
                         for (name, nanoseconds) in try server.blamed({ try measure(server, count) })
                         where round >= warmUpCount {
-                            Progress.say("\(subject), \(name), \(server.name): \(Figures.time(Double(nanoseconds)))")
+                            ProgressReporter.step("\(subject), \(name), \(server.name): \(Figures.time(Double(nanoseconds)))")
                             findings.add(subject, server.name, name, .nanoseconds, [Double(nanoseconds)])
                         }
                     }

@@ -1,3 +1,5 @@
+import ToolOutput
+
 /// Measures the project's performance goals. The first recipe must be aviaryd.
 extension Experiment {
     private typealias Row = (workload: Workload, figure: String, references: [ServerRecipe], limit: Goal.Limit)
@@ -10,7 +12,7 @@ extension Experiment {
     /// busy server can then have a lower tail latency than these writes.
     package func floorOfTails() throws -> Findings {
         var findings = Findings()
-        Progress.say("measuring raw synced writes with idle and busy CPUs")
+        ProgressReporter.step("measuring raw synced writes with idle and busy CPUs")
         for (_, index) in turns(of: 2, roundCount: options.roundCount) {
             let stop = StopFlag()
             var threads: [WorkerThread] = []

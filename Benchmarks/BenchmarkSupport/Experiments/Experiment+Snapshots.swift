@@ -1,3 +1,5 @@
+import ToolOutput
+
 extension Experiment {
     /// Measures the p99.9 of aviaryd's sets during back-to-back checkpoints and snapshots, and directly after the last
     /// one.
@@ -30,7 +32,7 @@ extension Experiment {
                 let result = try server.blamed { try isBusy ? duringSnapshots(plan, server) : server.run(plan) }
                 _ = server.waitUntilIdle()
                 let tail = Double(result.latencies.percentile(0.999))
-                Progress.say("\(workload) \(subject): p99.9 \(Figures.time(tail))")
+                ProgressReporter.step("\(workload) \(subject): p99.9 \(Figures.time(tail))")
                 findings.add(subject, server.name, "p99", .nanoseconds, [Double(result.latencies.percentile(0.99))])
                 findings.add(subject, server.name, "p99.9", .nanoseconds, [tail])
                 findings.add(subject, server.name, "checkpoints", .count, [checkpointCount - before])

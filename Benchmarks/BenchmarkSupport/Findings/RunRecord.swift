@@ -1,3 +1,4 @@
+import CoreTypes
 import FoundationEssentials
 
 /// One run of one command, stored as one line of a history file.
@@ -38,14 +39,6 @@ package struct RunRecord: Codable, Sendable {
     }
 
     package func append(to path: String) throws {
-        try TextFile.write(JSONValue(encoding: self, isOneLine: true).text() + "\n", to: path, isAppended: true)
-    }
-}
-
-extension JSONValue {
-    package init(encoding value: some Encodable, isOneLine: Bool = false) throws {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes, isOneLine ? [] : .prettyPrinted]
-        self = .encoded(String(decoding: try encoder.encode(value), as: UTF8.self))
+        try TextFile.write(JSONValue(encoding: self, isOneLine: true).formatted(.indented) + "\n", to: path, isAppended: true)
     }
 }

@@ -1,5 +1,6 @@
 internal import CBenchmark
 import Glibc
+import ToolOutput
 
 /// A child process that writes its output to a file and never outlives this tool.
 final class ChildProcess {
@@ -66,7 +67,7 @@ final class ChildProcess {
         let end = monotonicNanoseconds() + UInt64(seconds * 1e9)
         while isRunning && monotonicNanoseconds() < end { usleep(2000) }
         if isRunning {
-            Progress.say("\(name) (PID \(process)) did not exit within \(seconds) s of SIGTERM; killing it")
+            ProgressReporter.step("\(name) (PID \(process)) did not exit within \(seconds) s of SIGTERM; killing it")
         }
         kill()
     }

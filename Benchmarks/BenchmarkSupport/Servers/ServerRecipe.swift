@@ -1,3 +1,4 @@
+import CoreTypes
 import Glibc
 
 /// Describes how to start a server, or where to find one that is already running.
@@ -157,7 +158,7 @@ extension ServerRecipe {
         let members = (1...replicaCount).map { "member\($0)=http://127.0.0.1:\(peers[$0 - 1])" }
         return """
             name: member\(replica)
-            data-dir: \(JSONValue.string("\(directory)/data").text())
+            data-dir: \(JSONValue.text("\(directory)/data").formatted(.indented))
             listen-client-urls: http://127.0.0.1:\(port)
             advertise-client-urls: http://127.0.0.1:\(port)
             listen-peer-urls: http://127.0.0.1:\(peers[replica - 1])

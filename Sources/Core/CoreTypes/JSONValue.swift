@@ -1,62 +1,112 @@
-/// A JSON value for output. This type has no parser.
+/// A JSON value for output. Objects keep their members in the order given.
 package enum JSONValue: Sendable {
     case text(String)
     case number(UInt64)
     case signed(Int64)
+    /// Infinities and NaN are written as `null`.
     case real(Double)
     case flag(Bool)
     case list([JSONValue])
     case object([(name: String, value: JSONValue)])
+    /// JSON text that an encoder has produced.
+    case encoded(String)
     case none
 
-    fileprivate func append(to bytes: inout [UInt8]) {
-        switch self {
-        case .text(let text): appendQuoted(text, to: &bytes)
+    /// The white space between the elements of lists and objects.
+    package enum Layout: Sendable {
+        /// One line, without spaces.
+        case compact
+        /// One line, with a space after each comma and colon.
+        case line
+        /// One element per line, indented by two spaces per level.
+        case indented
+    }
+
+    /// The value as JSON text.
+    package func formatted(_ layout: Layout = .line) -> String {
+        var writer = JSONWriter(layout: layout)
+        writer.bytes.reserveCapacity(512)
+        writer.append(self)
+        return String(decoding: writer.bytes, as: UTF8.self)
+    }
+}
+
+/// Formats one object on one line.
+package func jsonObject(_ members: [(name: String, value: JSONValue)]) -> String {
+    JSONValue.object(members).formatted()
+}
+
+private struct JSONWriter {
+    let layout: JSONValue.Layout
+    var bytes: [UInt8] = []
+    var depth = 0
+
+    mutating func append(_ value: JSONValue) {
+        switch value {
+        case .text(let text): append(quoting: text)
         case .number(let number): bytes += "\(number)".utf8
         case .signed(let number): bytes += "\(number)".utf8
         case .real(let number): bytes += (number.isFinite ? "\(number)" : "null").utf8
         case .flag(let flag): bytes += (flag ? "true" : "false").utf8
         case .none: bytes += "null".utf8
-        case .object(let members): appendObject(members, to: &bytes)
-        case .list(let values):
-            bytes.append(UInt8(ascii: "["))
-            for (index, value) in values.enumerated() {
-                if index > 0 { bytes += ", ".utf8 }
-                value.append(to: &bytes)
+        case .encoded(let text):
+            for byte in text.utf8 {
+                if byte == UInt8(ascii: "\n") { breakLine() } else { bytes.append(byte) }
             }
-            bytes.append(UInt8(ascii: "]"))
+        case .list(let values):
+            append(values, between: "[", and: "]") { writer, value in writer.append(value) }
+        case .object(let members):
+            append(members, between: "{", and: "}") { writer, member in
+                writer.append(quoting: member.name)
+                writer.bytes += (writer.layout == .compact ? ":" : ": ").utf8
+                writer.append(member.value)
+            }
         }
     }
-}
 
-/// Returns a JSON object on one line, with its members in the given order.
-package func jsonObject(_ members: [(name: String, value: JSONValue)]) -> String {
-    var bytes: [UInt8] = []
-    bytes.reserveCapacity(512)
-    appendObject(members, to: &bytes)
-    return String(decoding: bytes, as: UTF8.self)
-}
-
-private func appendObject(_ members: [(name: String, value: JSONValue)], to bytes: inout [UInt8]) {
-    bytes.append(UInt8(ascii: "{"))
-    for (index, member) in members.enumerated() {
-        if index > 0 { bytes += ", ".utf8 }
-        appendQuoted(member.name, to: &bytes)
-        bytes += ": ".utf8
-        member.value.append(to: &bytes)
-    }
-    bytes.append(UInt8(ascii: "}"))
-}
-
-private func appendQuoted(_ text: String, to bytes: inout [UInt8]) {
-    bytes.append(UInt8(ascii: "\""))
-    for byte in text.utf8 {
-        switch byte {
-        case UInt8(ascii: "\""), UInt8(ascii: "\\"): bytes += [UInt8(ascii: "\\"), byte]
-        case UInt8(ascii: "\n"): bytes += "\\n".utf8
-        case 0..<0x20, 0x7F: bytes += "\\u00\(byte < 16 ? "0" : "")\(String(byte, radix: 16))".utf8
-        default: bytes.append(byte)
+    private mutating func append<Element>(
+        _ elements: [Element], between opening: Unicode.Scalar, and closing: Unicode.Scalar,
+        _ appendElement: (inout JSONWriter, Element) -> Void
+    ) {
+        bytes.append(UInt8(ascii: opening))
+        depth += 1
+        for (index, element) in elements.enumerated() {
+            if index > 0 { bytes += (layout == .line ? ", " : ",").utf8 }
+            breakLine()
+            appendElement(&self, element)
         }
+        depth -= 1
+        if !elements.isEmpty { breakLine() }
+        bytes.append(UInt8(ascii: closing))
     }
-    bytes.append(UInt8(ascii: "\""))
+
+    private mutating func breakLine() {
+        guard layout == .indented else { return }
+        bytes.append(UInt8(ascii: "\n"))
+        bytes += repeatElement(UInt8(ascii: " "), count: 2 * depth)
+    }
+
+    /// Escapes all control characters, so that users' text cannot control a terminal.
+    private mutating func append(quoting text: String) {
+        bytes.append(UInt8(ascii: "\""))
+        for byte in text.utf8 {
+            switch byte {
+            case UInt8(ascii: "\""), UInt8(ascii: "\\"): bytes += [UInt8(ascii: "\\"), byte]
+            case UInt8(ascii: "\n"): bytes += "\\n".utf8
+            case UInt8(ascii: "\r"): bytes += "\\r".utf8
+            case UInt8(ascii: "\t"): bytes += "\\t".utf8
+            case 0..<0x20, 0x7F: append(escaping: byte)
+            // In UTF-8, U+0080 to U+009F are 0xC2 followed by the code point.
+            case 0x80...0x9F where bytes.last == 0xC2:
+                bytes.removeLast()
+                append(escaping: byte)
+            default: bytes.append(byte)
+            }
+        }
+        bytes.append(UInt8(ascii: "\""))
+    }
+
+    private mutating func append(escaping codePoint: UInt8) {
+        bytes += "\\u00\(codePoint < 16 ? "0" : "")\(String(codePoint, radix: 16))".utf8
+    }
 }

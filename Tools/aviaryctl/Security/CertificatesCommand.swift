@@ -2,6 +2,7 @@ import ArgumentParser
 import CoreTypes
 import PosixIO
 import SystemPackage
+import ToolOutput
 
 struct CertificatesCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -104,7 +105,7 @@ struct CertificatesCommand: ParsableCommand {
             try file("\(folder)/revoked.pem").write(revoked)
         }
         if !revoke.isEmpty {
-            say("revoked; copy \(directory)/revoked.pem to every server for the revocation to take effect")
+            printError("revoked; copy \(directory)/revoked.pem to every server for the revocation to take effect")
         }
     }
 }

@@ -3,6 +3,7 @@ import FoundationEssentials
 import Glibc
 import PosixIO
 import SystemPackage
+import ToolOutput
 
 /// A small text file that only its owner may read. An error is printed and converted to an exit code.
 struct SecretFile {
@@ -34,12 +35,12 @@ struct SecretFile {
             throw failure("\(error)")
         }
         if wasThere, chown(path, former.st_uid, former.st_gid) != 0 || chmod(path, former.st_mode & 0o777) != 0 {
-            say("aviaryctl: cannot preserve the owner and mode of \(path); check that the server can read it")
+            printError("aviaryctl: cannot preserve the owner and mode of \(path); check that the server can read it")
         }
     }
 
     func failure(_ reason: String, status: Int32 = 73) -> ExitCode {
-        say("aviaryctl: \(path): \(reason)")
+        printError("aviaryctl: \(path): \(reason)")
         return ExitCode(status)
     }
 }

@@ -2,6 +2,7 @@ import ArgumentParser
 import CoreTypes
 import Glibc
 import Login
+import ToolOutput
 
 struct UserCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -82,7 +83,7 @@ struct UserCommand: ParsableCommand {
         do throws(LoginError) {
             return (text, try UserFile(parsing: text, file: path))
         } catch {
-            say("aviaryctl: \(error)")
+            printError("aviaryctl: \(error)")
             throw ExitCode(65)
         }
     }
