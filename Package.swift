@@ -78,6 +78,11 @@ let storage: [Target] = [
         path: "Sources/Storage/ZnodeStore", swiftSettings: strict),
 ]
 
+/// In-memory file system and store, for the tests and the simulator. No product depends on them.
+let testDoubles: Target = .target(
+    name: "TestDoubles", dependencies: ["CoreTypes", "ZooKeeperWire", "ZnodeTree", "PosixIO", system],
+    path: "Tests/TestDoubles", swiftSettings: strict)
+
 let engine: [Target] = [
     .target(
         name: "ReplicaEngine",
@@ -116,7 +121,7 @@ let network: [Target] = [
         name: "Simulation",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO",
-            "DurableLog", "SnapshotFile", "ReplicaEngine", "Clustering", logging, system,
+            "DurableLog", "SnapshotFile", "ReplicaEngine", "Clustering", "TestDoubles", logging, system,
         ],
         path: "Sources/Engine/Simulation", swiftSettings: strict),
     .target(
@@ -200,13 +205,13 @@ let tools: [Target] = [
 /// - Parameter data: the folder of test data, which is excluded from the sources.
 func tests(_ module: String, _ more: Target.Dependency..., data: String? = nil) -> Target {
     .testTarget(
-        name: "\(module)Tests", dependencies: [.target(name: module), "TestSupport"] + more,
+        name: "\(module)Tests", dependencies: [.target(name: module), "TestSupport", "TestDoubles"] + more,
         path: "Tests/\(module)Tests", exclude: data.map { [$0] } ?? [], swiftSettings: standard)
 }
 
 let verification: [Target] = [
     .target(
-        name: "TestSupport", dependencies: ["CoreTypes", "PosixIO", "LMDB", system], path: "Tests/TestSupport",
+        name: "TestSupport", dependencies: ["CoreTypes", "PosixIO", "LMDB", "TestDoubles", system], path: "Tests/TestSupport",
         swiftSettings: standard),
     tests("CoreTypes"),
     tests("ZooKeeperWire", "CoreTypes", data: "Golden"),
@@ -299,5 +304,5 @@ let package = Package(
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", .upToNextMinor(from: "0.2.0")),
     ],
-    targets: core + storage + engine + network + facade + tools + verification
+    targets: core + storage + [testDoubles] + engine + network + facade + tools + verification
 )

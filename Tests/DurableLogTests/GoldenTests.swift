@@ -2,6 +2,7 @@ import CoreTypes
 import Glibc
 import PosixIO
 import SystemPackage
+import TestDoubles
 import Testing
 
 @testable import DurableLog

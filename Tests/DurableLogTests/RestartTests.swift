@@ -2,6 +2,7 @@ import CoreTypes
 import PosixIO
 import Synchronization
 import SystemPackage
+import TestDoubles
 import Testing
 
 @testable import DurableLog

@@ -1,6 +1,7 @@
 import CoreTypes
 import DurableLog
 import PosixIO
+import TestDoubles
 import TestSupport
 import Testing
 import ZnodeTree

@@ -2,6 +2,7 @@ import Consensus
 import CoreTypes
 import PosixIO
 import SystemPackage
+import TestDoubles
 import Testing
 
 @testable import ReplicaEngine

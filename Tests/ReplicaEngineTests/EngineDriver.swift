@@ -3,6 +3,7 @@ import DurableLog
 import PosixIO
 import Simulation
 import SystemPackage
+import TestDoubles
 import ZnodeTree
 import ZooKeeperWire
 

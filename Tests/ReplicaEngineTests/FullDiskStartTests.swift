@@ -1,5 +1,6 @@
 import PosixIO
 import SystemPackage
+import TestDoubles
 import Testing
 import ZnodeTree
 

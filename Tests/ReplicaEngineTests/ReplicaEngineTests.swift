@@ -2,6 +2,7 @@ import CoreTypes
 import DurableLog
 import PosixIO
 import SystemPackage
+import TestDoubles
 import Testing
 import ZnodeTree
 import ZooKeeperWire

@@ -1,6 +1,7 @@
 import CoreTypes
 import PosixIO
 import SystemPackage
+import TestDoubles
 import TestSupport
 import Testing
 import ZnodeTree

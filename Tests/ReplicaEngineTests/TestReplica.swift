@@ -6,6 +6,7 @@ import PosixIO
 import Simulation
 import Synchronization
 import SystemPackage
+import TestDoubles
 import Testing
 import ZnodeTree
 import ZooKeeperWire

@@ -2,6 +2,7 @@ import CoreTypes
 import PosixIO
 import SnapshotFile
 import SystemPackage
+import TestDoubles
 import Testing
 
 /// A row, as arrays that expectations can take.

@@ -1,5 +1,6 @@
 internal import CoreTypes
 package import PosixIO
+package import TestDoubles
 
 /// Returns the crash states to test for one disk image.
 ///

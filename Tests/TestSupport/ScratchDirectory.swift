@@ -1,5 +1,6 @@
 package import PosixIO
 package import SystemPackage
+package import TestDoubles
 
 /// An empty directory of the real file system for one test, removed with its files at the end.
 package final class ScratchDirectory {

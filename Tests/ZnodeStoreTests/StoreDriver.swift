@@ -2,6 +2,7 @@ import CoreTypes
 import LMDB
 import PosixIO
 import SystemPackage
+import TestDoubles
 import TestSupport
 import ZnodeTree
 import ZooKeeperWire

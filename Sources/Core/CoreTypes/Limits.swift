@@ -142,12 +142,4 @@ package enum Limits {
     package static let inlineNameByteCountMax = 503
     /// Maximum size of the znode data that is stored in the row. Longer data is stored in separate chunks.
     package static let inlineDataByteCountMax = 1_024
-
-    // MARK: Simulation
-
-    /// Maximum number of placements that one linearizability search tries. Above it, the partition's result is
-    /// undecided.
-    package static let linearizationPlacementCountMax = 2_000_000
-    /// Maximum number of frames in flight on a simulated network link. Further frames are dropped and counted.
-    package static let simulatedLinkFrameCountMax = 65_536
 }

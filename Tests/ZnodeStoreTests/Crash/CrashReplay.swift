@@ -1,6 +1,7 @@
 import PosixIO
 import Synchronization
 import SystemPackage
+import TestDoubles
 
 /// The disk at one moment of a recorded run, and what was acknowledged by then.
 struct CrashMoment: Sendable {

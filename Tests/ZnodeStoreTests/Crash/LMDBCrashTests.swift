@@ -2,6 +2,7 @@ import CoreTypes
 import Foundation
 import PosixIO
 import SystemPackage
+import TestDoubles
 import TestSupport
 import Testing
 

@@ -2,6 +2,7 @@ import Consensus
 import CoreTypes
 import PosixIO
 import ReplicaEngine
+import TestDoubles
 import ZnodeTree
 
 /// Three engines on one thread, with a network that delivers messages immediately.

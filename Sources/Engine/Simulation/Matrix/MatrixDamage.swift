@@ -1,6 +1,7 @@
 import DurableLog
 import PosixIO
 import SystemPackage
+import TestDoubles
 
 /// One piece of damage to one disk of a history.
 struct MatrixDamage: CustomStringConvertible {

@@ -3,6 +3,7 @@ import DurableLog
 import PosixIO
 import ReplicaEngine
 import SystemPackage
+import TestDoubles
 import ZnodeTree
 
 /// The state that a cluster left when its processes died: three disks and the acknowledged writes.

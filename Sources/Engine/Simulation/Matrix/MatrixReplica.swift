@@ -4,6 +4,7 @@ import DurableLog
 import PosixIO
 import ReplicaEngine
 import SystemPackage
+import TestDoubles
 import ZnodeTree
 import ZooKeeperWire
 

@@ -328,7 +328,7 @@ package struct NetworkOptions: Hashable, Sendable {
     /// A reordered frame gets an independent delay, up to ten times as long, and may pass or be passed by other frames.
     package var reorderingChance: UInt64 = 0
     /// The most frames in flight on one link. Further frames are dropped.
-    package var linkFrameCountMax = Limits.simulatedLinkFrameCountMax
+    package var linkFrameCountMax = SimulationLimits.linkFrameCountMax
 
     /// A network without faults.
     package init() {}

@@ -3,6 +3,7 @@ import PosixIO
 import ReplicaEngine
 import SnapshotFile
 import SystemPackage
+import TestDoubles
 import ZnodeTree
 import ZooKeeperWire
 

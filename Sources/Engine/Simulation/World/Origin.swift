@@ -2,6 +2,7 @@ import Consensus
 import CoreTypes
 import ReplicaEngine
 import SystemPackage
+import TestDoubles
 import ZnodeTree
 import ZooKeeperWire
 

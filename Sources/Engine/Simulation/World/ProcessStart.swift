@@ -6,6 +6,7 @@ import Logging
 import PosixIO
 import ReplicaEngine
 import SystemPackage
+import TestDoubles
 import ZnodeTree
 
 /// One start of a replica's process. A member may wait for its cluster before it opens its engine, and the power may fail while

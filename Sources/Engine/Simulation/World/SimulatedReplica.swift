@@ -3,6 +3,7 @@ import CoreTypes
 import PosixIO
 import ReplicaEngine
 import SystemPackage
+import TestDoubles
 import ZnodeTree
 import ZooKeeperWire
 

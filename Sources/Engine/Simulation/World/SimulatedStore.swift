@@ -3,6 +3,7 @@ package import PosixIO
 package import ReplicaEngine
 package import SnapshotFile
 package import SystemPackage
+package import TestDoubles
 package import ZnodeTree
 
 /// An in-memory model of the LMDB store's contract: a checkpoint is atomic.

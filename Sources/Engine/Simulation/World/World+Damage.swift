@@ -3,6 +3,7 @@ import CoreTypes
 import DurableLog
 import PosixIO
 import SystemPackage
+import TestDoubles
 
 /// Corruption of data on disk.
 extension World {

@@ -3,6 +3,7 @@ import DurableLog
 import PosixIO
 import ReplicaEngine
 import SystemPackage
+import TestDoubles
 import ZnodeTree
 
 /// Full and failing disks, and the process exits that they cause.

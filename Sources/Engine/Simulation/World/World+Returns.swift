@@ -1,6 +1,7 @@
 import Consensus
 import CoreTypes
 import PosixIO
+import TestDoubles
 import ZnodeTree
 
 /// The return of a lost directory. An operator switches the old machine on after its replacement was readmitted, and

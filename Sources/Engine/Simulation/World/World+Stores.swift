@@ -1,5 +1,6 @@
 import CoreTypes
 import ReplicaEngine
+import TestDoubles
 import ZnodeTree
 
 /// Stores that fail or vanish, while the log stays intact.

@@ -17,7 +17,7 @@ import CoreTypes
 /// - Complexity: O(n log n) for step 1. A search is about linear if few clients overlap on a znode and most operations
 ///   are answered. At worst it is exponential in the number of overlapping operations and of unknown outcomes.
 ///   Thousands of operations per znode are feasible if only a few have an unknown outcome at any time. After
-///   `Limits.linearizationPlacementCountMax` placements, the partition is reported as undecided.
+///   `SimulationLimits.linearizationPlacementCountMax` placements, the partition is reported as undecided.
 package enum Linearizability {
     package struct Summary: Equatable, Sendable {
         package var partitionCount = 0
@@ -35,7 +35,7 @@ package enum Linearizability {
     package static func check(
         _ history: History, placementCountMax: Int? = nil, usesZxids: Bool = true
     ) throws(Violation) -> Summary {
-        let max = placementCountMax ?? Limits.linearizationPlacementCountMax
+        let max = placementCountMax ?? SimulationLimits.linearizationPlacementCountMax
         var summary = Summary()
         let hints = usesZxids ? hints(history) : Array(repeating: Zxid.zero, count: history.operations.count)
         for partition in PartitionBuilder(history, hints: hints).partitions {

@@ -1,3 +1,5 @@
+import PosixIO
+
 /// One file of an in-memory disk: its live contents, and the durable contents that survive any crash.
 ///
 /// The contents are copy-on-write blocks of 4 KiB, so copying an image copies only a few references.

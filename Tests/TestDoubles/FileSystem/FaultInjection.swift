@@ -1,3 +1,4 @@
+package import PosixIO
 package import SystemPackage
 
 /// A failure to inject into calls of the in-memory file system.

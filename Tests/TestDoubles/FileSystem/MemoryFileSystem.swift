@@ -1,4 +1,5 @@
 internal import CoreTypes
+package import PosixIO
 internal import Synchronization
 package import SystemPackage
 

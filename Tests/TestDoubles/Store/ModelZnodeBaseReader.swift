@@ -1,4 +1,5 @@
 import CoreTypes
+import ZnodeTree
 import ZooKeeperWire
 
 /// A reader of `ModelZnodeBase`.

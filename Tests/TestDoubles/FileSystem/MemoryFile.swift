@@ -1,3 +1,4 @@
+package import PosixIO
 internal import Synchronization
 internal import SystemPackage
 

@@ -1,4 +1,5 @@
 import CoreTypes
+package import ZnodeTree
 import ZooKeeperWire
 
 /// An in-memory model of the store that keeps rows in sorted arrays, for tests and simulation.
