@@ -24,7 +24,7 @@ internal import ReplicaEngine
 public struct ClusterConfiguration: Sendable {
     /// One replica of the cluster.
     public struct Member: Hashable, Sendable {
-        /// Its server ID, which never changes: 0 or more. IDs from 1 to 254 can be combined freely; for others, see
+        /// The replica's permanent server ID: 0 or more. IDs from 1 to 254 can be combined freely; for others, see
         /// `docs/reference/configuration.md`.
         public var number: Int
         /// The host name or IP address that peers connect to. The in-process transport ignores it.

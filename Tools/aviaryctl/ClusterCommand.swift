@@ -64,7 +64,7 @@ struct ClusterCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Remove servers. When the command succeeds, you can stop and erase them.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "Their numbers.") var numbers: [UInt64]
+        @Argument(help: "The IDs of the servers.") var numbers: [UInt64]
 
         func run() async throws { try await change.make(leaving: numbers) }
     }
@@ -72,7 +72,7 @@ struct ClusterCommand: AsyncParsableCommand {
     struct Replace: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Replace one server with a new one.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "The number of the one that leaves.") var number: UInt64
+        @Argument(help: "The ID of the server to remove.") var number: UInt64
         @Argument(help: serverHelp) var server: String
 
         func validate() throws {
@@ -90,7 +90,7 @@ struct ClusterCommand: AsyncParsableCommand {
     struct Promote: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Turn observers into voters.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "Their numbers.") var numbers: [UInt64]
+        @Argument(help: "The IDs of the observers.") var numbers: [UInt64]
 
         func run() async throws { try await change.make(numbers, observers: false) }
     }
@@ -99,7 +99,7 @@ struct ClusterCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Turn voters into observers. Their clients stay connected.")
         @OptionGroup var change: ChangeOptions
-        @Argument(help: "Their numbers.") var numbers: [UInt64]
+        @Argument(help: "The IDs of the voters.") var numbers: [UInt64]
 
         func run() async throws { try await change.make(numbers, observers: true) }
     }
@@ -135,7 +135,7 @@ struct ClusterCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Print the leader's ID, or transfer leadership with --to.")
         @Argument(help: "The data directory of a running server.") var directory: String
-        @Option(help: "The number of the server that is to lead.") var to: UInt64?
+        @Option(help: "The ID of the new leader. Run the command on the current leader.") var to: UInt64?
 
         func run() async throws {
             let leader = try await ClusterView(directory).leader

@@ -64,7 +64,7 @@ struct LeaderCommand: AsyncParsableCommand {
                   aviaryctl leader move /var/lib/aviary --to 3
                 """)
         @Argument(help: "The data directory of the current leader.") var directory: String
-        @Option(help: "The number of the server that is to lead; by default the one that has most.") var to: UInt64?
+        @Option(help: "The ID of the new leader. (default: the most up-to-date voter)") var to: UInt64?
 
         func run() async throws { try await Self.move(directory, to: to) }
 

@@ -21,7 +21,7 @@ extension ClusterConfiguration {
         if members.count > Membership.memberCountMax {
             return "\(members.count) members are listed, but a cluster has at most \(Membership.memberCountMax)"
         }
-        if let number = numbers.first, number < 0 { return "a member's number is 0 or more, not \(number)" }
+        if let number = numbers.first, number < 0 { return "a member's number must be 0 or more, not \(number)" }
         if let reason = members.map(\.serverID).collision { return reason }
         if let (number, _) = zip(numbers, numbers.dropFirst()).first(where: { $0 == $1 }) {
             return "two members have the number \(number); give each member a unique number"

@@ -2,14 +2,15 @@ internal import Consensus
 package import CoreTypes
 internal import ZnodeTree
 
-/// Which version of commands is in force: one that each member executes. The article *0010* has the argument.
+/// Negotiation of the active command version, which every member must support. The article *0010* has the safety
+/// argument.
 ///
 /// Invariants:
-/// - a leader names a higher version than the one in force only while every member is connected and has told that its
-///   program executes it; a replica that stands alone, only when it is given something to do that takes it;
-/// - as an exception, the first proposal of a tree that starts without ACL checks does not wait for absent members;
-/// - what a program does not know is neither applied nor accepted by it: it stops;
-/// - the directory's identity says which version it takes to open it before its log holds commands of that version.
+/// - A leader proposes a higher version only while every member is connected and has reported that it supports that
+///   version. A standalone server does so only when a request needs it.
+/// - As an exception, the first proposal of a tree that starts without ACL checks does not wait for absent members.
+/// - A replica never applies or accepts commands of a version that it does not support. It stops instead.
+/// - The directory's identity file records the required version before the log holds any command of that version.
 extension ReplicaEngine {
     /// The highest command version that this binary supports.
     package static var commandVersionMax: UInt16 { ProposalHeader.stateMachineVersion }
@@ -18,8 +19,8 @@ extension ReplicaEngine {
     package func refusal(of replica: ReplicaID, commandVersion version: UInt16) -> String? {
         guard version < commandVersion else { return nil }
         return
-            "the program of replica \(serverID(of: replica)) executes commands up to version \(version), and version "
-            + "\(commandVersion) is in force in this cluster: start it with a newer program"
+            "server \(serverID(of: replica)) supports commands only up to version \(version), but command version "
+            + "\(commandVersion) is active in this cluster; upgrade that server"
     }
 
     /// The command version of the next proposal: the highest that every member supports, and never lower than the

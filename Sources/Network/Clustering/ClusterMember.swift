@@ -367,8 +367,8 @@ package final class ClusterMember {
         }
         logger.warning(
             """
-            the configuration names the voters \(configuredIDs.listed(configured.voters)), and this directory knows of \(engine.listed(engine.voters)): \
-            the cluster decides; aviaryctl cluster changes who they are
+            the configuration names the voters \(configuredIDs.listed(configured.voters)), but the cluster's last known voters are \
+            \(engine.listed(engine.voters)); using the cluster's voters; to change them, run aviaryctl cluster
             """)
         formation.follow(list: members)
         return nil

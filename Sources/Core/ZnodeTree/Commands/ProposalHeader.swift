@@ -3,11 +3,11 @@ package import CoreTypes
 /// The 16-byte header of a proposal:
 ///
 /// ```
-/// 0  u16 state machine version   which semantics the commands are executed by
-/// 2  u16 flags                   1: what goes beyond a quota's hard limit is refused; else 0
+/// 0  u16 state machine version   the semantics with which the commands execute
+/// 2  u16 flags                   bit 0: reject writes that exceed a quota's hard limit
 ///                                bits 1 and 2: the `ACLSetting`, or 0 for none
 /// 4  u32 command count
-/// 8  i64 time                    the leader's stamp, milliseconds since 1970
+/// 8  i64 time                    the leader's timestamp, milliseconds since 1970
 /// 16 commands
 /// ```
 package struct ProposalHeader: Equatable, Sendable {

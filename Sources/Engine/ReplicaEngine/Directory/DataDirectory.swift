@@ -234,11 +234,11 @@ package final class DataDirectory: Sendable {
 
     // MARK: Bootstrap
 
-    /// Who this directory is, for a replica that is configured with others. An empty directory draws its incarnation,
-    /// durable on return, before anyone is talked to.
+    /// Returns the directory's state, for a replica that is configured as a cluster member. An empty directory gets a
+    /// random incarnation, which is durable on return. Call this before contacting any peer.
     ///
     /// - Parameters:
-    ///   - replica: the number that the configuration gives it.
+    ///   - replica: the configured replica number.
     ///   - serverID: its ID; nil if that equals the number.
     ///   - generator: draws the incarnation.
     package func prepareMember(
@@ -251,8 +251,8 @@ package final class DataDirectory: Sendable {
             guard state.identity.replica == replica else {
                 throw EngineError(
                     .damaged,
-                    "\(path): this is the directory of replica \(state.serverIDs[state.identity.replica]), and the configuration "
-                        + "says \(serverID ?? ServerID(replica)): use the directory that belongs to it")
+                    "\(path): the directory belongs to server \(state.serverIDs[state.identity.replica]), but the configured "
+                        + "server ID is \(serverID ?? ServerID(replica)); use that server's own data directory")
             }
             return state
         }

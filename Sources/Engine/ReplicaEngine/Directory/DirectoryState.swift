@@ -28,7 +28,7 @@ package enum DirectoryState: Equatable, Sendable {
     private static let versionOfCommands = 4
     /// The version of a member that has an extended server ID, or whose cluster began with one.
     private static let versionOfServerIDs = 5
-    /// A longer file is not an identity: the most members, with the longest IDs, fill three fifths of it.
+    /// A longer file is not a valid identity. The largest membership, with the longest IDs, needs three fifths of this size.
     static let byteCountMax = 8_192
 
     package var identity: ReplicaIdentity {

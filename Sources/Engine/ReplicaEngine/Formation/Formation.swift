@@ -70,14 +70,14 @@ package struct Formation: Hashable, Sendable {
     private var peers: [Peer] = []
 
     /// - Parameters:
-    ///   - own: who this directory is; its incarnation is durable.
-    ///   - configured: the members that the configuration names, this replica among them.
-    ///   - serverIDs: their IDs.
-    ///   - base: what the directory was made of; nil if it was empty.
-    ///   - founding: what is durable of an earlier foundation.
-    ///   - alone: the cluster of a directory that served alone.
-    ///   - drawn: 128 random bits, new in every life of the process.
-    ///   - isInitializing: an operator vouches that there was no cluster before (`--initialize`).
+    ///   - own: this directory's identity. Its incarnation must be durable.
+    ///   - configured: the configured members, including this replica.
+    ///   - serverIDs: the server IDs of the configured members.
+    ///   - base: the snapshot that the directory was restored from; nil if it was empty.
+    ///   - founding: the durable record of an earlier bootstrap.
+    ///   - alone: the cluster ID of a formerly standalone directory.
+    ///   - drawn: 128 random bits, generated for each run of the process.
+    ///   - isInitializing: an operator asserts that no cluster existed before (`--initialize`).
     package init(
         own: ReplicaIdentity, configured: ConfiguredMembers, serverIDs: ServerIDTable = ServerIDTable(),
         base: RestoredBase? = nil, founding: FoundingRecord?,

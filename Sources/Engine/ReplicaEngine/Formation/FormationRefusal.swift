@@ -55,18 +55,18 @@ package enum FormationRefusal: Error, Hashable, Sendable, CustomStringConvertibl
             "the configuration lists server \(configured) in place of server \(founded), but editing the configuration does "
                 + "not change the members: start this server with the former list, then use aviaryctl cluster"
         case .configuredOtherwise(let configured, let founded):
-            "the configuration names the voters \(text(configured)), and the cluster is known here to have "
-                + "\(text(founded)), because editing the configuration does not change the members: start this server with the "
+            "the configuration names the voters \(text(configured)), but the cluster's last known voters are "
+                + "\(text(founded)); editing the configuration does not change the members: start this server with the "
                 + "former list (or with reconfigEnabled=true, if it has data), then \(change(from: founded.map { ids[$0] }, to: configured.map { ids[$0] }))"
         case .peerConfiguredOtherwise(let peer, let own, let theirs):
-            "the configuration here names the voters \(text(own)), that of replica \(ids[peer]) \(text(theirs)): "
+            "this server is configured with voters \(text(own)), but server \(ids[peer]) with \(text(theirs)): "
                 + "make them the same; to change the voters of an existing cluster, use aviaryctl cluster"
         case .otherCluster(let peer, let own, let theirs):
-            "replica \(ids[peer]) belongs to cluster \(theirs.value), this one to \(own.value): one of the two "
-                + "directories does not belong here"
+            "server \(ids[peer]) belongs to another cluster (\(theirs.value), not \(own.value)); one of the two "
+                + "servers has the wrong data directory"
         case .otherBase(let peer, let own, let theirs):
-            "this directory \(origin(own)), that of replica \(ids[peer]) \(origin(theirs)): restore the same snapshot "
-                + "in the same way on every server, or on none"
+            "this directory \(origin(own)), but the directory of server \(ids[peer]) \(origin(theirs)); "
+                + "restore the same snapshot in the same way on every server, or on none"
         case .restoredApart(let cluster):
             "this directory was restored from a snapshot, but cluster \(cluster.value) was bootstrapped without it; "
                 + "start with an empty directory, and the server will copy the data from its peers"
@@ -74,16 +74,16 @@ package enum FormationRefusal: Error, Hashable, Sendable, CustomStringConvertibl
             "this directory holds standalone data, but the other servers already form cluster \(cluster.value); set it "
                 + "aside and start with an empty directory to copy their data, or empty their directories to use this data"
         case .allServedAlone(let peer):
-            "this directory served alone, and so did that of replica \(ids[peer]): a cluster can begin with what one of "
-                + "them holds; start the others with empty directories"
+            "this directory and that of server \(ids[peer]) both hold standalone data, but a cluster can start from "
+                + "only one of them; start the other servers with empty directories"
         case .soleVoterIsEmpty(let peer, let cluster):
             "this server is the only voter and its data directory is empty, but server \(ids[peer]) already belongs to "
                 + "cluster \(cluster.value), so it would serve a second tree; put this server's directory back, or restore a "
                 + "snapshot of server \(ids[peer]) here and empty the observers' directories"
         case .sameReplica(let replica):
-            "a peer says that it is replica \(ids[replica]), as this one is: give each its own number"
+            "duplicate server ID: a peer also has ID \(ids[replica]); give each server its own ID"
         case .notConfigured(let peer):
-            "replica \(ids[peer]) connected, and the configuration does not name it: name it, or stop it"
+            "server \(ids[peer]) connected, but is not in the configuration; add it there, or stop it"
         }
     }
 

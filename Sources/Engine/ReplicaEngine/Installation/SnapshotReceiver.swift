@@ -228,8 +228,8 @@ final class SnapshotReceiver {
         engine.counters.installations += 1
         engine.counters.lastInstallationMilliseconds = milliseconds
         engine.notices.append(
-            "the snapshot of replica \(engine.serverID(of: installation.donor)) is installed after \(milliseconds) ms: this replica "
-                + "goes on from slot \(prepared.slot.rawValue)")
+            "snapshot installed peer=\(engine.serverID(of: installation.donor)) slot=\(prepared.slot.rawValue) "
+                + "milliseconds=\(milliseconds)")
         end(engine)
     }
 }

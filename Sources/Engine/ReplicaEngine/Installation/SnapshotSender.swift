@@ -100,7 +100,7 @@ final class SnapshotSender {
 
     private func note(_ status: TransferStatus, _ engine: ReplicaEngine) {
         guard requests.note(status, now: engine.now) else { return }
-        engine.notices.append("replica \(engine.serverID(of: status.peer)) takes a snapshot of this one: \(status)")
+        engine.notices.append("sending a snapshot to a peer: \(status) peer=\(engine.serverID(of: status.peer))")
     }
 }
 

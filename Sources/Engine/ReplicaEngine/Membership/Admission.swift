@@ -98,7 +98,7 @@ final class Admission {
         refused = (sender, count)
         // The first refusal is normal: a process that has just died still counts as alive.
         if count == 2 {
-            engine.notices.append("replica \(engine.serverID(of: sender.replica)) is not readmitted: \(obstacle)")
+            engine.notices.append("server \(engine.serverID(of: sender.replica)) cannot rejoin as a voter: \(obstacle)")
         }
     }
 

@@ -104,10 +104,7 @@ final class MembershipRecord {
     }
 
     private func report(_ newest: Membership, after previous: Membership, _ engine: ReplicaEngine) {
-        func name(_ replica: ReplicaID) -> String {
-            replica == engine.options.replica ? "this replica" : "replica \(engine.serverID(of: replica))"
-        }
-        let start = "from slot \(firstSlot.rawValue) on"
+        func fields(_ replica: ReplicaID) -> String { "server=\(engine.serverID(of: replica)) slot=\(firstSlot.rawValue)" }
         for member in newest.members where member.isVoter && !previous.members.contains(member) {
             let replica = member.identity.replica
             guard previous.voters.contains(replica) else {

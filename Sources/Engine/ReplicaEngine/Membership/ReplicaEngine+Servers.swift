@@ -97,7 +97,10 @@ extension ReplicaEngine {
                 .map { "\($0) is \(health(of: $0.replica).rawValue)" }.joined(separator: ", ")
             throw ServerChangeRefusal(
                 .newConfigNoQuorum,
-                "the voters \(next.voterIDs.listed) would be no healthy quorum (\(states)): start them, and let them catch up"
+                """
+                    the voters \(next.voterIDs.listed) would have no healthy quorum (\(states)); start them, and let \
+                    them catch up
+                    """
             )
         }
         let command = SetServersBody(
@@ -138,7 +141,10 @@ extension ReplicaEngine {
             }
             throw ServerChangeRefusal(
                 .unimplemented,
-                "all members must once have run this version together: start \(listed(missing)) with it, on an empty directory if need be"
+                """
+                    all members must first run this version at the same time; start server \(listed(missing)) with \
+                    it, on an empty directory if necessary
+                    """
             )
         }
         // The first list is built from one server's configuration, so a mistake there must not change the voters.
@@ -147,8 +153,8 @@ extension ReplicaEngine {
         else {
             throw ServerChangeRefusal(
                 .badArguments,
-                "the members are \(listed(members.map(\.identity.replica))), of which \(listed(voters)) vote, and the "
-                    + "configuration of this server says otherwise: ask another one")
+                "the cluster has members \(listed(members.map(\.identity.replica))) and voters \(listed(voters)), but "
+                    + "this server's configuration disagrees; make the change on another server")
         }
         return present
     }

@@ -55,7 +55,10 @@ package struct ServerChangePlan: Sendable {
         let (voters, quorumCount) = (next.voters, next.voters.count / 2 + 1)
         if present.voters.count == 1, voters.count > 1, voters.contains(present.voters[0]) {
             steps.append(
-                "the configuration of server \(present.voterIDs.listed) must name the others afterwards, as a dynamicConfigFile will"
+                """
+                    afterwards, the configuration of server \(present.voterIDs.listed) must list the other servers; a \
+                    dynamicConfigFile is updated automatically
+                    """
             )
         }
         let spare = voters.count(where: healthy.contains) - quorumCount

@@ -32,7 +32,7 @@ package struct ServerEntry: Equatable, Sendable {
     /// - Throws: the problem and the expected form, without the file and line.
     package init(number: String, value: String, file: String, line: Int) throws(ServerEntryFlaw) {
         guard let id = ServerID(number) else {
-            throw ServerEntryFlaw("a server ID is a number from 0 to \(Int.max), not \(number)")
+            throw ServerEntryFlaw("a server ID must be from 0 to \(Int.max), not \(number)")
         }
         let sections = Self.fields(value[...], separator: ";")
         let addresses = try Self.fields((sections.first ?? "")[...], separator: "|").map(Self.peerAddress)

@@ -90,8 +90,8 @@ struct EngineOpening {
         let ids = ServerIDTable((options.cluster?.servers?.ids ?? []) + known.initialServerIDs.extended)
         throw EngineError(
             .directoryNotUsable,
-            "\(path): the voters of this cluster are \(ids.listed(voters)), and the configuration names \(ids.listed(configured)): "
-                + "name all of them")
+            "\(path): the voters of this cluster are \(ids.listed(voters)), but the configuration lists "
+                + "\(ids.listed(configured)); list all voters")
     }
 
     private func refuse(commandVersion version: UInt16) throws(EngineError) {
@@ -239,8 +239,8 @@ struct EngineOpening {
             guard known.serverID == options.serverID else {
                 throw EngineError(
                     .damaged,
-                    "\(path): this is the directory of replica \(known.serverID), and the configuration says "
-                        + "\(options.serverID): use the directory that belongs to it")
+                    "\(path): the directory belongs to server \(known.serverID), but the configured server ID "
+                        + "is \(options.serverID); use that server's own data directory")
             }
             guard options.cluster != nil, known.foundingMembers == nil else { return known }
         }

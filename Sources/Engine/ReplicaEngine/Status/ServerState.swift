@@ -59,7 +59,7 @@ extension ReplicaEngine {
     /// What the last reconfiguration is waiting for; nil if it is complete.
     package var changeUnderWay: String? {
         if let learner = learners.first {
-            return "server \(serverID(of: learner)) is to get a vote, and is \(health(of: learner).rawValue)"
+            return "server \(serverID(of: learner)) is waiting for its vote, and is \(health(of: learner).rawValue)"
         }
         guard hasReleasedLeavers else { return "the change of voters is in progress" }
         guard let listedServers, consensus.leaseMilliseconds != listedServers.policy.leaseMilliseconds else {

@@ -92,8 +92,8 @@ extension Refusal: CustomStringConvertible {
             "server \(replica.rawValue) answered at another server's address; check the addresses in the server list"
         case .impossibleReplica(let replica, let own):
             replica.collision(with: own)
-                ?? "it says that it is replica \(replica.rawValue): give it a number of its own"
-        case .otherCluster(let replica): "replica \(replica.rawValue) belongs to another cluster"
+                ?? "server ID \(replica.rawValue) is invalid or used by both servers; give each server a unique ID"
+        case .otherCluster(let replica): "server \(replica.rawValue) belongs to another cluster"
         case .unwelcome(let reason): reason
         case .byPeer(let reason): "refused by the peer: \(reason)"
         case .tooSlow(let milliseconds): "the handshake timed out after \(milliseconds) ms"

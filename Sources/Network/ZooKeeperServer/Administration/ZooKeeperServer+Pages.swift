@@ -31,7 +31,7 @@ extension ZooKeeperServer {
     private var title: String {
         guard engine.isClustered else { return "Aviary, standalone server" }
         let place = "Aviary, server \(configuration.serverNumber) of \(engine.members.count)"
-        return mode == .leader ? "\(place), which leads" : "\(place), \(serverState)"
+        return "\(place), \(mode == .electing ? "not ready" : mode.rawValue)"
     }
 
     private func addServers(to page: inout Page) {
@@ -52,7 +52,7 @@ extension ZooKeeperServer {
                     silences[replica].map { $0 < 10_000 ? "\($0) ms ago" : "\($0 / 1_000) s ago" }
                     ?? "no recent contact"
                 return [
-                    "\(engine.serverID(of: replica))\(isOwn ? " (this one)" : "")", member.isVoter ? "yes" : "no", role,
+                    "\(engine.serverID(of: replica))\(isOwn ? " (this server)" : "")", member.isVoter ? "yes" : "no", role,
                     isOwn ? "" : mode == .leader ? heard : "see the leader's page",
                 ]
             })

@@ -50,7 +50,10 @@ package struct ClusterSettings: Equatable, Sendable {
     package func clash(withClientsAt address: String, port: Int) -> String? {
         guard let own = members.first(where: { $0.replica == ownReplica }), own.peerPort == port else { return nil }
         guard own.host == address || own.isWildcard || ConfiguredServer.isWildcard(address) else { return nil }
-        return "port \(port) is for the clients and, by server.\(ownID), for the peers: give each its own"
+        return """
+            port \(port) is both the client port and the peer port of server.\(ownID): change one of \
+            them
+            """
     }
 }
 
