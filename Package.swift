@@ -112,7 +112,8 @@ let network: [Target] = [
         path: "Sources/Network/TLS", swiftSettings: standard),
     .target(name: "CKerberos", path: "Sources/Network/CKerberos"),
     .target(
-        name: "Login", dependencies: ["CKerberos", "Cryptography"], path: "Sources/Network/Login", swiftSettings: standard),
+        name: "Login", dependencies: ["CKerberos", "Cryptography"], path: "Sources/Network/Login",
+        swiftSettings: standard),
     .target(
         name: "Clustering",
         dependencies: ["CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "PosixIO", "ReplicaEngine", logging],
@@ -187,7 +188,8 @@ let tools: [Target] = [
         path: "Tools/aviaryctl",
         swiftSettings: standard),
     .executableTarget(
-        name: "simulate", dependencies: ["Simulation", "CoreTypes", "ToolOutput", argumentParser], path: "Tools/simulate",
+        name: "simulate", dependencies: ["Simulation", "CoreTypes", "ToolOutput", argumentParser],
+        path: "Tools/simulate",
         swiftSettings: standard),
     .executableTarget(name: "lint", path: "Tools/lint", swiftSettings: standard),
     .target(name: "CBenchmark", path: "Benchmarks/CBenchmark"),
@@ -211,7 +213,8 @@ func tests(_ module: String, _ more: Target.Dependency..., data: String? = nil) 
 
 let verification: [Target] = [
     .target(
-        name: "TestSupport", dependencies: ["CoreTypes", "PosixIO", "LMDB", "TestDoubles", system], path: "Tests/TestSupport",
+        name: "TestSupport", dependencies: ["CoreTypes", "PosixIO", "LMDB", "TestDoubles", system],
+        path: "Tests/TestSupport",
         swiftSettings: standard),
     tests("CoreTypes"),
     tests("ZooKeeperWire", "CoreTypes", data: "Golden"),

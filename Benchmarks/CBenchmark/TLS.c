@@ -52,7 +52,7 @@ int benchmark_tls_load(void) {
 }
 
 struct benchmark_tls_context *benchmark_tls_context_create(
-    int version, const char *cipher, const char *authorityPath, const char *identityPath) {
+    int version, const char *cipher, const char *caPath, const char *identityPath) {
     void *context = SSL_CTX_new(TLS_client_method());
     if (!context) return NULL;
     SSL_CTX_set_verify(context, VERIFY_PEER, NULL);
@@ -62,7 +62,7 @@ struct benchmark_tls_context *benchmark_tls_context_create(
     int hasCipher = version == VERSION_1_3 ? SSL_CTX_set_ciphersuites(context, cipher)
                                            : SSL_CTX_set_cipher_list(context, OPENSSL_cipher_name(cipher));
     if (hasCipher && SSL_CTX_ctrl(context, CTRL_VERSION_MIN, version, NULL) &&
-        SSL_CTX_ctrl(context, CTRL_VERSION_MAX, version, NULL) && SSL_CTX_load_verify_file(context, authorityPath) &&
+        SSL_CTX_ctrl(context, CTRL_VERSION_MAX, version, NULL) && SSL_CTX_load_verify_file(context, caPath) &&
         SSL_CTX_use_certificate_chain_file(context, identityPath) &&
         SSL_CTX_use_PrivateKey_file(context, identityPath, FILE_PEM))
         return context;

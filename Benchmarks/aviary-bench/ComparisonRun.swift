@@ -38,11 +38,11 @@ struct ComparisonRun {
         let report = ComparisonReport(recipes)
         common.print(machine.lines + [headline, ""])
         var settings = options.options(workloads, placement: placement)
-        settings.measuresFloors = true
+        settings.measuresBaselines = true
         let comparison = ServerComparison(settings, directory: directory)
         defer { comparison.stop() }
         try comparison.prepare(recipes)
-        let agreements = comparison.servers.compactMap { server in server.tlsAgreement.map { (server.name, $0) } }
+        let agreements = comparison.servers.compactMap { server in server.negotiatedTLS.map { (server.name, $0) } }
         if !agreements.isEmpty { common.print(agreements.map { "\($0): \($1), mutual TLS" } + [""]) }
         var outcomes: [ServerComparison.Outcome] = []
         for workload in workloads {
@@ -63,7 +63,7 @@ struct ComparisonRun {
         }
         common.print(
             ["baselines, measured before each workload:"] + comparison.floors.lines.map { "  \($0)" })
-        let verdicts = try judge(outcomes, report)
+        let verdicts = try evaluate(outcomes, report)
         var findings = Findings()
         findings.notes = [headline] + agreements.map { "\($0): \($1)" } + comparison.floors.lines
         for outcome in outcomes {
@@ -109,11 +109,11 @@ struct ComparisonRun {
             + " \(options.rounds.count) rounds of \(options.rounds.seconds) s, \(shape)\(place)"
     }
 
-    private func judge(_ outcomes: [ServerComparison.Outcome], _ report: ComparisonReport) throws -> [Verdict] {
+    private func evaluate(_ outcomes: [ServerComparison.Outcome], _ report: ComparisonReport) throws -> [Verdict] {
         try bounds.requirements().map { requirement in
             let figure = requirement.figure(in: outcomes, names: recipes.map(\.name), primary: report.primary)
             let verdict = Verdict(requirement: requirement, figure: figure)
-            let shown = figure.map { Figures.ratio($0) } ?? "not measured"
+            let shown = figure.map { Format.ratio($0) } ?? "not measured"
             common.print(["\(verdict.holds ? "met" : "MISSED"): \(requirement) (\(shown))"])
             return verdict
         }

@@ -30,11 +30,12 @@ struct CrowdCommand: ParsableCommand {
     func validate() throws {
         for count in connections.values { try check(count, in: 1...25_000, "--connections") }
         try check(rounds, in: 1...10_000, "--rounds")
-        try validating { try choice.ownTrees(servers) }
+        try validating { try choice.managedZnodeServers(servers) }
     }
 
     func run() throws {
-        var experiment = try Experiment(choice.ownTrees(servers), .init(), directory: common.prepareDirectory())
+        var experiment = try Experiment(
+            choice.managedZnodeServers(servers), .init(), directory: common.prepareDirectory())
         experiment.options.roundCount = rounds
         try common.show("crowd", experiment.crowd(counts: connections.values))
     }

@@ -40,24 +40,24 @@ struct DiskCommand: ParsableCommand {
         var findings = Findings()
         var rows: [JSONValue] = []
         var table = TextTable(["mode", "bytes", "writes", "p50", "p99", "p99.9", "max", "bytes/s", "disk B/write"])
-        for mode in DiskFloor.Mode.allCases {
+        for mode in DiskBaseline.Mode.allCases {
             let counts = mode == .growingBy100Bytes ? [100] : sizes.split(separator: ",").compactMap { Int($0) }
             for byteCount in counts {
                 ProgressReporter.step("\(mode.rawValue), \(byteCount) bytes")
                 let before = machine.writtenBytes()
-                let histogram = try DiskFloor.measure(
+                let histogram = try DiskBaseline.measure(
                     mode, byteCount: byteCount, directory: directory, nanoseconds: UInt64(seconds * 1e9))
                 // Exclude the bytes of the initial zero fill, which happens inside the measured interval.
-                let filled = mode.isGrowing ? 0 : DiskFloor.fileByteCount
+                let filled = mode.isGrowing ? 0 : DiskBaseline.fileByteCount
                 let written = machine.writtenBytes().flatMap { after in before.map { after - $0 } }
                 let perWrite = written.map { Double(max(0, Int($0) - filled)) / Double(max(1, histogram.count)) }
                 let rate = histogram.mean > 0 ? 1e9 / histogram.mean : 0
                 table.add(
-                    [mode.rawValue, "\(byteCount)", Figures.rate(rate)]
-                        + [0.5, 0.99, 0.999, 1].map { Figures.time(Double(histogram.percentile($0))) }
+                    [mode.rawValue, "\(byteCount)", Format.rate(rate)]
+                        + [0.5, 0.99, 0.999, 1].map { Format.time(Double(histogram.percentile($0))) }
                         + [
-                            Figures.bytes(rate * Double(byteCount)) + "/s",
-                            perWrite.map { Figures.decimal($0, 0) } ?? "-",
+                            Format.bytes(rate * Double(byteCount)) + "/s",
+                            perWrite.map { Format.decimal($0, 0) } ?? "-",
                         ])
                 for (name, share) in [("p50", 0.5), ("p99", 0.99)] {
                     findings.add(

@@ -91,7 +91,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
             ScratchDirectory.remove(scratch)
             ScratchDirectory.remove(measurement.storeDirectory)
         }
-        let lmdb = try LMDBFloor(.path, directory: scratch, keyCount: keys, rowByteCount: valueByteCount + 40)
+        let lmdb = try LMDBBaseline(.path, directory: scratch, keyCount: keys, rowByteCount: valueByteCount + 40)
         _ = try lmdb.load()
         var figures = EmbeddedRounds()
         for round in 0..<rounds { try await self.round(round, measurement, lmdb, directory, &figures) }
@@ -99,7 +99,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
     }
 
     private func round(
-        _ round: Int, _ measurement: EmbeddedMeasurement, _ lmdb: LMDBFloor, _ directory: String,
+        _ round: Int, _ measurement: EmbeddedMeasurement, _ lmdb: LMDBBaseline, _ directory: String,
         _ figures: inout EmbeddedRounds
     ) async throws {
         let seed = UInt64(round) * 1000
@@ -108,13 +108,13 @@ struct EmbeddedCommand: AsyncParsableCommand {
         figures.rawGets.append(try lmdb.get(paths: measurement.paths, nanoseconds: measurement.nanoseconds).rate)
         figures.storeGets.append(try measurement.gets(store, keyCount: keys, seed: seed))
         figures.bareWrite.append(
-            try DiskFloor.measure(
+            try DiskBaseline.measure(
                 .directSynchronous, byteCount: 4096, directory: directory, nanoseconds: measurement.nanoseconds))
-        let bare = BareStore(directory: directory, lmdb: lmdb)
+        let bare = MinimalStore(directory: directory, lmdb: lmdb)
         figures.bareStoreWriter.append(try bare.oneWriter(nanoseconds: measurement.nanoseconds))
         figures.oneWriter.append(try await measurement.oneWriter(store, keys: 0..<keys, seed: seed + 1))
-        figures.emptyCode.append(try CodeFloor.measure(directory: directory, nanoseconds: measurement.nanoseconds))
-        let group = try DiskFloor.measure(
+        figures.emptyCode.append(try CodeBaseline.measure(directory: directory, nanoseconds: measurement.nanoseconds))
+        let group = try DiskBaseline.measure(
             .directSynchronous, byteCount: groupByteCount, directory: directory, nanoseconds: measurement.nanoseconds)
         figures.bareGroups.append(32e9 / group.mean)
         figures.bareStoreWriters.append(
@@ -163,10 +163,10 @@ struct EmbeddedCommand: AsyncParsableCommand {
     private var groupByteCount: Int { (32 * setByteCount + 4095) & ~4095 }
 
     private func time(_ series: [LatencyHistogram]) -> String {
-        Figures.time(Double(series.last?.percentile(0.5) ?? 0))
+        Format.time(Double(series.last?.percentile(0.5) ?? 0))
     }
 
-    private func rate(_ series: [Double]) -> String { Figures.rate(series.last ?? 0) }
+    private func rate(_ series: [Double]) -> String { Format.rate(series.last ?? 0) }
 
     private func report(_ figures: EmbeddedRounds, _ machine: MachineDescription) throws {
         common.print(figures.lines(writerCount: writers) + [""])
@@ -176,7 +176,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
             let figure = figures.spread(bound.name).median
             let holds = bound.holds(figure)
             isKept = isKept && holds
-            common.print(["\(holds ? "met" : "MISSED"): \(bound) (\(Figures.ratio(figure)))"])
+            common.print(["\(holds ? "met" : "MISSED"): \(bound) (\(Format.ratio(figure)))"])
             verdicts.append(.object([("requirement", .text(bound.description)), ("holds", .flag(holds))]))
         }
         try common.publish(

@@ -5,13 +5,13 @@ import CoreTypes
 struct EmbeddedRounds {
     var bareWrite: [LatencyHistogram] = []
     var oneWriter: [LatencyHistogram] = []
-    /// The single-writer latencies of `BareStore`.
+    /// The single-writer latencies of `MinimalStore`.
     var bareStoreWriter: [LatencyHistogram] = []
-    /// The ratios measured by `CodeFloor`.
+    /// The ratios measured by `CodeBaseline`.
     var emptyCode: [[Double]] = []
     /// The writes per second of the raw group-write loop.
     var bareGroups: [Double] = []
-    /// The writes per second of `BareStore` with concurrent writers.
+    /// The writes per second of `MinimalStore` with concurrent writers.
     var bareStoreWriters: [Double] = []
     var manyWriters: [Double] = []
     var manyLatencies: [LatencyHistogram] = []
@@ -49,9 +49,9 @@ struct EmbeddedRounds {
     }
 
     private var emptyCodeNote: String {
-        let parts = CodeFloor.lineCounts.enumerated().map { index, count in
+        let parts = CodeBaseline.lineCounts.enumerated().map { index, count in
             let ratio = Spread(emptyCode.map { $0[index] })
-            return "\(Figures.ratio(ratio.median)) (\(Figures.ratio(ratio.lowest)) .. \(Figures.ratio(ratio.highest)))"
+            return "\(Format.ratio(ratio.median)) (\(Format.ratio(ratio.lowest)) .. \(Format.ratio(ratio.highest)))"
                 + " with \(count) cache lines"
         }
         return "raw write latency with empty code, relative to none: " + parts.joined(separator: ", ")
@@ -60,9 +60,9 @@ struct EmbeddedRounds {
     /// Returns the result table and its notes.
     func lines(writerCount: Int) -> [String] {
         func time(_ share: Double, _ series: [LatencyHistogram]) -> String {
-            Figures.time(Spread(Self.percentile(share, series)).median)
+            Format.time(Spread(Self.percentile(share, series)).median)
         }
-        func rate(_ series: [Double]) -> String { Figures.rate(Spread(series).median) }
+        func rate(_ series: [Double]) -> String { Format.rate(Spread(series).median) }
         let rows = [
             ("write1", "synced set, 1 writer", time(0.5, oneWriter), time(0.99, oneWriter), time(0.5, bareWrite)),
             (
@@ -85,20 +85,20 @@ struct EmbeddedRounds {
         for (name, what, own, tail, floor) in rows {
             let ratio = spread(name)
             table.add([
-                what, own, tail, floor, Figures.ratio(ratio.median), Figures.ratio(ratio.lowest),
-                Figures.ratio(ratio.highest),
+                what, own, tail, floor, Format.ratio(ratio.median), Format.ratio(ratio.lowest),
+                Format.ratio(ratio.highest),
             ])
         }
         let syncs = Spread(syncsPerWrite).median
         var lines = [
             table.text,
-            "\(writerCount) writers, all znodes: \(Figures.decimal(syncs > 0 ? 1 / syncs : 0, 1)) sets per sync;"
+            "\(writerCount) writers, all znodes: \(Format.decimal(syncs > 0 ? 1 / syncs : 0, 1)) sets per sync;"
                 + " raw write: p99 \(time(0.99, bareWrite))",
             emptyCodeNote,
         ]
         let others = Spread(othersCPU).median
         if others > ServerComparison.Options().othersMax {
-            lines.append("note: other load used \(Figures.decimal(others, 2)) cores; repeat the run on an idle machine")
+            lines.append("note: other load used \(Format.decimal(others, 2)) cores; repeat the run on an idle machine")
         }
         return lines
     }

@@ -22,7 +22,7 @@ struct FloorServerCommand: ParsableCommand {
     func validate() throws { try check(valueByteCount, in: 0...Workload.valueByteCountMax, "--value-bytes") }
 
     func run() throws {
-        var server = try FloorServer(
+        var server = try BaselineServer(
             directory: try ScratchDirectory.prepare(directory), port: port, valueByteCount: valueByteCount)
         print("listening on 127.0.0.1:\(server.port)")
         flushOutput()

@@ -55,9 +55,9 @@ struct GoalsCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let recipes = try choice.ownTrees("aviaryd,zookeeper" + (tuned ? ",zookeeper-tuned" : ""))
+        let recipes = try choice.managedZnodeServers("aviaryd,zookeeper" + (tuned ? ",zookeeper-tuned" : ""))
         let experiment = Experiment(recipes, rounds.options, directory: try common.prepareDirectory())
-        var findings = try experiment.floorOfTails()
+        var findings = try experiment.tailLatencyBaseline()
         for part in Part.allCases where parts.isEmpty || parts.contains(part) {
             let found = try await measure(part, experiment)
             // Print each part's goals immediately, because the user may interrupt the hour-long run.

@@ -38,11 +38,11 @@ struct LMDBCommand: ParsableCommand {
         var table = TextTable(["keys", "operation", "rate"], leftCount: 2)
         var findings = Findings()
         var rows: [JSONValue] = []
-        for style in LMDBFloor.KeyStyle.allCases {
+        for style in LMDBBaseline.KeyStyle.allCases {
             ProgressReporter.step("measuring key layout \(style.rawValue)")
             let scratch = "\(directory)/lmdb-floor"
             defer { ScratchDirectory.remove(scratch) }
-            let floor = try LMDBFloor(style, directory: scratch, keyCount: keys, rowByteCount: rowByteCount)
+            let floor = try LMDBBaseline(style, directory: scratch, keyCount: keys, rowByteCount: rowByteCount)
             var figures = [try floor.load()]
             figures.append(try floor.get(nanoseconds: nanoseconds))
             figures.append(try floor.renewAndGet(nanoseconds: nanoseconds))
@@ -50,7 +50,7 @@ struct LMDBCommand: ParsableCommand {
                 figures.append(try floor.put(perTransaction: count, nanoseconds: nanoseconds))
             }
             for figure in figures {
-                table.add([style.rawValue, figure.name, Figures.rate(figure.rate)])
+                table.add([style.rawValue, figure.name, Format.rate(figure.rate)])
                 findings.add(figure.name, style.rawValue, "rate", .perSecond, [figure.rate])
                 rows.append(
                     .object([

@@ -57,7 +57,7 @@ struct RecoveryCommand: ParsableCommand {
     }
 
     private func recipes() throws -> [ServerRecipe] {
-        try choice.ownTrees(servers).map { recipe in
+        try choice.managedZnodeServers(servers).map { recipe in
             if recipe.tls != nil { throw BenchmarkError("recovery does not support TLS; use servers without -tls") }
             return recipe
         }
@@ -97,7 +97,7 @@ struct RecoveryCommand: ParsableCommand {
         ProgressReporter.step("\(recipe.name): loading \(znodes) znodes")
         try measurement.load()
         common.print([
-            "\(recipe.name): loaded at \(Figures.rate(measurement.loadRate)); memory after the load:"
+            "\(recipe.name): loaded at \(Format.rate(measurement.loadRate)); memory after the load:"
                 + " \(memory(measurement.memoryAfterLoad))"
         ])
         var table = TextTable([
@@ -110,12 +110,12 @@ struct RecoveryCommand: ParsableCommand {
         for number in 0..<rounds {
             let round = try measurement.round(seed: UInt64(number + 1))
             ProgressReporter.step(
-                "\(recipe.name): restarted, first read after \(Figures.time(Double(round.firstReadNanoseconds)))")
+                "\(recipe.name): restarted, first read after \(Format.time(Double(round.firstReadNanoseconds)))")
             times.append(Double(round.firstReadNanoseconds) / 1e9)
             resident += [round.memoryAfterRestart.residentBytes, round.memoryWhenIdle.residentBytes]
             table.add([
-                "\(number + 1)", Figures.time(Double(round.firstReadNanoseconds)), "\(round.acknowledgedCount)",
-                Figures.rate(round.rateBeforeKill), memory(round.memoryBeforeKill), memory(round.memoryAfterRestart),
+                "\(number + 1)", Format.time(Double(round.firstReadNanoseconds)), "\(round.acknowledgedCount)",
+                Format.rate(round.rateBeforeKill), memory(round.memoryBeforeKill), memory(round.memoryAfterRestart),
                 memory(round.memoryAfterReading), memory(round.memoryWhenIdle),
             ])
             findings.add(
@@ -127,13 +127,13 @@ struct RecoveryCommand: ParsableCommand {
         let spread = Spread(times)
         common.print([
             table.text,
-            "first read: median \(Figures.decimal(spread.median, 3)) s, worst \(Figures.decimal(spread.highest, 3)) s;"
+            "first read: median \(Format.decimal(spread.median, 3)) s, worst \(Format.decimal(spread.highest, 3)) s;"
                 + " all acknowledged sets on \(znodes) znodes survived every restart", "",
         ])
         let mebibytes = Double(resident.max() ?? 0) / 1_048_576
         var isKept = true
-        if let most = firstReadSecondsMax { isKept = judge("first read", spread.highest, most, "s") && isKept }
-        if let most = residentMebibytesMax { isKept = judge("VmRSS", mebibytes, most, "MiB") && isKept }
+        if let most = firstReadSecondsMax { isKept = evaluate("first read", spread.highest, most, "s") && isKept }
+        if let most = residentMebibytesMax { isKept = evaluate("VmRSS", mebibytes, most, "MiB") && isKept }
         return (
             .object([
                 ("name", .text(recipe.name)), ("loadRate", .rounded(measurement.loadRate)),
@@ -142,18 +142,18 @@ struct RecoveryCommand: ParsableCommand {
         )
     }
 
-    private func judge(_ what: String, _ figure: Double, _ most: Double, _ unit: String) -> Bool {
+    private func evaluate(_ what: String, _ figure: Double, _ most: Double, _ unit: String) -> Bool {
         let holds = figure <= most
         common.print([
-            "\(holds ? "met" : "MISSED"): \(what) at most \(most) \(unit) (\(Figures.decimal(figure, 3)) \(unit))"
+            "\(holds ? "met" : "MISSED"): \(what) at most \(most) \(unit) (\(Format.decimal(figure, 3)) \(unit))"
         ])
         return holds
     }
 
     private func memory(_ usage: ProcessUsage) -> String {
-        "\(Figures.decimal(Double(usage.residentBytes) / 1_048_576, 0)) MiB"
-            + " (anon \(Figures.decimal(Double(usage.anonymousBytes) / 1_048_576, 0)),"
-            + " file \(Figures.decimal(Double(usage.fileBytes) / 1_048_576, 0)))"
+        "\(Format.decimal(Double(usage.residentBytes) / 1_048_576, 0)) MiB"
+            + " (anon \(Format.decimal(Double(usage.anonymousBytes) / 1_048_576, 0)),"
+            + " file \(Format.decimal(Double(usage.fileBytes) / 1_048_576, 0)))"
     }
 
     private func json(_ usage: ProcessUsage) -> JSONValue {

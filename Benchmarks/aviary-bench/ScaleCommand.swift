@@ -49,7 +49,8 @@ struct ScaleCommand: ParsableCommand {
 
     private func parsed() throws -> ([ServerRecipe], Workload) {
         let recipes = try choice.recipes(servers, replicaCount: 1, valueByteCount: options.valueByteCount)
-        for recipe in recipes where !recipe.isOwnTree && !(recipe.isEtcd && [.znodes, .bytes].contains(growth)) {
+        for recipe in recipes
+        where !recipe.isManagedZnodeServer && !(recipe.isEtcd && [.znodes, .bytes].contains(growth)) {
             throw BenchmarkError(
                 "\(recipe.name) is not supported for scaling \(growth.rawValue); remove it from --servers")
         }

@@ -43,9 +43,9 @@ struct ServerChoice: ParsableArguments {
 
     /// Like `recipes`, for commands that kill or configure their servers and need sessions. Accepts only an aviaryd or
     /// ZooKeeper that this tool starts.
-    func ownTrees(_ list: String, replicaCount: Int = 1) throws -> [ServerRecipe] {
+    func managedZnodeServers(_ list: String, replicaCount: Int = 1) throws -> [ServerRecipe] {
         let recipes = try recipes(list, replicaCount: replicaCount, valueByteCount: 0)
-        for recipe in recipes where !recipe.isOwnTree {
+        for recipe in recipes where !recipe.isManagedZnodeServer {
             throw BenchmarkError(
                 """
                 \(recipe.name) is not supported by this command; use an aviaryd or ZooKeeper that this tool \

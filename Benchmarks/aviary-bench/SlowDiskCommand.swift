@@ -21,10 +21,11 @@ struct SlowDiskCommand: ParsableCommand {
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
-    func validate() throws { try validating { try choice.ownTrees(servers) } }
+    func validate() throws { try validating { try choice.managedZnodeServers(servers) } }
 
     func run() throws {
-        let experiment = try Experiment(choice.ownTrees(servers), rounds.options, directory: common.prepareDirectory())
+        let experiment = try Experiment(
+            choice.managedZnodeServers(servers), rounds.options, directory: common.prepareDirectory())
         try common.show("slow-disk", disks.measure(experiment))
     }
 }

@@ -31,7 +31,7 @@ struct TimelineCommand: ParsableCommand {
     func validate() throws {
         guard replicas == 1 || 3...9 ~= replicas else { throw ValidationError("--replicas must be 1, or 3 to 9") }
         try validating {
-            _ = try choice.ownTrees(servers)
+            _ = try choice.managedZnodeServers(servers)
             let workload = try Workload(parsing: workload)
             guard workload.ratePerSecond == nil, !workload.kind.grows, options.threads == 1 else {
                 throw BenchmarkError(
@@ -42,7 +42,8 @@ struct TimelineCommand: ParsableCommand {
 
     func run() throws {
         let experiment = try Experiment(
-            choice.ownTrees(servers, replicaCount: replicas), options.options(), directory: common.prepareDirectory())
+            choice.managedZnodeServers(servers, replicaCount: replicas), options.options(),
+            directory: common.prepareDirectory())
         try common.show(
             "timeline of \(replicas == 1 ? "a snapshot" : "a failover")",
             experiment.timeline(Workload(parsing: workload)))

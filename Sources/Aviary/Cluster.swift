@@ -103,7 +103,7 @@ public struct Cluster: Sendable {
     public func apply(_ change: Change) async throws(AviaryError) {
         let plan = try await plan(change)
         _ = try await store.write(.reconfig, "/zookeeper/config", in: store.own) { plan.command.append(to: $0) }
-        while let awaited = try await store.onEngine({ engine, _ in engine.changeUnderWay }) {
+        while let awaited = try await store.onEngine({ engine, _ in engine.changeInProgress }) {
             if CallLimit.isOver || Task.isCancelled {
                 throw AviaryError(
                     .outcomeUnknown,

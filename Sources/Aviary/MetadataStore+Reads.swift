@@ -119,7 +119,7 @@ extension MetadataStore {
             let body = ByteBuilder()
             try tree.getACL(bytes, identities: identities.span.bytes, into: body)
             var reader = JuteReader(body.bytes)
-            return (try? AccessList(from: &reader))?.entries ?? []
+            return (try? ACL(from: &reader))?.entries ?? []
         }
         return list.map { AccessRule($0) }
     }

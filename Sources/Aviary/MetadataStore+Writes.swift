@@ -69,7 +69,7 @@ extension MetadataStore {
         async throws(AviaryError) -> NodeStat
     {
         let body = try await write(.setACL, path, in: session) { bytes in
-            bytes.append(setACLRequest: path, accessList: AccessList(access), version: version ?? -1)
+            bytes.append(setACLRequest: path, acl: ACL(access), version: version ?? -1)
         }
         return try stat(body)
     }
@@ -82,7 +82,7 @@ extension MetadataStore {
         try checkSize(data, path)
         let body = try await write(mode.operation, path, mode: mode, in: session) { bytes in
             bytes.append(
-                createRequest: path, data: data, accessList: AccessList(access), mode: mode.createMode,
+                createRequest: path, data: data, acl: ACL(access), mode: mode.createMode,
                 ttlMilliseconds: mode.timeToLiveMilliseconds)
         }
         do {
@@ -105,12 +105,12 @@ extension MetadataStore {
         if isReplica || CallLimit.isSet {
             return try await limitedWrite(operation, path, mode: mode, in: session, fill)
         }
-        var isToYield = false
+        var shouldYield = false
         let outcome = await withUnsafeContinuation { writer in
-            isToYield = driver.submit(
+            shouldYield = driver.submit(
                 kind: operation.rawValue, session: session, completion: .writer(writer), body: fill)
         }
-        if isToYield { await driver.yield() }
+        if shouldYield { await driver.yield() }
         return try outcome.body(of: path, mode: mode)
     }
 
@@ -121,12 +121,12 @@ extension MetadataStore {
     ) async throws(AviaryError) -> ResultBody {
         if CallLimit.isOver { throw CallLimit.error(path.short) }
         let mayDrive = !CallLimit.isSet
-        var isToYield = false
-        let result = await LimitedCall.run(grace: CallLimit.graceOfWrites, holding: session) { call in
-            isToYield = driver.submit(
+        var shouldYield = false
+        let result = await LimitedCall.run(grace: CallLimit.writeGrace, holding: session) { call in
+            shouldYield = driver.submit(
                 kind: operation.rawValue, session: session, completion: .limited(call), mayDrive: mayDrive, body: fill)
         }
-        if isToYield { await driver.yield() }
+        if shouldYield { await driver.yield() }
         return try (result ?? .unknown("no result has arrived yet, and \(CallLimit.reason)")).body(of: path, mode: mode)
     }
 

@@ -64,7 +64,7 @@ public final class StoppedStore: Sendable {
     ///
     /// - Throws: the same errors as `get`.
     public func access(of path: String) throws(AviaryError) -> [AccessRule] {
-        try reading(path) { tree, bytes throws(EngineError) in try tree.accessList(of: bytes).map { AccessRule($0) } }
+        try reading(path) { tree, bytes throws(EngineError) in try tree.acl(of: bytes).map { AccessRule($0) } }
     }
 
     /// Visits the subtree at `path`, parents before children, until `body` returns false.

@@ -173,7 +173,7 @@ public final class ZooKeeperClient: Sendable {
     public func access(of path: String) async throws(AviaryError) -> [AccessRule] {
         let body = try await read(.getACL, path, ClientCall.body(path, watch: nil))
         return try body.decode(path) { reader throws(JuteError) in
-            try AccessList(from: &reader).entries.map { AccessRule($0) }
+            try ACL(from: &reader).entries.map { AccessRule($0) }
         }
     }
 
@@ -219,7 +219,7 @@ public final class ZooKeeperClient: Sendable {
     ) async throws(AviaryError) -> (path: String, stat: NodeStat) {
         let body = try await write(mode.operation, path, mode: mode) { bytes in
             bytes.append(
-                createRequest: path, data: data, accessList: AccessList(access), mode: mode.createMode,
+                createRequest: path, data: data, acl: ACL(access), mode: mode.createMode,
                 ttlMilliseconds: mode.timeToLiveMilliseconds)
         }
         return try body.decode(path) { reader throws(JuteError) in
@@ -249,7 +249,7 @@ public final class ZooKeeperClient: Sendable {
         _ path: String, _ access: [AccessRule], version: Int32? = nil
     ) async throws(AviaryError) -> NodeStat {
         let body = try await write(.setACL, path) { bytes in
-            bytes.append(setACLRequest: path, accessList: AccessList(access), version: version ?? -1)
+            bytes.append(setACLRequest: path, acl: ACL(access), version: version ?? -1)
         }
         return try body.decode(path) { reader throws(JuteError) in NodeStat(try Stat(from: &reader)) }
     }

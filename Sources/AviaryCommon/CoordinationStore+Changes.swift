@@ -157,7 +157,7 @@ extension CoordinationStore {
     public nonisolated(nonsending) func update(
         _ path: String, _ change: (inout [UInt8]) throws -> Void
     ) async throws -> [UInt8] {
-        let turn = try await Turns.ofUpdates.take("\(UInt(bitPattern: ObjectIdentifier(self))) \(path)")
+        let turn = try await KeyedLock.forUpdates.take("\(UInt(bitPattern: ObjectIdentifier(self))) \(path)")
         defer { turn.end() }
         var waitMilliseconds = 1
         var generator = SystemRandomNumberGenerator()

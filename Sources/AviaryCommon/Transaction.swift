@@ -70,7 +70,7 @@ extension Transaction {
             case .create(let path, let data, let mode, let access):
                 MultiHeader(operation: mode.operation, error: none).encode(into: bytes)
                 bytes.append(
-                    createRequest: path, data: data, accessList: AccessList(access), mode: mode.createMode,
+                    createRequest: path, data: data, acl: ACL(access), mode: mode.createMode,
                     ttlMilliseconds: mode.timeToLiveMilliseconds)
             case .set(let path, let data, let version):
                 MultiHeader(operation: .setData, error: none).encode(into: bytes)

@@ -50,10 +50,10 @@ struct WriterGatheringTests {
     @Test("the next poll comes after half of the missing writers' expected time")
     func looks() {
         var gathering = WriterGathering()
-        let first = [64, 2, 1, 0].map { gathering.nanosecondsToNextLook(missing: $0) }
+        let first = [64, 2, 1, 0].map { gathering.nanosecondsToNextPoll(missing: $0) }
         #expect(first == [32_000, 1_000, 500, 0])
         for _ in 0..<100 { gathering.noteGathered(64, of: 64, missing: 32, nanoseconds: 64_000) }
-        let learned = gathering.nanosecondsToNextLook(missing: 10)
+        let learned = gathering.nanosecondsToNextPoll(missing: 10)
         #expect(9_900...10_000 ~= learned)
     }
 
@@ -62,10 +62,10 @@ struct WriterGatheringTests {
         var gathering = WriterGathering()
         gathering.noteGathered(63, of: 64, missing: 32, nanoseconds: 900_000)
         gathering.noteGathered(64, of: 64, missing: 0, nanoseconds: 900_000)
-        let unchanged = gathering.nanosecondsToNextLook(missing: 2)
+        let unchanged = gathering.nanosecondsToNextPoll(missing: 2)
         #expect(unchanged == 1_000)
         for _ in 0..<200 { gathering.noteGathered(2, of: 2, missing: 2, nanoseconds: 60_000_000_000) }
-        let bounded = gathering.nanosecondsToNextLook(missing: 2)
+        let bounded = gathering.nanosecondsToNextPoll(missing: 2)
         #expect(99_000...100_000 ~= bounded)
     }
 }

@@ -7,7 +7,7 @@ struct ComparisonTests {
     /// Returns a one-second round in which every request has the same latency and costs 1000 ns of CPU time.
     private static func round(
         writes: UInt64, reads: UInt64 = 0, latency: UInt64 = 100, counters: [String: Double] = [:]
-    ) -> RoundFigures {
+    ) -> RoundResult {
         var result = LoadResult()
         result.completedCount = writes + reads
         result.elapsedNanoseconds = 1_000_000_000
@@ -19,12 +19,12 @@ struct ComparisonTests {
         usage.readCallCount = 3 * writes
         usage.writeCallCount = 4 * writes
         usage.writtenBytes = 500 * writes
-        return RoundFigures(
+        return RoundResult(
             result: result, server: usage, generator: ProcessUsage(), othersNanoseconds: 0, stolenNanoseconds: 0,
             diskBytes: 600 * writes, counters: counters)
     }
 
-    private static func outcome(_ rounds: [[RoundFigures]]) -> ServerComparison.Outcome {
+    private static func outcome(_ rounds: [[RoundResult]]) -> ServerComparison.Outcome {
         ServerComparison.Outcome(
             workload: Workload(.set, 16, 8), rounds: rounds, warmUps: rounds.map { _ in (1, true) },
             repeatCounts: rounds.map { _ in 0 }, stallCounts: rounds.map { _ in 0 })
@@ -41,11 +41,11 @@ struct ComparisonTests {
     @Test("costs are per write, or per read for a read-only workload")
     func costs() {
         let mixed = Self.round(writes: 10, reads: 90, counters: ["zk_log_group_count": 5, "zk_cnt_fsynctime": 7])
-        let expected: [RoundFigures.Metric: Double] = [
+        let expected: [RoundResult.Metric: Double] = [
             .timePerWrite: 10_000, .switchesPerWrite: 2, .readCallsPerWrite: 3, .writeCallsPerWrite: 4,
             .bytesPerWrite: 500, .diskBytesPerWrite: 600, .syncsPerWrite: 0.5,
         ]
-        #expect(Set(expected.keys) == Set(RoundFigures.Metric.costs))
+        #expect(Set(expected.keys) == Set(RoundResult.Metric.costs))
         for (metric, value) in expected { #expect(mixed.value(metric) == value, "\(metric)") }
         #expect(Self.round(writes: 0, reads: 50).value(.timePerWrite) == 1000)
         #expect(Self.round(writes: 10, counters: ["zk_cnt_fsynctime": 20]).value(.syncsPerWrite) == 2)

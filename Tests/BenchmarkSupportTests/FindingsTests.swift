@@ -8,7 +8,7 @@ struct FindingsTests {
     @Test("a goal is missed if its ratio has no divisor")
     func goals() {
         var findings = Findings()
-        for divisors in [[], [0], [1], [4.0]] { findings.judge("p50", of: [2], to: divisors, .atMost(1)) }
+        for divisors in [[], [0], [1], [4.0]] { findings.evaluate("p50", of: [2], to: divisors, .atMost(1)) }
         #expect(findings.goals.map(\.measured?.median) == [nil, nil, 2, 0.5])
         #expect(findings.goals.map(\.holds) == [false, false, false, true])
     }

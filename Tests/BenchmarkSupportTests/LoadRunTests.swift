@@ -109,7 +109,7 @@ struct LoadRunTests {
         let ready = try Semaphore()
         let thread = try WorkerThread {
             do {
-                var server = try FloorServer(directory: directory, port: port, logByteCount: 8 << 20)
+                var server = try BaselineServer(directory: directory, port: port, logByteCount: 8 << 20)
                 ready.post()
                 try server.run(stop: stop)
             } catch {

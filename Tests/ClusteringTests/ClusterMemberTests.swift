@@ -12,12 +12,12 @@ private final class TestMember {
 
     let queues: PeerQueues
     let member: ClusterMember
-    private(set) var founding: ReplicationOptions.Founding?
+    private(set) var founding: ReplicationOptions.BootstrapResult?
     private(set) var outcome: Result<ReplicaEngine, any Error>?
     private let opening: Opening
 
     private final class Opening {
-        var founding: ReplicationOptions.Founding?
+        var founding: ReplicationOptions.BootstrapResult?
     }
 
     init(_ number: UInt8, of count: UInt8, in peers: InProcessPeers) throws {
@@ -28,7 +28,7 @@ private final class TestMember {
         let identity = ReplicaIdentity(
             replica: ReplicaID(rawValue: number), incarnation: Incarnation(Identifier128(high: 0, low: UInt64(number))))
         member = try ClusterMember(
-            configured: configured, state: .unfounded(identity), logger: Logger(label: "test")
+            configured: configured, state: .awaitingBootstrap(identity), logger: Logger(label: "test")
         ) { options in
             opening.founding = options.founding
             throw NotOpened()

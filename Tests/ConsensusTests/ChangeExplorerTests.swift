@@ -46,7 +46,7 @@ import Testing
                 learners: [3, 4])
         case .followerHolds: ChangeScope(rivals: [2], proposals: [2: [b]], holder: 3, periodCount: 2)
         case .leaderHolds: ChangeScope(rivals: [2], proposals: [2: [b]], holder: 1, periodCount: 2)
-        case .renewal: ChangeScope(proposals: [1: [a, b]], holder: 3, questionCount: 2, periodCount: 2)
+        case .renewal: ChangeScope(proposals: [1: [a, b]], holder: 3, requestCount: 2, periodCount: 2)
         case .leaseAcrossChange:
             ChangeScope(
                 voters: [1], rivals: [2], proposals: [1: [to(2)], 2: [b]], learners: [2, 3], holder: 3, periodCount: 2)

@@ -56,9 +56,9 @@ import Testing
         finishOldVoters(&replica, ballot)
         // Replicas 4 and 5 have since been replaced as voters, so they follow but do not promise.
         replica.idle(through: 1_000)
-        replica.step(.heardOfChosen(through: 1, from: ReplicaID(rawValue: 4)))
+        replica.step(.peerReportedChosen(through: 1, from: ReplicaID(rawValue: 4)))
         #expect(replica.core.isLeader)
-        let effects = replica.step(.heardOfChosen(through: 9, from: ReplicaID(rawValue: 4)))
+        let effects = replica.step(.peerReportedChosen(through: 9, from: ReplicaID(rawValue: 4)))
         #expect(!replica.core.isLeader)
         #expect(effects.messages == [.fetch(first: 2, last: 9)])
     }
@@ -87,7 +87,7 @@ import Testing
     @Test("only a leader without a vote transfers to a barred replica", arguments: [0, 1, 2] as [UInt64])
     func handOverToShunned(life: UInt64) {
         var replica = replica(whereVoter: 1, hasLife: life)
-        replica.core.shunned = [ReplicaID(rawValue: 2), ReplicaID(rawValue: 3)]
+        replica.core.barredLeaders = [ReplicaID(rawValue: 2), ReplicaID(rawValue: 3)]
         let ballot = replica.lead()
         replica.idle(through: 100)
         #expect(replica.step(.transferLeadership(.none)).messages.contains(.lead(ballot: ballot)) == (life != 1))
@@ -96,7 +96,7 @@ import Testing
     @Test("a leader without a vote tries a barred replica only after a transfer to another voter failed")
     func handOverAfterRefusal() {
         var replica = replica(whereVoter: 1, hasLife: 0)
-        replica.core.shunned = [ReplicaID(rawValue: 2)]
+        replica.core.barredLeaders = [ReplicaID(rawValue: 2)]
         let ballot = replica.lead()
         func asked() -> [UInt8] {
             let sent = replica.step(.transferLeadership(.none)).send
@@ -111,7 +111,7 @@ import Testing
     @Test("a barred replica takes over only from a leader without a vote", arguments: [0, 1, 2] as [UInt64])
     func shunnedTakesLead(life: UInt64) {
         var replica = replica(whereVoter: 2, hasLife: life)
-        replica.core.shunned = [ReplicaID(rawValue: 1)]
+        replica.core.barredLeaders = [ReplicaID(rawValue: 1)]
         replica.receive(SingleReplica.accept(1, .of(1, 2), "A"), from: 2)
         replica.receive(.lead(ballot: .of(1, 2)), from: 2)
         #expect((replica.core.promised > .of(1, 2)) == (life != 1))
@@ -152,7 +152,7 @@ import Testing
     func implausibleStanding() {
         var replica = SingleReplica()
         replica.idle(through: 500)
-        replica.step(.heardOfChosen(through: Slot(rawValue: .max), from: ReplicaID(rawValue: 2)))
+        replica.step(.peerReportedChosen(through: Slot(rawValue: .max), from: ReplicaID(rawValue: 2)))
         #expect(replica.core.announcedThrough == .none)
     }
 }

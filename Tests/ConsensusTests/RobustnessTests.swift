@@ -64,7 +64,7 @@ import Testing
             case 6: replica.step(.readIndex(ReadToken(rawValue: generator.next())))
             case 7:
                 let peer = ReplicaID(rawValue: UInt8(generator.next() % 5))
-                replica.step(.transferGotOn(generator.next() % 2 == 0 ? .incoming : .outgoing, with: peer))
+                replica.step(.transferProgressed(generator.next() % 2 == 0 ? .incoming : .outgoing, with: peer))
             default:
                 let sender = UInt8(generator.next() % 5)
                 replica.receive(anyMessage(&generator), from: sender)

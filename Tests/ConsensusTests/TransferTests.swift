@@ -33,7 +33,7 @@ import Testing
             var hasAsked = false
             for time in stride(from: 100, through: 3_000, by: 100) as StrideThrough<UInt64> {
                 hasAsked = hasAsked || asksForElection(follower.step(.tick(Tick(rawValue: time))))
-                follower.step(.transferGotOn(direction, with: ReplicaID(rawValue: replica)))
+                follower.step(.transferProgressed(direction, with: ReplicaID(rawValue: replica)))
             }
             #expect(hasAsked != isAlive)
             guard isAlive else { continue }
@@ -52,7 +52,7 @@ import Testing
         follower.step(.tick(Tick(rawValue: 30)))
         var hasAsked = false
         for time in 31...60 as ClosedRange<UInt64> {
-            follower.step(.transferGotOn(.incoming, with: ReplicaID(rawValue: 2)))
+            follower.step(.transferProgressed(.incoming, with: ReplicaID(rawValue: 2)))
             hasAsked = hasAsked || asksForElection(follower.step(.tick(Tick(rawValue: time))))
         }
         #expect(hasAsked)
@@ -68,7 +68,7 @@ import Testing
             }
             for time in stride(from: 100, through: 3_000, by: 100) as StrideThrough<UInt64> {
                 leader.step(.tick(Tick(rawValue: time)))
-                leader.step(.transferGotOn(.incoming, with: ReplicaID(rawValue: 2)))
+                leader.step(.transferProgressed(.incoming, with: ReplicaID(rawValue: 2)))
             }
             #expect(leader.core.isLeader == hasAnswered && leader.core.promised == ballot)
         }
@@ -90,7 +90,7 @@ import Testing
                 slots.append(accept.slot.rawValue)
             }
             for peer in [2, 3] as [UInt8] {
-                leader.step(.transferGotOn(.outgoing, with: ReplicaID(rawValue: peer)))
+                leader.step(.transferProgressed(.outgoing, with: ReplicaID(rawValue: peer)))
                 leader.receive(.heartbeatReply(ballot: ballot, round: 1, tick: Tick(rawValue: time)), from: peer)
             }
         }
@@ -108,7 +108,7 @@ import Testing
             for time in stride(from: 40, through: 2_000, by: 40) as StrideThrough<UInt64> {
                 leader.step(.tick(Tick(rawValue: time)))
                 for peer in [2, 3] as [UInt8] {
-                    if isOnItsWay { leader.step(.transferGotOn(.outgoing, with: ReplicaID(rawValue: peer))) }
+                    if isOnItsWay { leader.step(.transferProgressed(.outgoing, with: ReplicaID(rawValue: peer))) }
                     leader.receive(
                         .heartbeatReply(ballot: ballot, round: 1, tick: Tick(rawValue: time)), from: peer)
                 }
@@ -121,7 +121,7 @@ import Testing
     @Test("an announcement that overtakes a value triggers no fetch until that value has arrived")
     func noQuestion() {
         var follower = makeFollower()
-        follower.step(.transferGotOn(.incoming, with: ReplicaID(rawValue: 2)))
+        follower.step(.transferProgressed(.incoming, with: ReplicaID(rawValue: 2)))
         let early = follower.receive(heartbeat(chosenThrough: 2), from: 2)
         #expect(!early.messages.contains { $0.isFetch })
         // Slot 2 arrives, but slot 1 is still missing.
@@ -139,7 +139,7 @@ import Testing
             if follower.step(.tick(Tick(rawValue: time))).messages.contains(where: { $0.isFetch }) {
                 repetitions.append(time)
             }
-            follower.step(.transferGotOn(.incoming, with: ReplicaID(rawValue: 2)))
+            follower.step(.transferProgressed(.incoming, with: ReplicaID(rawValue: 2)))
         }
         #expect((repetitions.first ?? 0) > 10_000)
     }

@@ -17,7 +17,7 @@ struct Inputs {
             { $0.append(setDataRequest: "/a", data: [1], version: -1) },
             { $0.append(deleteRequest: "/a", version: 3) },
             { $0.append(pathRequest: "/a/\u{FFFD}", watch: true) },
-            { $0.append(setACLRequest: "/", accessList: .worldAnyoneAll, version: 0) },
+            { $0.append(setACLRequest: "/", acl: .worldAnyoneAll, version: 0) },
             { $0.append(authPacket: "digest", credentials: "a:b") },
             { bytes in
                 MultiHeader(operation: .create, error: .ok).encode(into: bytes)
@@ -96,7 +96,7 @@ func decodeFrame(_ bytes: RawSpan) -> Int {
         _ = try? PathRules.validate(path)
     }
     count += isWhole { (r) throws(JuteError) in
-        var list = try AccessListReader(try SetACLRequest(from: &r).accessList)
+        var list = try ACLReader(try SetACLRequest(from: &r).acl)
         while try list.next() != nil {}
     }
     count += isWhole { (r) throws(JuteError) in

@@ -21,7 +21,7 @@ struct ZooKeeperFiles {
 
     struct Node {
         var path: String
-        var accessList: Int64 = -1
+        var acl: Int64 = -1
         var pzxid: Int64 = 1
         var createCount: Int32 = 0
     }
@@ -40,7 +40,7 @@ struct ZooKeeperFiles {
         for node in [Node(path: "")] + nodes {
             bytes.append(juteString: node.path)
             bytes.append(juteBytes: [])
-            bytes.append(bigEndian: node.accessList)
+            bytes.append(bigEndian: node.acl)
             for number in [1, 1, 1_000, 1_000] as [Int64] { bytes.append(bigEndian: number) }
             for number in [0, node.createCount, 0] as [Int32] { bytes.append(bigEndian: number) }
             for number in [0, node.pzxid] as [Int64] { bytes.append(bigEndian: number) }
@@ -89,7 +89,7 @@ struct ZooKeeperFiles {
         { bytes in
             bytes.append(juteString: path)
             bytes.append(juteBytes: [1])
-            AccessList([AccessEntry(permissions: .read, scheme: "world", id: "anyone")]).encode(into: bytes)
+            ACL([ACLEntry(permissions: .read, scheme: "world", id: "anyone")]).encode(into: bytes)
             bytes.append(juteBoolean: false)
             bytes.append(bigEndian: parentCount)
         }
@@ -129,7 +129,7 @@ struct ZooKeeperFilesTests {
                 zxid: 10,
                 [
                     .init(path: "/p", pzxid: 9, createCount: 1), .init(path: "/q", pzxid: 9, createCount: 1),
-                    .init(path: "/late", accessList: 7),
+                    .init(path: "/late", acl: 7),
                 ])
             let log = ZooKeeperFiles.log([
                 (9, 2, ZooKeeperFiles.delete("/p")), (11, 1, ZooKeeperFiles.create("/gone/child", parentCount: 1)),
@@ -144,7 +144,7 @@ struct ZooKeeperFilesTests {
             let parent = try #require(try tree.znode(at: Array("/p".utf8)))
             #expect(parent.pzxid.rawValue == 16 && parent.createCount == 2 && parent.childCount == 1)
             #expect(try tree.znode(at: Array("/q".utf8))?.pzxid.rawValue == 17)
-            #expect(try tree.accessList(of: Array("/late".utf8)).first?.permissions == .read)
+            #expect(try tree.acl(of: Array("/late".utf8)).first?.permissions == .read)
             #expect(try tree.znode(at: Array("/".utf8))?.pzxid.rawValue == 15)
         }
     }

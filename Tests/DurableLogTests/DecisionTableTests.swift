@@ -26,9 +26,9 @@ struct DecisionTableTests {
 
     @Test("every row decides as written")
     func rows() {
-        for (header, areRecordsWhole, wasDurable, policy, verdict) in Self.rows {
+        for (header, areRecordsIntact, wasDurable, policy, verdict) in Self.rows {
             let facts = GroupFacts(
-                header: header, areRecordsWhole: areRecordsWhole, wasDurable: wasDurable, isSuperseded: false,
+                header: header, areRecordsIntact: areRecordsIntact, wasDurable: wasDurable, isSuperseded: false,
                 policy: policy)
             #expect(facts.verdict == verdict, "\(facts)")
         }
@@ -40,14 +40,14 @@ struct DecisionTableTests {
         for header in GroupFacts.Header.allCases {
             for wasDurable in [false, true] {
                 for policy in RecoveryPolicy.allCases {
-                    for areRecordsWhole in header == .whole ? [false, true] : [false] {
+                    for areRecordsIntact in header == .whole ? [false, true] : [false] {
                         count += 1
                         #expect(
                             Self.rows.contains {
-                                $0.0 == header && $0.1 == areRecordsWhole && $0.2 == wasDurable && $0.3 == policy
+                                $0.0 == header && $0.1 == areRecordsIntact && $0.2 == wasDurable && $0.3 == policy
                             })
                         let superseded = GroupFacts(
-                            header: header, areRecordsWhole: areRecordsWhole, wasDurable: wasDurable,
+                            header: header, areRecordsIntact: areRecordsIntact, wasDurable: wasDurable,
                             isSuperseded: true, policy: policy)
                         #expect(superseded.verdict == .endOfSegment)
                     }
@@ -61,7 +61,7 @@ struct DecisionTableTests {
     func aloneIsStrict() {
         for header in GroupFacts.Header.allCases {
             let facts = GroupFacts(
-                header: header, areRecordsWhole: false, wasDurable: true, isSuperseded: false, policy: .alone)
+                header: header, areRecordsIntact: false, wasDurable: true, isSuperseded: false, policy: .alone)
             #expect(facts.verdict == .refuse)
         }
     }

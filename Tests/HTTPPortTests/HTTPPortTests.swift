@@ -7,12 +7,12 @@ import Testing
 struct HTTPPortTests {
     @Test("paths and parameters are decoded, and invalid targets are refused")
     func questions() throws {
-        let question = try #require(HTTPQuestion(target: "/tree%20a?path=/x%2Fy%3F+z&empty&a=b=c"))
+        let question = try #require(HTTPRequest(target: "/tree%20a?path=/x%2Fy%3F+z&empty&a=b=c"))
         #expect(question.path == "/tree a")
         #expect(question["path"] == "/x/y? z" && question["empty"] == "" && question["a"] == "b=c")
         #expect(question["none"] == nil)
         for target in ["", "x", "*", "/%", "/%4", "/%+1", "/%zz", "/%ff", "/?a=%ff", "http://host/"] {
-            #expect(HTTPQuestion(target: target) == nil, "\(target)")
+            #expect(HTTPRequest(target: target) == nil, "\(target)")
         }
     }
 
@@ -26,7 +26,7 @@ struct HTTPPortTests {
         let text = group.next().makePromise(of: String.self)
         _ = try await ClientBootstrap(group: group).channelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
-                try channel.pipeline.syncOperations.addHandler(Questioner(bytes, text))
+                try channel.pipeline.syncOperations.addHandler(RawClient(bytes, text))
             }
         }.connect(to: address).get()
         let said = try await text.futureResult.get()
@@ -56,7 +56,7 @@ struct HTTPPortTests {
 
 /// Sends a request once connected, and collects the response until the server closes. It needs no task, so a busy
 /// machine does not make the server time out.
-private final class Questioner: ChannelInboundHandler {
+private final class RawClient: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 

@@ -15,11 +15,11 @@ final class Endpoint: PeerTransportDelegate {
         case disconnected(UInt8)
     }
 
-    var facts: PeerFacts
+    var facts: PeerInfo
     var memberships: [ScheduledMembership] = []
     var events: [Event] = []
     var received: [UInt8: [[UInt8]]] = [:]
-    var seen: [PeerFacts] = []
+    var seen: [PeerInfo] = []
     var readCompleteCount = 0
     /// The number of progress reports for large bodies, by direction.
     var progress: [TransferDirection: Int] = [:]
@@ -33,11 +33,11 @@ final class Endpoint: PeerTransportDelegate {
     /// Set right after `init`.
     var transport: PeerTransport?
 
-    init(facts: PeerFacts) { self.facts = facts }
+    init(facts: PeerInfo) { self.facts = facts }
 
-    func ownFacts() -> PeerFacts { facts }
+    func localPeerInfo() -> PeerInfo { facts }
 
-    func peerConnected(_ facts: PeerFacts) -> String? {
+    func peerConnected(_ facts: PeerInfo) -> String? {
         check()
         seen.append(facts)
         if let refusal { return refusal }
@@ -60,7 +60,7 @@ final class Endpoint: PeerTransportDelegate {
         if echoes { send(bytes, to: identity.replica) }
     }
 
-    func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
+    func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {
         check()
         progress[direction, default: 0] += 1
     }

@@ -34,7 +34,7 @@ struct HandshakeTests {
     }
 
     @Test("a replica that is not bootstrapped connects to one that is")
-    func unfounded() {
+    func awaitingBootstrap() {
         let (dialler, acceptor) = meet(terms(2, cluster: nil), 1, terms(1))
         #expect(dialler == .proved(facts(1)))
         #expect(acceptor == .proved(facts(2, cluster: nil)))
@@ -219,13 +219,13 @@ struct HandshakeTests {
             sample.append(to: builder)
             let bytes = array(builder.bytes)
             let lowest = PeerVersions.withoutOffer(frames: 1, messages: 2)
-            let decoded = PeerFacts(bytes.span.bytes, lowest: lowest)
+            let decoded = PeerInfo(bytes.span.bytes, lowest: lowest)
             #expect(decoded == sample)
             for count in 0..<bytes.count {
-                let short = PeerFacts([UInt8](bytes[..<count]).span.bytes, lowest: lowest)
+                let short = PeerInfo([UInt8](bytes[..<count]).span.bytes, lowest: lowest)
                 #expect(short == nil)
             }
-            let long = PeerFacts((bytes + [0]).span.bytes, lowest: lowest)
+            let long = PeerInfo((bytes + [0]).span.bytes, lowest: lowest)
             #expect(long == nil)
         }
     }

@@ -67,7 +67,7 @@ struct NameTests {
     @Test("a failed address is followed by the next one, even if a new lookup reorders them")
     func places() throws {
         let all = try (1...3).map { try SocketAddress(ipAddress: "10.0.0.\($0)", port: 1) }
-        var places = PeerPlaces()
+        var places = ResolvedAddresses()
         places.failed()
         #expect(places.next == nil)
         places.found(all)

@@ -175,14 +175,14 @@ struct RefusalTests {
     @Test("the oldest of too many idle connections are closed, and a replica can still connect")
     func crowd() async throws {
         var options = PeerTransportOptions.patient
-        options.unprovenConnectionCountMax = 8
+        options.unauthenticatedPeerCountMax = 8
         // A long timeout, so that only the connection limit closes connections.
         options.handshakeMillisecondsMax = 120_000
         try await withPair(options: options) { first in
             var crowd: [RawPeer] = []
             for _ in 0..<20 { crowd.append(try await RawPeer(port: first.port)) }
             for raw in crowd[..<12] { _ = try await raw.closed() }
-            let count = try await first.run { $0.transport?.unproven.count }
+            let count = try await first.run { $0.transport?.unauthenticated.count }
             #expect(count == 8)
             #expect(first.log.count(of: "too many unauthenticated connections") == 1)
             let raw = try await RawPeer(port: first.port)

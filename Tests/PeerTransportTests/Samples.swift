@@ -8,8 +8,8 @@ let otherSecret: [UInt8] = Array("the secret of somebody else".utf8)
 
 func number(_ replica: UInt8) -> ReplicaID { ReplicaID(rawValue: replica) }
 
-func facts(_ replica: UInt8, cluster: UInt64? = 7, versions: PeerVersions = .own(commands: 1)) -> PeerFacts {
-    PeerFacts(
+func facts(_ replica: UInt8, cluster: UInt64? = 7, versions: PeerVersions = .own(commands: 1)) -> PeerInfo {
+    PeerInfo(
         cluster: cluster.map { Identifier128(high: 0, low: $0) },
         identity: ReplicaIdentity(
             replica: number(replica), incarnation: Incarnation(Identifier128(high: 1, low: UInt64(replica)))),

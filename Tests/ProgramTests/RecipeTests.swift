@@ -3,7 +3,7 @@ import TestSupport
 import Testing
 
 /// A critical section that records how many tasks were inside it at once.
-actor Workshop {
+actor CriticalSection {
     private(set) var workerCount = 0
     private(set) var mostWorkers = 0
     private(set) var numbers: [Int64] = []
@@ -52,22 +52,22 @@ struct RecipeTests {
     @Test("a lock is exclusive, and its fencing tokens increase", arguments: [1, 3])
     func lock(count: Int) async throws {
         try await Self.run(count: count) { _, stores in
-            let workshop = Workshop()
+            let section = CriticalSection()
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for worker in 0..<24 {
                     group.addTask {
                         let lock = ZnodeLock(stores[worker % count], "/deep/in/the/tree")
                         try await lock.withLock { holding in
-                            await workshop.enter(holding.fencingNumber)
+                            await section.enter(holding.fencingNumber)
                             await Task.yield()
-                            await workshop.leave()
+                            await section.leave()
                         }
                     }
                 }
                 try await group.waitForAll()
             }
-            let numbers = await workshop.numbers
-            #expect(await workshop.mostWorkers == 1)
+            let numbers = await section.numbers
+            #expect(await section.mostWorkers == 1)
             #expect(numbers.count == 24 && numbers == numbers.sorted() && Set(numbers).count == 24)
             try await stores[0].sync()
             #expect(try await ZnodeLock(stores[0], "/deep/in/the/tree").holders().isEmpty)
@@ -99,17 +99,17 @@ struct RecipeTests {
     @Test("a partitioned holder sees that it lost the lock before another acquires it")
     func cutOff() async throws {
         try await Self.run(count: 3) { network, stores in
-            let workshop = Workshop()
+            let section = CriticalSection()
             let follower = try #require(await Self.follower(of: stores))
             let lock = ZnodeLock(stores[follower], "/lock", sessionTimeoutMilliseconds: 3_000)
             let work = Task {
                 try await lock.withLock { holding in
-                    await workshop.show(holding)
+                    await section.show(holding)
                     await untilCancelled()
                 }
             }
-            while await workshop.shown == nil { await Task.yield() }
-            let lost = try #require(await workshop.shown)
+            while await section.shown == nil { await Task.yield() }
+            let lost = try #require(await section.shown)
             network.isolate(follower + 1)
             // The old holder's task may run late, but `isHeld` must already be false.
             try await ZnodeLock(stores[(follower + 1) % 3], "/lock").withLock { holding in
@@ -133,30 +133,30 @@ struct RecipeTests {
     @Test("an election has one leader at a time, with increasing terms", arguments: [1, 3])
     func election(count: Int) async throws {
         try await Self.run(count: count) { _, stores in
-            let workshop = Workshop()
+            let section = CriticalSection()
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for candidate in 0..<5 {
                     group.addTask {
                         let election = LeaderElection(stores[candidate % count], "/leader", name: "\(candidate)")
                         try await election.run { term in
-                            await workshop.enter(term)
+                            await section.enter(term)
                             let leader = try await election.leader()
                             #expect(leader == "\(candidate)")
-                            await workshop.leave()
+                            await section.leave()
                         }
                     }
                 }
                 try await group.waitForAll()
             }
-            let terms = await workshop.numbers
-            #expect(await workshop.mostWorkers == 1 && terms.count == 5 && terms == terms.sorted())
+            let terms = await section.numbers
+            #expect(await section.mostWorkers == 1 && terms.count == 5 && terms == terms.sorted())
         }
     }
 
     @Test("each contended update is applied once, with few retries", arguments: [1, 3])
     func counter(count: Int) async throws {
         try await Self.run(count: count) { _, stores in
-            let calls = Workshop()
+            let calls = CriticalSection()
             try await stores[0].put("/visits", "0")
             for store in stores { try await store.sync() }
             try await withThrowingTaskGroup(of: Void.self) { group in
@@ -196,7 +196,7 @@ struct RecipeTests {
             #expect(try await queue.withNext { $0.data } == [8])
             #expect(try await queue.withNext { $0.data } == [0])
             await #expect(throws: Oops.self) { try await queue.withNext { _ in throw Oops() } }
-            let done = Workshop()
+            let done = CriticalSection()
             let workers = (0..<6).map { worker in
                 Task {
                     let jobs = ZnodeQueue(stores[worker % count], "/jobs")

@@ -110,13 +110,13 @@ struct CheckpointScheduleTests {
         var schedule = CheckpointSchedule()
         schedule.noteApplied(commands: 5, bytes: 1, deltaByteCount: 1, nanoseconds: second)
         var answers = [schedule.mustHurry(now: tick(1), options: options)]
-        let givesWay = schedule.checkpointBegan(now: tick(1), isNew: true)
+        let usesIdlePriority = schedule.checkpointBegan(now: tick(1), isNew: true)
         schedule.noteApplied(commands: 5, bytes: 1, deltaByteCount: 1, nanoseconds: 89_000_000)
         answers.append(schedule.mustHurry(now: tick(1_000), options: options))
         schedule.noteApplied(commands: 5, bytes: 1, deltaByteCount: 1, nanoseconds: 2_000_000)
         answers.append(schedule.mustHurry(now: tick(1_000), options: options))
         answers.append(schedule.mustHurry(now: tick(1_000), options: options))
-        #expect(givesWay && !schedule.mustWait(options))
+        #expect(usesIdlePriority && !schedule.mustWait(options))
         #expect(answers == [false, false, true, false])
         schedule.checkpointEnded(slot: Slot(rawValue: 1), deltaByteCount: 1)
         let givesWayAgain = schedule.checkpointBegan(now: tick(1_001), isNew: true)
@@ -129,15 +129,15 @@ struct CheckpointScheduleTests {
     @Test("a slow checkpoint is hurried even without pressure, and the next ones avoid idle priority for a while")
     func late() {
         var schedule = CheckpointSchedule()
-        var givesWay = [schedule.checkpointBegan(now: tick(5), isNew: true)]
+        var usesIdlePriority = [schedule.checkpointBegan(now: tick(5), isNew: true)]
         var mustHurry = [schedule.mustHurry(now: tick(1_004), options: options)]
         mustHurry.append(schedule.mustHurry(now: tick(1_005), options: options))
         schedule.checkpointEnded(slot: Slot(rawValue: 1), deltaByteCount: 1)
-        givesWay.append(schedule.checkpointBegan(now: tick(61_004), isNew: true))
+        usesIdlePriority.append(schedule.checkpointBegan(now: tick(61_004), isNew: true))
         mustHurry.append(schedule.mustHurry(now: tick(99_004), options: options))
         schedule.checkpointEnded(slot: Slot(rawValue: 2), deltaByteCount: 1)
-        givesWay.append(schedule.checkpointBegan(now: tick(61_005), isNew: true))
-        #expect(givesWay == [true, false, true])
+        usesIdlePriority.append(schedule.checkpointBegan(now: tick(61_005), isNew: true))
+        #expect(usesIdlePriority == [true, false, true])
         #expect(mustHurry == [false, true, false])
     }
 
@@ -145,11 +145,11 @@ struct CheckpointScheduleTests {
     func awaited() {
         var schedule = CheckpointSchedule()
         schedule.isRequested = true
-        let givesWay = schedule.checkpointBegan(now: tick(1), isNew: true)
+        let usesIdlePriority = schedule.checkpointBegan(now: tick(1), isNew: true)
         schedule.checkpointFailed(retry: tick(2_001))
         let givesWayAgain = schedule.checkpointBegan(now: tick(2_001), isNew: false)
         let mustHurry = schedule.mustHurry(now: tick(9_000), options: options)
-        #expect(!givesWay && !givesWayAgain && !mustHurry)
+        #expect(!usesIdlePriority && !givesWayAgain && !mustHurry)
     }
 
     @Test(

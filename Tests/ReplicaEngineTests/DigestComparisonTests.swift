@@ -42,7 +42,7 @@ struct DigestComparisonTests {
         #expect(verdicts(own: 5, [(2, 5)]) == [.undecided, .agreed])
         #expect(verdicts(own: 5, [(2, 6), (3, 5)]) == [.undecided, .undecided, .agreed])
         #expect(verdicts(own: 5, [(2, 6), (3, 6)]) == [.undecided, .undecided, .differs])
-        #expect(verdicts(own: 5, [(2, 6), (3, 7)]) == [.undecided, .undecided, .nobodyKnows])
+        #expect(verdicts(own: 5, [(2, 6), (3, 7)]) == [.undecided, .undecided, .noQuorumAgrees])
         #expect(verdicts(own: 5, [(4, 5), (2, 6)]) == [.undecided, .undecided, .undecided])
         #expect(verdicts(own: 5, [(1, 5), (2, 5)], replica: 4) == [.undecided, .undecided, .agreed])
         #expect(verdicts(own: 6, [(1, 5), (2, 5)], replica: 4) == [.undecided, .undecided, .differs])

@@ -30,7 +30,7 @@ struct DirectoryStateTests {
     private static func golden() throws -> [(state: DirectoryState, text: String)] {
         let alone = DirectoryIdentity(cluster: cluster, incarnation: own.incarnation, replica: own.replica)
         var member = alone
-        member.foundingMembers = try membership()
+        member.initialMembers = try membership()
         return upgraded(alone, member) + [
             (
                 .founded(alone),
@@ -44,7 +44,7 @@ struct DirectoryStateTests {
                 """
             ),
             (
-                .unfounded(own),
+                .awaitingBootstrap(own),
                 """
                 aviary-directory 2
                 cluster none
@@ -149,7 +149,7 @@ struct DirectoryStateTests {
         let membership = try #require(Membership(members))
         let full = DirectoryIdentity(
             cluster: Self.cluster, incarnation: Self.own.incarnation, replica: Self.own.replica,
-            foundingMembers: membership)
+            initialMembers: membership)
         let text = DirectoryState.founded(full).text
         #expect(text.utf8.count <= DirectoryState.byteCountMax)
         #expect(try DirectoryState(text, file: "f") == .founded(full))
@@ -201,22 +201,22 @@ struct DirectoryStateTests {
         let number = ReplicaID(rawValue: 2)
         var directory = try open(fileSystem)
         let first = try directory.prepareMember(number, using: &random)
-        guard case .unfounded(let own) = first else { throw EngineError(.damaged, "founded by nobody") }
-        #expect(own.replica == number && own.incarnation != Formation.unknownIncarnation)
+        guard case .awaitingBootstrap(let own) = first else { throw EngineError(.damaged, "founded by nobody") }
+        #expect(own.replica == number && own.incarnation != ClusterBootstrap.unknownIncarnation)
         directory.release()
 
         directory = try open(fileSystem)
         #expect(try directory.prepareMember(number, using: &random) == first, "drawn once")
         #expect(throws: EngineError.self) { try directory.prepareMember(ReplicaID(rawValue: 3), using: &random) }
         #expect(throws: EngineError.self, "not to be opened alone") { try directory.readIdentity() }
-        let record = FoundingRecord(cluster: Self.cluster, membership: try Self.membership())
-        let founding = ReplicationOptions.Founding(
+        let record = BootstrapRecord(cluster: Self.cluster, membership: try Self.membership())
+        let founding = ReplicationOptions.BootstrapResult(
             cluster: record.cluster, incarnation: own.incarnation, membership: record.membership)
         #expect(try directory.readIdentity(of: founding) == nil)
         try directory.write(
             DirectoryIdentity(
                 cluster: record.cluster, incarnation: own.incarnation, replica: number,
-                foundingMembers: record.membership))
+                initialMembers: record.membership))
         directory.release()
 
         directory = try open(fileSystem)
@@ -231,19 +231,19 @@ struct DirectoryStateTests {
         let fileSystem = MemoryFileSystem()
         try fileSystem.createDirectory("/data")
         let directory = try open(fileSystem)
-        #expect(try directory.takeLifeNumber(atLeast: 4) == 4)
-        #expect(try directory.takeLifeNumber(atLeast: 1) == 5)
-        #expect(try directory.takeLifeNumber(atLeast: 9) == 9)
-        let text = LifeNumber(rawValue: 9).text
+        #expect(try directory.takeRunNumber(atLeast: 4) == 4)
+        #expect(try directory.takeRunNumber(atLeast: 1) == 5)
+        #expect(try directory.takeRunNumber(atLeast: 9) == 9)
+        let text = RunNumber(rawValue: 9).text
         #expect(text == "life 9\ncrc32c 31fd1c1e\n")
         for place in text.utf8.indices {
             var bytes = Array(text.utf8)
             bytes[text.utf8.distance(from: text.utf8.startIndex, to: place)] ^= 1
-            #expect(LifeNumber(String(decoding: bytes, as: UTF8.self)) == nil)
+            #expect(RunNumber(String(decoding: bytes, as: UTF8.self)) == nil)
         }
         let damaged = Array("life 1\n".utf8)
         try fileSystem.replaceFile("/data/life", with: damaged.span.bytes)
-        #expect(try directory.takeLifeNumber(atLeast: 7) >= 7)
+        #expect(try directory.takeRunNumber(atLeast: 7) >= 7)
         directory.release()
     }
 

@@ -100,7 +100,7 @@ final class EngineDriver: ClientGateway {
         sequence = 0
     }
 
-    func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {
+    func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {
         replies.append("\(event.type) \(String(decoding: [UInt8](copying: path), as: UTF8.self))")
     }
 

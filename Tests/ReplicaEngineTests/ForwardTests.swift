@@ -37,7 +37,7 @@ struct ForwardTests {
         follower.create("/lost", data: Array(repeating: 7, count: byteCount))
         for number in 0..<20 {
             cluster.pass(milliseconds: 100)
-            if isLinkBusy { engine.transferGotOn(.outgoing, with: leader.identity.replica) }
+            if isLinkBusy { engine.transferProgressed(.outgoing, with: leader.identity.replica) }
             switch sequel {
             case .nothing: break
             case .sessionsOfOthers:

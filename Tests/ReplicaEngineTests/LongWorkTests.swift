@@ -82,7 +82,7 @@ struct LongWorkTests {
 
     @Test("a session with many ephemerals closes atomically, after a lookup spread over many iterations")
     func findsBeforeItDeletes() throws {
-        let cluster = try TestCluster.serving { $0.ephemeralCountPerTurn = 10 }
+        let cluster = try TestCluster.serving { $0.ephemeralCountPerIteration = 10 }
         let owner = cluster[1]
         owner.create("/e")
         for number in 0..<600 {

@@ -21,10 +21,10 @@ struct MaintenanceThreadTests {
     }
 
     @Test("a job runs at idle priority until it is hurried, and later jobs only if they request it")
-    func givesWay() {
+    func usesIdlePriority() {
         let seen = Seen()
         let done = WakeSignal()
-        let thread = MaintenanceThread(name: "maintenance", niceness: 5, givesWay: true) { done.signal() }
+        let thread = MaintenanceThread(name: "maintenance", niceness: 5, usesIdlePriority: true) { done.signal() }
         // The normal scheduling policy; 0 unless the process was started with another one.
         let usual = SchedulingClass.policy
         let idle = IdleClass.isAllowed(niceness: 5) ? 5 : usual
@@ -36,7 +36,7 @@ struct MaintenanceThreadTests {
             seen.note()
             return .scrub(nil)
         }
-        thread.perform(givesWay: true, job) { .scrub(nil) }
+        thread.perform(usesIdlePriority: true, job) { .scrub(nil) }
         seen.isUnderWay.wait()
         let hurried = (thread.hurry(), thread.hurry())
         seen.goOn.signal()
@@ -45,7 +45,7 @@ struct MaintenanceThreadTests {
         seen.isUnderWay.wait()
         seen.goOn.signal()
         done.wait()
-        thread.perform(givesWay: true, job) { .scrub(nil) }
+        thread.perform(usesIdlePriority: true, job) { .scrub(nil) }
         seen.isUnderWay.wait()
         seen.goOn.signal()
         done.wait()
@@ -60,12 +60,12 @@ struct MaintenanceThreadTests {
     func hurriesWaiting() {
         let seen = Seen()
         let done = WakeSignal()
-        let thread = MaintenanceThread(name: "maintenance", niceness: 5, givesWay: true) { done.signal() }
+        let thread = MaintenanceThread(name: "maintenance", niceness: 5, usesIdlePriority: true) { done.signal() }
         let job: @Sendable () -> MaintenanceOutcome = {
             seen.note()
             return .scrub(nil)
         }
-        thread.perform(givesWay: true, job) { .scrub(nil) }
+        thread.perform(usesIdlePriority: true, job) { .scrub(nil) }
         thread.hurry()
         thread.start()
         done.wait()

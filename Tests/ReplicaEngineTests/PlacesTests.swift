@@ -45,7 +45,7 @@ struct PlacesTests {
         var options = options(log)
         options.replica = number
         options.cluster = ReplicationOptions(
-            founding: ReplicationOptions.Founding(
+            founding: ReplicationOptions.BootstrapResult(
                 cluster: ClusterID(Identifier128(high: 7, low: 7)), incarnation: state.identity.incarnation,
                 membership: try #require(Membership(members))))
         try ReplicaEngine.open(directory: directory, options: options) {}.close()

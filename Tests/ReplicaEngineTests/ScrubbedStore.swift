@@ -33,8 +33,8 @@ final class ScrubbedStore: EngineStore {
         try store.prepare(from: reader, afterStep: afterStep)
     }
     func switchToPrepared() throws(MaintenanceFailure) { try store.switchToPrepared() }
-    func forgetReads() { store.forgetReads() }
-    func forgetReadsIfIdle() { store.forgetReadsIfIdle() }
+    func releaseCachedPages() { store.releaseCachedPages() }
+    func releaseCachedPagesIfIdle() { store.releaseCachedPagesIfIdle() }
     var byteCount: Int { store.byteCount }
     var figures: [(key: String, value: String)] { store.figures }
     func close() { store.close() }

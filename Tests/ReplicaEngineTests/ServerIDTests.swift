@@ -39,30 +39,32 @@ struct ServerIDTests {
         #expect(
             list.lines.map { $0.prefix { $0 != "=" } } == ["server.0", "server.7", "server.1001", "aviary.leaders"])
         #expect(try ServerList(list.text, version: 1).lines == list.lines)
-        #expect(throws: ServerEntryFlaw.self) { try list.changed(by: ServerChange(joining: ["240=h:4"])) }
+        #expect(throws: ServerEntryError.self) { try list.changed(by: ServerChange(joining: ["240=h:4"])) }
         #expect(try list.changed(by: ServerChange(leaving: ["240"])).ids == list.ids)
         #expect(try list.policy.rank(of: id(240)) == 2)
     }
 
     @Test("the founding record has the golden bytes")
     func foundingRecord() throws {
-        let record = FoundingRecord(
+        let record = BootstrapRecord(
             cluster: clusterID, membership: try membership(), serverIDs: ServerIDTable([try id(1_001)]))
         let head: [UInt8] = [2, 1, 0, 0, 0, 0, 0, 0, 0, 0xBC, 0x0A, 0, 0, 0, 0, 0, 0]
         let ids: [UInt8] = [1, 0xE9, 3, 0, 0, 0, 0, 0, 0]
         let members: [UInt8] = [1, 1, 240, 1, 3, 0, 0, 0, 0, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0]
         #expect(record.bytes == head + ids + members)
-        #expect(try FoundingRecord(record.bytes) == record)
+        #expect(try BootstrapRecord(record.bytes) == record)
         // No IDs, an ID that is not extended, and a negative one.
         let invalid: [[UInt8]] = [[0], [1, 240, 0, 0, 0, 0, 0, 0, 0], [1, 0, 0, 0, 0, 0, 0, 0, 0x80]]
-        for ids in invalid { #expect(throws: FormationDecodingError.self) { try FoundingRecord(head + ids + members) } }
+        for ids in invalid {
+            #expect(throws: BootstrapDecodingError.self) { try BootstrapRecord(head + ids + members) }
+        }
     }
 
     @Test("the identity file has the golden text")
     func identityFile() throws {
         var identity = DirectoryIdentity(
             cluster: clusterID, incarnation: incarnation, replica: try id(1_001).replica,
-            foundingMembers: try membership())
+            initialMembers: try membership())
         identity.serverID = try id(1_001)
         identity.initialServerIDs = ServerIDTable([identity.serverID])
         identity.commandVersion = 5

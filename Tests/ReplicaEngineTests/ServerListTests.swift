@@ -45,7 +45,7 @@ struct ServerListTests {
             #expect(try ServerList(next.text, version: 1).lines == next.lines)
         }
         #expect(takenCount > 0)
-        #expect(throws: ServerEntryFlaw.self) { try list.changed(by: ServerChange(joining: ["3=h:1;[ ]:2"])) }
+        #expect(throws: ServerEntryError.self) { try list.changed(by: ServerChange(joining: ["3=h:1;[ ]:2"])) }
     }
 
     @Test("a membership without leases has the same encoding as in the first release")
@@ -83,7 +83,7 @@ struct ServerListTests {
         change.leaving = ["\(leader.options.replica.rawValue)"]
         leader.submit(try leader.plan(change))
         cluster.wait("the end of the change") {
-            leader.isLeftOut && cluster.replicas.allSatisfy { $0.engine?.changeUnderWay == nil }
+            leader.isLeftOut && cluster.replicas.allSatisfy { $0.engine?.changeInProgress == nil }
         }
         #expect(cluster.leader?.engine?.members.count == Membership.memberCountMax)
     }
@@ -101,7 +101,7 @@ struct ServerListTests {
         cluster.pass(milliseconds: 1_500)
         #expect(leader.voters.count == 2 && leader.consensus.memberships.count == 1 && !leader.hasReleasedLeavers)
         cluster.loses = { _, _, _ in false }
-        cluster.wait("the end of the change") { cluster.replicas.allSatisfy { $0.engine?.changeUnderWay == nil } }
+        cluster.wait("the end of the change") { cluster.replicas.allSatisfy { $0.engine?.changeInProgress == nil } }
         #expect(cluster[others[1].rawValue].engine?.isLeftOut == true)
     }
 

@@ -31,7 +31,7 @@ struct StoreDoubtTests {
     func proof() throws {
         let unchecked = try counters(.failure(MaintenanceFailure("too many open files")))
         #expect(unchecked.storeRepairs == 0 && unchecked.scrubFindings == [])
-        #expect(unchecked.maintenanceTrouble == "too many open files")
+        #expect(unchecked.lastMaintenanceError == "too many open files")
         let damaged = try counters(.success(["a page is damaged"]))
         #expect(damaged.storeRepairs > 0 && damaged.scrubFindings == ["a page is damaged"])
     }

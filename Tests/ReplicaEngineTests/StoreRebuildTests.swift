@@ -226,7 +226,7 @@ final class RealClient: ClientGateway {
 
     func commandApplied(_ result: CommandResult, body: RawSpan) { answerCount += 1 }
     func sessionEvent(_ event: SessionEvent) { session = event.session }
-    func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {}
+    func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {}
     func barrierReached(_ attachment: AttachmentID, token: UInt64) {}
     func congestionChanged(_ isCongested: Bool) {}
     func servingChanged(_ isServing: Bool) {}

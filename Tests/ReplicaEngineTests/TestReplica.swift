@@ -59,7 +59,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         options.runsMaintenanceThreads = false
         options.replica = identity.replica
         var cluster = ReplicationOptions(
-            founding: ReplicationOptions.Founding(
+            founding: ReplicationOptions.BootstrapResult(
                 cluster: ClusterID(Identifier128(high: 7, low: 7)), incarnation: identity.incarnation,
                 membership: membership))
         cluster.seed = 1
@@ -323,7 +323,7 @@ final class TestReplica: ClientGateway, PeerOutbox {
         sequence = 0
     }
 
-    func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {}
+    func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {}
     func barrierReached(_ attachment: AttachmentID, token: UInt64) { replies.append("sync \(token)") }
     func congestionChanged(_ isCongested: Bool) {}
     func servingChanged(_ isServing: Bool) { servingChanges.append(isServing) }

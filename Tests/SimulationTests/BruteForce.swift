@@ -37,12 +37,12 @@ struct BruteForce {
     /// The state after the operation; nil if `before` does not explain the operation's results.
     private func execute(_ index: Int, _ before: [PathID: Node]) -> [PathID: Node]? {
         let operation = history.operations[index]
-        let isJudged = operation.outcome == .answered
+        let isChecked = operation.outcome == .answered
         var state = before
         for place in operation.actions {
-            let error = execute(history.actions[place], history.results[place], &state, isJudged: isJudged)
+            let error = execute(history.actions[place], history.results[place], &state, isChecked: isChecked)
             guard let error else { return nil }
-            if isJudged && error != history.results[place].error { return nil }
+            if isChecked && error != history.results[place].error { return nil }
             if error != .ok { return before }
         }
         return state
@@ -50,7 +50,7 @@ struct BruteForce {
 
     /// The action's error code; nil if the action succeeds with a different result than recorded.
     private func execute(
-        _ action: Action, _ result: ActionResult, _ state: inout [PathID: Node], isJudged: Bool
+        _ action: Action, _ result: ActionResult, _ state: inout [PathID: Node], isChecked: Bool
     ) -> ErrorCode? {
         guard let node = state[action.path] else {
             if action.kind != .create { return .noNode }
@@ -64,7 +64,7 @@ struct BruteForce {
         case .delete: state[action.path] = nil
         case .set:
             state[action.path] = Node(version: node.version + 1, content: action.content)
-            if isJudged && result.error == .ok && result.mzxid != .zero && result.version != node.version + 1 {
+            if isChecked && result.error == .ok && result.mzxid != .zero && result.version != node.version + 1 {
                 return nil
             }
         case .get:

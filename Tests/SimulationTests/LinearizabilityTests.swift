@@ -187,7 +187,7 @@ struct LinearizabilityTests {
             options.operationCount = 4 + Int(seed % 4)
             options.multiPercentage = 30
             options.lossPercentage = 25
-            options.tellsExecutions = seed % 2 == 0
+            options.reportsExecutions = seed % 2 == 0
             let drawn = RandomHistory.draw(options, seed: seed).history
             #expect(BruteForce(drawn).isLinearizable, "seed \(seed)")
             let history = seed % 4 == 0 ? drawn : spoilt(drawn, seed: seed)

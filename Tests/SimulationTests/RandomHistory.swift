@@ -14,7 +14,7 @@ struct RandomHistory {
         /// The percentage of operations that are multis with two actions.
         var multiPercentage: UInt64 = 10
         /// Whether the replicas report their executions.
-        var tellsExecutions = true
+        var reportsExecutions = true
     }
 
     struct Node {
@@ -112,7 +112,7 @@ struct RandomHistory {
             for index in results.indices.dropLast() { results[index] = ActionResult() }
             while results.count < actions.count { results.append(ActionResult(.runtimeInconsistency)) }
         }
-        if isWrite && options.tellsExecutions { script.executed(operation, zxid: zxid) }
+        if isWrite && options.reportsExecutions { script.executed(operation, zxid: zxid) }
         if !isLost { clients[client] = .answering(operation, zxid: zxid, results) }
     }
 

@@ -69,7 +69,7 @@ struct PageAuditTests {
         options.fileSystem = disk
         disk.inject(FaultInjection(.read, errno: .ioError, isPersistent: true, offsets: 20_480..<20_481))
         let error = #expect(throws: StoreError.self) { try ZnodeStore.open(directory.path, options: options) }
-        #expect(error?.provesDamage == true && error?.description.contains("20480") == true)
+        #expect(error?.provesCorruption == true && error?.description.contains("20480") == true)
         for errno in [Errno.tooManyOpenFiles, .noMemory, .permissionDenied] {
             disk.inject(FaultInjection(.open, errno: errno, isPersistent: true))
             let error = #expect(throws: StoreError.self) { try ZnodeStore.open(directory.path, options: options) }
@@ -92,7 +92,7 @@ struct PageAuditTests {
             let environment = try Environment.open(directory.file(Self.name).string)
             var transaction = try environment.beginWriting()
             let databases = try StoreDatabases(making: transaction)
-            try StoreMaker.putMarker(&transaction, databases)
+            try StoreBuilder.putMarker(&transaction, databases)
             try transaction.commit()
         }
         do {

@@ -61,11 +61,11 @@ struct ACLStateTests {
         let driver = try TreeDriver()
         driver.version = version
         try driver.open()
-        let list = AccessList([AccessEntry(permissions: .all, scheme: "sasl", id: "app")])
-        try driver.run(.create) { $0.append(createRequest: "/a", data: [], accessList: list) }
+        let list = ACL([ACLEntry(permissions: .all, scheme: "sasl", id: "app")])
+        try driver.run(.create) { $0.append(createRequest: "/a", data: [], acl: list) }
         let identities: [UInt8] = [0, 1, 4] + Array("sasl".utf8) + [5, 0] + Array("super".utf8)
         let body = ByteBuilder()
-        body.append(createRequest: "/a/child", data: [], accessList: list)
+        body.append(createRequest: "/a/child", data: [], acl: list)
         let header = CommandHeader(
             kind: OpCode.create.rawValue, session: driver.session, attachment: driver.attachment, sequence: 2)
         try driver.apply(header, identities: identities, body: body)

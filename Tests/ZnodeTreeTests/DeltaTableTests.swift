@@ -9,7 +9,7 @@ struct DeltaTableTests {
     private struct Expected: Equatable {
         var id: UInt64
         var data: [UInt8]
-        var accessList: [UInt8]
+        var acl: [UInt8]
     }
 
     private struct Key: Hashable {
@@ -73,7 +73,7 @@ struct DeltaTableTests {
                 _ = table.insert(
                     node, parent: NodeID(rawValue: key.parent), keyName: key.name.span.bytes,
                     nameHash: hash64(key.name.span.bytes), longName: RawSpan(), flags: [])
-                model[key] = Expected(id: id, data: [], accessList: [])
+                model[key] = Expected(id: id, data: [], acl: [])
                 continue
             }
             change(index, of: &table, &model[key], &random)
@@ -85,7 +85,7 @@ struct DeltaTableTests {
             let entry = table[index]
             #expect(entry.node.id.rawValue == expected.id, "seed \(seed)")
             #expect([UInt8](copying: table.bytes(entry.data)) == expected.data, "seed \(seed)")
-            #expect([UInt8](copying: table.bytes(entry.accessList)) == expected.accessList, "seed \(seed)")
+            #expect([UInt8](copying: table.bytes(entry.acl)) == expected.acl, "seed \(seed)")
         }
         for parent in 0...7 as ClosedRange<UInt64> {
             let names = childNames(table, parent)
@@ -105,8 +105,8 @@ struct DeltaTableTests {
             table.setData(index, bytes.span.bytes, isInPlaceAllowed: Bool.random(using: &random))
             expected?.data = bytes
         case 1:
-            table.setAccessList(index, bytes.span.bytes)
-            expected?.accessList = bytes
+            table.setACL(index, bytes.span.bytes)
+            expected?.acl = bytes
         default:
             table.remove(index)
             expected = nil

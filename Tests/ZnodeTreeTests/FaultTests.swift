@@ -13,7 +13,7 @@ struct FaultTests {
         ("create sequential", .create(.init(operation: .create, path: "/a/b/s-", data: [1], flags: 2))),
         ("delete", .delete("/a/b/c", -1)),
         ("setData", .setData("/a/b/c", [2], -1)),
-        ("setACL", .setACL("/a/b", AccessList.worldAnyoneAll.entries, -1)),
+        ("setACL", .setACL("/a/b", ACL.worldAnyoneAll.entries, -1)),
         (
             "multi",
             .multi([

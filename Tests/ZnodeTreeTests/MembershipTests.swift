@@ -123,10 +123,10 @@ struct MembershipTests {
         try other.apply(CommandHeader(.noOp), body: ByteBuilder())
         try checkpoint(driver)
         let zxid = driver.tree.lastZxid
-        let isTooFar = !driver.tree.beginAnew(skippingZxids: 1 << 62)
+        let isTooFar = !driver.tree.resetForNewCluster(skippingZxids: 1 << 62)
         #expect(isTooFar)
         #expect(driver.tree.lastZxid == zxid && driver.tree.membership != nil, "nothing has changed")
-        let hasBegun = driver.tree.beginAnew(skippingZxids: 1 << 48)
+        let hasBegun = driver.tree.resetForNewCluster(skippingZxids: 1 << 48)
         #expect(hasBegun)
         #expect(driver.tree.lastZxid.rawValue == zxid.rawValue + 1 << 48)
         #expect(driver.tree.digest() == other.tree.digest())

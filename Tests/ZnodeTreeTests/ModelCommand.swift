@@ -7,7 +7,7 @@ indirect enum ModelCommand {
         var operation: OpCode
         var path: String
         var data: [UInt8]?
-        var access: [AccessEntry] = AccessList.worldAnyoneAll.entries
+        var access: [ACLEntry] = ACL.worldAnyoneAll.entries
         var flags: Int32 = 0
         var ttl: Int64 = 0
     }
@@ -15,7 +15,7 @@ indirect enum ModelCommand {
     case create(Create)
     case delete(String, Int32)
     case setData(String, [UInt8]?, Int32)
-    case setACL(String, [AccessEntry], Int32)
+    case setACL(String, [ACLEntry], Int32)
     case check(String, Int32)
     case multi([ModelCommand])
 
@@ -40,7 +40,7 @@ indirect enum ModelCommand {
         case .create(let create):
             builder.append(juteString: create.path)
             builder.append(juteBytes: create.data)
-            AccessList(create.access).encode(into: builder)
+            ACL(create.access).encode(into: builder)
             builder.append(bigEndian: create.flags)
             if create.operation == .createTTL { builder.append(bigEndian: create.ttl) }
         case .delete(let path, let version), .check(let path, let version):
@@ -48,7 +48,7 @@ indirect enum ModelCommand {
         case .setData(let path, let data, let version):
             builder.append(setDataRequest: path, data: data, version: version)
         case .setACL(let path, let access, let version):
-            builder.append(setACLRequest: path, accessList: AccessList(access), version: version)
+            builder.append(setACLRequest: path, acl: ACL(access), version: version)
         case .multi(let commands):
             for command in commands {
                 MultiHeader(operation: command.operation, error: ErrorCode(rawValue: -1)).encode(into: builder)
@@ -89,18 +89,18 @@ indirect enum ModelCommand {
         }
     }
 
-    static func access(using random: inout SplitMix64) -> [AccessEntry] {
-        let open = AccessList.worldAnyoneAll.entries
+    static func access(using random: inout SplitMix64) -> [ACLEntry] {
+        let open = ACL.worldAnyoneAll.entries
         switch Int.random(in: 0..<12, using: &random) {
         case 0: return []
-        case 1: return [AccessEntry(permissions: .all, scheme: "auth", id: "")] + open
-        case 2: return [AccessEntry(permissions: [.read, .create], scheme: "world", id: "anyone"), open[0], open[0]]
-        case 3: return [AccessEntry(permissions: .all, scheme: "world", id: "x")]
-        case 4: return [AccessEntry(permissions: .all, scheme: "digest", id: "bob:h")]
+        case 1: return [ACLEntry(permissions: .all, scheme: "auth", id: "")] + open
+        case 2: return [ACLEntry(permissions: [.read, .create], scheme: "world", id: "anyone"), open[0], open[0]]
+        case 3: return [ACLEntry(permissions: .all, scheme: "world", id: "x")]
+        case 4: return [ACLEntry(permissions: .all, scheme: "digest", id: "bob:h")]
         case 5:
             return [
-                AccessEntry(permissions: .read, scheme: "world", id: "anyone"),
-                AccessEntry(permissions: .all, scheme: "digest", id: "bob:h"),
+                ACLEntry(permissions: .read, scheme: "world", id: "anyone"),
+                ACLEntry(permissions: .all, scheme: "digest", id: "bob:h"),
             ]
         default: return open
         }

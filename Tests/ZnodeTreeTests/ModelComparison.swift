@@ -27,13 +27,13 @@ final class ModelComparison {
     /// The number of proposals that the last checkpoint includes.
     private(set) var checkpointCount = 0
 
-    private let identitySets: [[AccessEntry]] = [
-        [], [], [], [AccessEntry(permissions: [], scheme: "digest", id: "bob:h")],
+    private let identitySets: [[ACLEntry]] = [
+        [], [], [], [ACLEntry(permissions: [], scheme: "digest", id: "bob:h")],
         [
-            AccessEntry(permissions: [], scheme: "digest", id: "eve:h"),
-            AccessEntry(permissions: [], scheme: "digest", id: "bob:h"),
+            ACLEntry(permissions: [], scheme: "digest", id: "eve:h"),
+            ACLEntry(permissions: [], scheme: "digest", id: "bob:h"),
         ],
-        [AccessEntry(permissions: [], scheme: "super", id: "")],
+        [ACLEntry(permissions: [], scheme: "super", id: "")],
     ]
 
     init(seed: UInt64, base: ModelZnodeBase = ModelZnodeBase()) throws {
@@ -143,7 +143,7 @@ final class ModelComparison {
     }
 
     private func append(
-        _ operation: OpCode, _ session: UInt64, _ attachment: UInt64, _ sequence: UInt64, _ identities: [AccessEntry],
+        _ operation: OpCode, _ session: UInt64, _ attachment: UInt64, _ sequence: UInt64, _ identities: [ACLEntry],
         _ body: [UInt8], _ proposal: ByteBuilder
     ) {
         let encoded = ByteBuilder()
@@ -314,9 +314,9 @@ final class ModelComparison {
         }
         read.removeAll()
         try tree.getACL(utf8.span.bytes, identities: root.span.bytes, into: read)
-        let access = node.access.isEmpty ? AccessList.worldAnyoneAll.entries : node.access
+        let access = node.access.isEmpty ? ACL.worldAnyoneAll.entries : node.access
         let expectedAccess = bytes {
-            AccessList(access).encode(into: $0)
+            ACL(access).encode(into: $0)
             node.stat.encode(into: $0)
         }
         guard [UInt8](copying: read.bytes) == expectedAccess else {

@@ -30,7 +30,7 @@ extension ModelTree {
         if !isGood { throw Refusal(code: .badArguments) }
     }
 
-    func allow(_ permission: Permissions, _ node: Node, _ identities: [AccessEntry]) throws(Refusal) {
+    func allow(_ permission: Permissions, _ node: Node, _ identities: [ACLEntry]) throws(Refusal) {
         if node.access.isEmpty || identities.contains(where: { $0.scheme == Array("super".utf8) }) { return }
         for entry in node.access where !entry.permissions.isDisjoint(with: permission) {
             if entry.scheme == Array("world".utf8) { return }
@@ -39,10 +39,10 @@ extension ModelTree {
         throw Refusal(code: .noAuth)
     }
 
-    func fixed(_ access: [AccessEntry], _ identities: [AccessEntry]) throws(Refusal) -> [AccessEntry] {
-        var unique: [AccessEntry] = []
+    func fixed(_ access: [ACLEntry], _ identities: [ACLEntry]) throws(Refusal) -> [ACLEntry] {
+        var unique: [ACLEntry] = []
         for entry in access where !unique.contains(entry) { unique.append(entry) }
-        var fixed: [AccessEntry] = []
+        var fixed: [ACLEntry] = []
         for entry in unique {
             switch String(decoding: entry.scheme, as: UTF8.self) {
             case "world" where entry.id == Array("anyone".utf8): fixed.append(entry)
@@ -51,11 +51,11 @@ extension ModelTree {
             case "auth":
                 let proven = identities.filter { $0.scheme == Array("digest".utf8) }
                 if proven.isEmpty { throw Refusal(code: .invalidACL) }
-                fixed += proven.map { AccessEntry(permissions: entry.permissions, scheme: $0.scheme, id: $0.id) }
+                fixed += proven.map { ACLEntry(permissions: entry.permissions, scheme: $0.scheme, id: $0.id) }
             default: throw Refusal(code: .invalidACL)
             }
         }
         if fixed.isEmpty { throw Refusal(code: .invalidACL) }
-        return fixed == AccessList.worldAnyoneAll.entries ? [] : fixed
+        return fixed == ACL.worldAnyoneAll.entries ? [] : fixed
     }
 }

@@ -10,7 +10,7 @@ struct ModelTree {
         var id: UInt64
         var data: [UInt8]?
         /// Empty for the open ACL.
-        var access: [AccessEntry] = []
+        var access: [ACLEntry] = []
         var owner: UInt64 = 0
         var czxid: Int64 = 0
         var mzxid: Int64 = 0
@@ -64,12 +64,12 @@ struct ModelTree {
         nodes["/zookeeper"] = Node(id: 2, data: [], children: ["quota", "config"])
         nodes["/zookeeper/quota"] = Node(id: 3, data: [])
         nodes["/zookeeper/config"] = Node(
-            id: 4, data: [], access: [AccessEntry(permissions: .read, scheme: "world", id: "anyone")], aversion: -1)
+            id: 4, data: [], access: [ACLEntry(permissions: .read, scheme: "world", id: "anyone")], aversion: -1)
     }
 
     // MARK: Operations
 
-    mutating func execute(_ command: ModelCommand, session: UInt64, identities: [AccessEntry]) throws(Refusal)
+    mutating func execute(_ command: ModelCommand, session: UInt64, identities: [ACLEntry]) throws(Refusal)
         -> [UInt8]
     {
         switch command {
@@ -90,7 +90,7 @@ struct ModelTree {
     }
 
     private mutating func create(
-        _ create: ModelCommand.Create, _ session: UInt64, _ identities: [AccessEntry]
+        _ create: ModelCommand.Create, _ session: UInt64, _ identities: [ACLEntry]
     ) throws(Refusal) -> [UInt8] {
         guard let mode = CreateMode(rawValue: create.flags) else { throw Refusal(code: .badArguments) }
         var owner: UInt64 = 0
@@ -134,7 +134,7 @@ struct ModelTree {
         }
     }
 
-    private mutating func delete(_ path: String, _ version: Int32, _ identities: [AccessEntry]) throws(Refusal) {
+    private mutating func delete(_ path: String, _ version: Int32, _ identities: [ACLEntry]) throws(Refusal) {
         let special = ["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"]
         guard let slash = path.lastIndex(of: "/"), !path.contains("\0"), !special.contains(path) else {
             throw Refusal(code: .badArguments)
@@ -147,7 +147,7 @@ struct ModelTree {
     }
 
     private mutating func setData(
-        _ path: String, _ data: [UInt8]?, _ version: Int32, _ identities: [AccessEntry]
+        _ path: String, _ data: [UInt8]?, _ version: Int32, _ identities: [ACLEntry]
     ) throws(Refusal) -> [UInt8] {
         try validate(path)
         var node = try existing(path)
@@ -163,7 +163,7 @@ struct ModelTree {
     }
 
     private mutating func setACL(
-        _ path: String, _ access: [AccessEntry], _ version: Int32, _ identities: [AccessEntry]
+        _ path: String, _ access: [ACLEntry], _ version: Int32, _ identities: [ACLEntry]
     ) throws(Refusal) -> [UInt8] {
         try validate(path)
         let access = try fixed(access, identities)
@@ -177,7 +177,7 @@ struct ModelTree {
     }
 
     private mutating func multi(
-        _ commands: [ModelCommand], _ session: UInt64, _ identities: [AccessEntry]
+        _ commands: [ModelCommand], _ session: UInt64, _ identities: [ACLEntry]
     ) -> [UInt8] {
         let before = self
         var results: [[UInt8]] = []

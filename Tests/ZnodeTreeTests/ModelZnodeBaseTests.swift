@@ -8,7 +8,7 @@ import ZooKeeperWire
 @Suite("Checkpoints of deltas")
 struct ModelZnodeBaseTests {
     /// Fills a table with a znode as a tree would, so that its checksum is right.
-    private func put(_ whole: WholeZnode, into table: inout DeltaTable, isDataBelow: Bool = false) {
+    private func put(_ whole: FullZnode, into table: inout DeltaTable, isDataBelow: Bool = false) {
         let keyName = bytes { ZnodeKey.appendKeyName(of: whole.name.span.bytes, to: $0) }
         let longName = whole.name.count > 503 ? whole.name : []
         let hash = hash64(keyName.span.bytes)
@@ -21,7 +21,7 @@ struct ModelZnodeBaseTests {
         table[index].node = whole.node
         table[index].flags = []
         let data = whole.data ?? []
-        table.setAccessList(index, whole.accessList.span.bytes)
+        table.setACL(index, whole.acl.span.bytes)
         if isDataBelow {
             table[index].flags.insert(.dataBelow)
         } else {
@@ -32,14 +32,14 @@ struct ModelZnodeBaseTests {
         table[index].checksum = SystemRow.checksum(of: value.span.bytes)
     }
 
-    private func remove(_ whole: WholeZnode, from table: inout DeltaTable) {
+    private func remove(_ whole: FullZnode, from table: inout DeltaTable) {
         put(whole, into: &table)
         let key = bytes { ZnodeKey.appendKeyName(of: whole.name.span.bytes, to: $0) }
         let index = table.find(parent: whole.parent, keyName: key.span.bytes, nameHash: hash64(key.span.bytes))
         table[index].flags = [.removed]
     }
 
-    private func read(_ reader: any ZnodeBaseReader, _ whole: WholeZnode, largeData: Bool = true) throws -> ZnodeBuffer?
+    private func read(_ reader: any ZnodeBaseReader, _ whole: FullZnode, largeData: Bool = true) throws -> ZnodeBuffer?
     {
         let buffer = ZnodeBuffer()
         let keyName = bytes { ZnodeKey.appendKeyName(of: whole.name.span.bytes, to: $0) }
@@ -53,11 +53,11 @@ struct ModelZnodeBaseTests {
         var random = SplitMix64(seed: seed)
         let base = ModelZnodeBase()
         let reader = base.makeReader()
-        var model: [[UInt8]: WholeZnode] = [:]
+        var model: [[UInt8]: FullZnode] = [:]
         for _ in 0..<5 {
             var table = DeltaTable()
             for _ in 0..<60 {
-                var whole = WholeZnode.random(using: &random)
+                var whole = FullZnode.random(using: &random)
                 whole.parent = NodeID(rawValue: UInt64.random(in: 1...3, using: &random))
                 if let old = model.values.randomElement(using: &random), Bool.random(using: &random) {
                     whole.name = old.name
@@ -88,7 +88,7 @@ struct ModelZnodeBaseTests {
         var random = SplitMix64(seed: 23)
         var table = DeltaTable()
         for _ in 0..<500 {
-            var whole = WholeZnode.random(using: &random)
+            var whole = FullZnode.random(using: &random)
             whole.parent = NodeID(rawValue: UInt64.random(in: 0...300, using: &random))
             put(whole, into: &table)
         }
@@ -117,7 +117,7 @@ struct ModelZnodeBaseTests {
             }
         }
         for name in names.sorted(by: { $0.count < $1.count }) where !name.isEmpty {
-            var whole = WholeZnode.random(using: &random)
+            var whole = FullZnode.random(using: &random)
             (whole.parent, whole.name) = (NodeID(rawValue: 3), name)
             put(whole, into: &table)
         }
@@ -132,7 +132,7 @@ struct ModelZnodeBaseTests {
         let base = ModelZnodeBase()
         let data = [UInt8](repeating: 7, count: 3_000)
         var node = Znode(id: NodeID(rawValue: 5), zxid: Zxid(rawValue: 1), time: .zero, dataByteCount: 3_000)
-        var whole = WholeZnode(node: node, name: [97], data: data)
+        var whole = FullZnode(node: node, name: [97], data: data)
         var first = DeltaTable()
         put(whole, into: &first)
         base.writeCheckpoint(Delta(first, meta: MetaRow()))
@@ -154,7 +154,7 @@ struct ModelZnodeBaseTests {
         // Another znode with the same name and different large data replaces the old data.
         node.id = NodeID(rawValue: 9)
         var third = DeltaTable()
-        put(WholeZnode(node: node, name: [97], data: data.reversed()), into: &third)
+        put(FullZnode(node: node, name: [97], data: data.reversed()), into: &third)
         base.writeCheckpoint(Delta(third, meta: MetaRow()))
         #expect(base.largeDataCount == 1)
 
@@ -170,8 +170,8 @@ struct ModelZnodeBaseTests {
         let base = ModelZnodeBase()
         var table = DeltaTable()
         for name in ["b", "a", "d", "c"] {
-            put(WholeZnode(node: .empty, name: Array(name.utf8), data: nil), into: &table)
-            put(WholeZnode(node: .empty, name: Array(name.utf8), data: nil, parent: NodeID(rawValue: 2)), into: &table)
+            put(FullZnode(node: .empty, name: Array(name.utf8), data: nil), into: &table)
+            put(FullZnode(node: .empty, name: Array(name.utf8), data: nil, parent: NodeID(rawValue: 2)), into: &table)
         }
         base.writeCheckpoint(Delta(table, meta: MetaRow()))
         let reader = base.makeReader()
@@ -193,7 +193,7 @@ struct ModelZnodeBaseTests {
     @Test("corruption and injected faults throw, and never yield a result")
     func faults() throws {
         let base = ModelZnodeBase()
-        let whole = WholeZnode(node: .empty, name: [97], data: nil)
+        let whole = FullZnode(node: .empty, name: [97], data: nil)
         var table = DeltaTable()
         put(whole, into: &table)
         base.writeCheckpoint(Delta(table, meta: MetaRow()))

@@ -6,10 +6,10 @@ import ZooKeeperWire
 @testable import ZnodeTree
 
 /// A znode with everything that its row holds.
-struct WholeZnode: Equatable {
+struct FullZnode: Equatable {
     var node: Znode
     var name: [UInt8]
-    var accessList: [UInt8] = []
+    var acl: [UInt8] = []
     /// Nil for null.
     var data: [UInt8]?
     var parent = NodeID.root
@@ -34,13 +34,13 @@ struct WholeZnode: Equatable {
         let inlineData = isLarge ? [] : data ?? []
         var scratch = RowScratch(capacity: 64)
         ZnodeRow.encode(
-            key: key.span.bytes, node: node, longName: longName.span.bytes, accessList: accessList.span.bytes,
+            key: key.span.bytes, node: node, longName: longName.span.bytes, acl: acl.span.bytes,
             data: inlineData.span.bytes, dataHash: isLarge ? dataHash : 0, into: &scratch)
         return [UInt8](copying: scratch.bytes)
     }
 
     /// A znode with a random value in every field.
-    static func random(using random: inout SplitMix64) -> WholeZnode {
+    static func random(using random: inout SplitMix64) -> FullZnode {
         func number(_ random: inout SplitMix64) -> UInt64 { random.next() >> UInt64.random(in: 0...63, using: &random) }
         func same(_ random: inout SplitMix64) -> Bool { Bool.random(using: &random) }
         let data: [UInt8]? =
@@ -65,9 +65,9 @@ struct WholeZnode: Equatable {
         if same(&random) { node.aversion = Int32(truncatingIfNeeded: number(&random)) }
         let nameByteCount =
             same(&random) ? Int.random(in: 1...40, using: &random) : Int.random(in: 480...700, using: &random)
-        return WholeZnode(
+        return FullZnode(
             node: node, name: .random(count: nameByteCount, using: &random),
-            accessList: same(&random) ? [] : .random(count: Int.random(in: 1...300, using: &random), using: &random),
+            acl: same(&random) ? [] : .random(count: Int.random(in: 1...300, using: &random), using: &random),
             data: data, parent: NodeID(rawValue: number(&random)))
     }
 }

@@ -28,31 +28,31 @@ struct WatchTableTests {
         var kind: WatchKind
         var type: WatchEventType
         var path: String
-        var isHeard: Bool
+        var isTriggered: Bool
     }
 
     static let rows: [Row] = [
-        Row(kind: .data, type: .nodeCreated, path: "/a", isHeard: true),
-        Row(kind: .data, type: .nodeDataChanged, path: "/a", isHeard: true),
-        Row(kind: .data, type: .nodeDeleted, path: "/a", isHeard: true),
-        Row(kind: .data, type: .nodeChildrenChanged, path: "/a", isHeard: false),
-        Row(kind: .data, type: .nodeDataChanged, path: "/a/b", isHeard: false),
-        Row(kind: .child, type: .nodeCreated, path: "/a", isHeard: false),
-        Row(kind: .child, type: .nodeDataChanged, path: "/a", isHeard: false),
-        Row(kind: .child, type: .nodeDeleted, path: "/a", isHeard: true),
-        Row(kind: .child, type: .nodeChildrenChanged, path: "/a", isHeard: true),
-        Row(kind: .child, type: .nodeChildrenChanged, path: "/a/b", isHeard: false),
-        Row(kind: .persistent, type: .nodeCreated, path: "/a", isHeard: true),
-        Row(kind: .persistent, type: .nodeDataChanged, path: "/a", isHeard: true),
-        Row(kind: .persistent, type: .nodeDeleted, path: "/a", isHeard: true),
-        Row(kind: .persistent, type: .nodeChildrenChanged, path: "/a", isHeard: true),
-        Row(kind: .persistent, type: .nodeDataChanged, path: "/a/b", isHeard: false),
-        Row(kind: .persistentRecursive, type: .nodeCreated, path: "/a", isHeard: true),
-        Row(kind: .persistentRecursive, type: .nodeDataChanged, path: "/a/b/c", isHeard: true),
-        Row(kind: .persistentRecursive, type: .nodeDeleted, path: "/a/b", isHeard: true),
-        Row(kind: .persistentRecursive, type: .nodeChildrenChanged, path: "/a", isHeard: false),
-        Row(kind: .persistentRecursive, type: .nodeDataChanged, path: "/ab", isHeard: false),
-        Row(kind: .persistentRecursive, type: .nodeDataChanged, path: "/", isHeard: false),
+        Row(kind: .data, type: .nodeCreated, path: "/a", isTriggered: true),
+        Row(kind: .data, type: .nodeDataChanged, path: "/a", isTriggered: true),
+        Row(kind: .data, type: .nodeDeleted, path: "/a", isTriggered: true),
+        Row(kind: .data, type: .nodeChildrenChanged, path: "/a", isTriggered: false),
+        Row(kind: .data, type: .nodeDataChanged, path: "/a/b", isTriggered: false),
+        Row(kind: .child, type: .nodeCreated, path: "/a", isTriggered: false),
+        Row(kind: .child, type: .nodeDataChanged, path: "/a", isTriggered: false),
+        Row(kind: .child, type: .nodeDeleted, path: "/a", isTriggered: true),
+        Row(kind: .child, type: .nodeChildrenChanged, path: "/a", isTriggered: true),
+        Row(kind: .child, type: .nodeChildrenChanged, path: "/a/b", isTriggered: false),
+        Row(kind: .persistent, type: .nodeCreated, path: "/a", isTriggered: true),
+        Row(kind: .persistent, type: .nodeDataChanged, path: "/a", isTriggered: true),
+        Row(kind: .persistent, type: .nodeDeleted, path: "/a", isTriggered: true),
+        Row(kind: .persistent, type: .nodeChildrenChanged, path: "/a", isTriggered: true),
+        Row(kind: .persistent, type: .nodeDataChanged, path: "/a/b", isTriggered: false),
+        Row(kind: .persistentRecursive, type: .nodeCreated, path: "/a", isTriggered: true),
+        Row(kind: .persistentRecursive, type: .nodeDataChanged, path: "/a/b/c", isTriggered: true),
+        Row(kind: .persistentRecursive, type: .nodeDeleted, path: "/a/b", isTriggered: true),
+        Row(kind: .persistentRecursive, type: .nodeChildrenChanged, path: "/a", isTriggered: false),
+        Row(kind: .persistentRecursive, type: .nodeDataChanged, path: "/ab", isTriggered: false),
+        Row(kind: .persistentRecursive, type: .nodeDataChanged, path: "/", isTriggered: false),
     ]
 
     @Test(
@@ -60,13 +60,13 @@ struct WatchTableTests {
     func rules(row: Row) {
         var table = WatchTable()
         add(&table, 7, row.kind, "/a")
-        #expect(fire(&table, row.type, row.path) == (row.isHeard ? [7] : []))
+        #expect(fire(&table, row.type, row.path) == (row.isTriggered ? [7] : []))
         let isOneShot = row.kind == .data || row.kind == .child
-        #expect(table.count == (isOneShot && row.isHeard ? 0 : 1))
+        #expect(table.count == (isOneShot && row.isTriggered ? 0 : 1))
         #expect(table.isEmpty == (table.count == 0))
         #expect(table.pathCount == table.count)
         #expect(table.watcherCount == table.count)
-        #expect(fire(&table, row.type, row.path) == (row.isHeard && !isOneShot ? [7] : []))
+        #expect(fire(&table, row.type, row.path) == (row.isTriggered && !isOneShot ? [7] : []))
     }
 
     @Test("a client with several watches on a path is notified once, and watchers are sorted")

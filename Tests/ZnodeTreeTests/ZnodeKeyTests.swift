@@ -16,7 +16,7 @@ struct ZnodeKeyTests {
         var keys: [[UInt8]] = []
         for parent in [1, 2, 255, 256, UInt64.max] {
             for name in names {
-                let whole = WholeZnode(node: .empty, name: Array(name.utf8), parent: NodeID(rawValue: parent))
+                let whole = FullZnode(node: .empty, name: Array(name.utf8), parent: NodeID(rawValue: parent))
                 keys.append(whole.key)
                 #expect(parentOfKey(whole.key) == NodeID(rawValue: parent))
             }
@@ -34,7 +34,7 @@ struct ZnodeKeyTests {
             let form = keyName(long)
             #expect(form.count == 503 && form[..<486] == long[..<486] && form[486] == UInt8(ascii: "/"))
             #expect(isHashedForm(form))
-            #expect(WholeZnode(node: .empty, name: long).key.count == ZnodeKey.byteCountMax)
+            #expect(FullZnode(node: .empty, name: long).key.count == ZnodeKey.byteCountMax)
         }
         #expect(ZnodeKey.byteCountMax == 511)
     }

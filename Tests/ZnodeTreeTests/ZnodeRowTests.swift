@@ -6,7 +6,7 @@ import ZooKeeperWire
 
 @Suite("Rows of znodes")
 struct ZnodeRowTests {
-    private func decode(_ whole: WholeZnode, _ value: [UInt8], verifying: Bool = true) throws -> ZnodeBuffer {
+    private func decode(_ whole: FullZnode, _ value: [UInt8], verifying: Bool = true) throws -> ZnodeBuffer {
         let buffer = ZnodeBuffer()
         try ZnodeRow.decode(key: whole.key.span.bytes, value: value.span.bytes, into: buffer, verifying: verifying)
         return buffer
@@ -16,11 +16,11 @@ struct ZnodeRowTests {
     func roundTrip(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         for _ in 0..<300 {
-            let whole = WholeZnode.random(using: &random)
+            let whole = FullZnode.random(using: &random)
             let value = whole.value
             let buffer = try decode(whole, value)
             #expect(buffer.node == whole.node, "seed \(seed)")
-            #expect([UInt8](copying: buffer.accessList) == whole.accessList, "seed \(seed)")
+            #expect([UInt8](copying: buffer.acl) == whole.acl, "seed \(seed)")
             let isLong = whole.name.count > 503
             #expect([UInt8](copying: buffer.longName) == (isLong ? whole.name : []), "seed \(seed)")
             #expect(buffer.isDataLeftOut == whole.isLarge, "seed \(seed)")
@@ -35,7 +35,7 @@ struct ZnodeRowTests {
     @Test("every flipped bit of a row, and of its key, is noticed")
     func flippedBits() throws {
         var random = SplitMix64(seed: 4)
-        var whole = WholeZnode.random(using: &random)
+        var whole = FullZnode.random(using: &random)
         whole.name = Array("name".utf8)
         whole.data = .random(count: 60, using: &random)
         whole.node.dataByteCount = 60
@@ -59,7 +59,7 @@ struct ZnodeRowTests {
         var random = SplitMix64(seed: seed)
         var refused = 0
         for round in 0..<3_000 {
-            let whole = WholeZnode.random(using: &random)
+            let whole = FullZnode.random(using: &random)
             var value = whole.value
             if round % 3 == 0 {
                 value = .random(count: Int.random(in: 0...80, using: &random), using: &random)
@@ -79,7 +79,7 @@ struct ZnodeRowTests {
 
     @Test("a row with a newer layout is rejected with its layout number")
     func newerLayout() {
-        let whole = WholeZnode(node: .empty, name: [97], data: nil)
+        let whole = FullZnode(node: .empty, name: [97], data: nil)
         var value = whole.value
         value[8] = 2
         #expect(throws: RowError(.layout(2))) { try decode(whole, value, verifying: false) }
@@ -90,7 +90,7 @@ struct ZnodeRowTests {
         let time = WallClockTime(rawValue: 1_750_000_000_000)
         let node = Znode(
             id: NodeID(rawValue: 1_000_000), zxid: Zxid(rawValue: 1_000_000), time: time, dataByteCount: 100)
-        let whole = WholeZnode(node: node, name: Array("node".utf8), data: [UInt8](repeating: 0, count: 100))
+        let whole = FullZnode(node: node, name: Array("node".utf8), data: [UInt8](repeating: 0, count: 100))
         #expect(whole.value.count - 100 == 22)
     }
 
@@ -106,7 +106,7 @@ struct ZnodeRowTests {
 
 /// The znodes of the golden file.
 enum GoldenRows {
-    static var znodes: [(String, WholeZnode)] {
+    static var znodes: [(String, FullZnode)] {
         let time = WallClockTime(rawValue: 1_750_000_000_123)
         let plain = Znode(id: NodeID(rawValue: 300), zxid: Zxid(rawValue: 5), time: time, dataByteCount: 5)
         var parent = plain
@@ -120,18 +120,18 @@ enum GoldenRows {
         parent.childNamesDigest = 0x0102_0304_0506_0708
         parent.dataByteCount = -1
         let access = bytes {
-            AccessList([AccessEntry(permissions: .read, scheme: "world", id: "anyone")]).encode(into: $0)
+            ACL([ACLEntry(permissions: .read, scheme: "world", id: "anyone")]).encode(into: $0)
         }
         var owned = plain
         owned.owner = ZnodeOwner(rawValue: 0x0100_0000_0000_0007)
         owned.dataByteCount = 2_000
         let longName = [UInt8](repeating: UInt8(ascii: "n"), count: 510)
         return [
-            ("plain", WholeZnode(node: plain, name: Array("plain".utf8), data: Array("hello".utf8))),
-            ("parent", WholeZnode(node: parent, name: Array("parent".utf8), accessList: access, data: nil)),
+            ("plain", FullZnode(node: plain, name: Array("plain".utf8), data: Array("hello".utf8))),
+            ("parent", FullZnode(node: parent, name: Array("parent".utf8), acl: access, data: nil)),
             (
                 "largeAndLong",
-                WholeZnode(
+                FullZnode(
                     node: owned, name: longName, data: [UInt8](repeating: 0xAB, count: 2_000),
                     parent: NodeID(rawValue: 300))
             ),

@@ -125,32 +125,32 @@ struct ZnodeTreeTests {
         "the x509, sasl and user ACL schemes require command version 4, also inside a multi",
         arguments: ["x509", "sasl", "user"])
     func loginSchemes(scheme: String) throws {
-        let (driver, list) = (try TreeDriver(), AccessList([AccessEntry(permissions: .all, scheme: scheme, id: "a")]))
+        let (driver, list) = (try TreeDriver(), ACL([ACLEntry(permissions: .all, scheme: scheme, id: "a")]))
         try driver.open()
         for (version, error) in [(CommandVersion.third, ErrorCode.invalidACL), (CommandVersion.fourth, .ok)] {
             driver.version = version
-            let result = try driver.run(.create) { $0.append(createRequest: "/a", data: [], accessList: list) }
+            let result = try driver.run(.create) { $0.append(createRequest: "/a", data: [], acl: list) }
             #expect(result?.error == error)
         }
         let body = ByteBuilder()
         MultiHeader(operation: .tryRemove, error: .ok).encode(into: body)
         body.append(deleteRequest: "/a", version: -1)
         MultiHeader(operation: .create, error: .ok).encode(into: body)
-        body.append(createRequest: "/a", data: [], accessList: list)
+        body.append(createRequest: "/a", data: [], acl: list)
         let needed = CommandVersion.needed(by: OpCode.multi.rawValue, body.bytes)
         #expect(needed == CommandVersion.fourth)
     }
 
     @Test("a long ACL is copied once, however many events carry it")
-    func longAccessLists() throws {
+    func longACLs() throws {
         let driver = try TreeDriver()
         try driver.open()
         let id = String(repeating: "a", count: 500_000) + ":b"
-        let list = AccessList([
-            AccessEntry(permissions: .all, scheme: "world", id: "anyone"),
-            AccessEntry(permissions: .read, scheme: "digest", id: id),
+        let list = ACL([
+            ACLEntry(permissions: .all, scheme: "world", id: "anyone"),
+            ACLEntry(permissions: .read, scheme: "digest", id: id),
         ])
-        try driver.run(.create) { $0.append(createRequest: "/a", data: [], accessList: list) }
+        try driver.run(.create) { $0.append(createRequest: "/a", data: [], acl: list) }
         try driver.run(.multi) { body in
             for _ in 0..<1_000 {
                 MultiHeader(operation: .setData, error: .ok).encode(into: body)
@@ -160,7 +160,7 @@ struct ZnodeTreeTests {
         }
         let output = driver.output
         #expect(output.events.count == 1_000 && output.bytes.count < 1_000_000)
-        for event in output.events where output.accessList(of: event).byteCount < 500_000 {
+        for event in output.events where output.acl(of: event).byteCount < 500_000 {
             Issue.record("an event without its ACL")
         }
     }
@@ -183,18 +183,18 @@ struct ZnodeTreeTests {
     }
 
     @Test("an event carries its znode's ACL at the time of the change, and no events are kept without watchers")
-    func accessListsOfEvents() throws {
+    func aclsOfEvents() throws {
         let driver = try TreeDriver()
         try driver.open()
         func mayRead() -> [Bool] {
             let output = driver.output
-            return output.events.map { AccessCheck.allows(.read, output.accessList(of: $0), RawSpan()) }
+            return output.events.map { AccessCheck.allows(.read, output.acl(of: $0), RawSpan()) }
         }
-        let unreadable = AccessList([
-            AccessEntry(permissions: [.write, .admin, .create, .delete], scheme: "world", id: "anyone")
+        let unreadable = ACL([
+            ACLEntry(permissions: [.write, .admin, .create, .delete], scheme: "world", id: "anyone")
         ])
-        func set(_ list: AccessList, _ path: String) throws {
-            try driver.run(.setACL) { $0.append(setACLRequest: path, accessList: list, version: -1) }
+        func set(_ list: ACL, _ path: String) throws {
+            try driver.run(.setACL) { $0.append(setACLRequest: path, acl: list, version: -1) }
         }
         _ = try driver.create("/a")
         #expect(mayRead() == [true, true])

@@ -29,7 +29,7 @@ struct ClusterSettingsTests {
     }
 
     /// Validates the sources, and returns the settings, errors and warnings.
-    private func judge(_ sources: ClusterSources) -> (
+    private func validate(_ sources: ClusterSources) -> (
         settings: ClusterSettings?, problems: [String], warnings: [String]
     ) {
         var warnings: [ConfigurationNote] = []
@@ -44,12 +44,12 @@ struct ClusterSettingsTests {
     private func problems(_ text: String, myid: String? = "1\n", secret: String? = "0123456789abcdef") throws
         -> [String]
     {
-        judge(try sources(text, myid: myid, secret: secret)).problems
+        validate(try sources(text, myid: myid, secret: secret)).problems
     }
 
     @Test("a cluster that spans machines listens on all addresses by default")
     func clientAddress() throws {
-        func address(_ text: String) throws -> String? { judge(try sources(text)).settings?.clientAddress }
+        func address(_ text: String) throws -> String? { validate(try sources(text)).settings?.clientAddress }
         #expect(try address(Self.three) == "0.0.0.0")
         #expect(try address(Self.local) == "127.0.0.1")
         #expect(try address("server.1=[fd00::1]:1\nserver.2=[fd00::2]:1\n") == "::")
@@ -123,7 +123,7 @@ struct ClusterSettingsTests {
 
     @Test("further addresses of a server are reported as unused")
     func severalAddresses() throws {
-        let found = judge(try sources("server.1=a:1|a2:1\nserver.2=b:1\nserver.3=c:1"))
+        let found = validate(try sources("server.1=a:1|a2:1\nserver.2=b:1\nserver.3=c:1"))
         #expect(found.settings?.members.map(\.host) == ["a", "b", "c"])
         #expect(found.warnings == ["zoo.cfg:1: server.1: only its first address is used, with no failover to a2"])
     }
@@ -131,7 +131,7 @@ struct ClusterSettingsTests {
     @Test("an observer with a wildcard host is not dialed, and needs a secret only for itself")
     func wildcardObservers() throws {
         let text = Self.local + "\nserver.4=0.0.0.0:1:observer\nserver.5=0.0.0.0:1:observer"
-        let found = judge(try sources(text, secret: nil))
+        let found = validate(try sources(text, secret: nil))
         #expect(found.problems == [] && found.warnings == [])
         #expect(found.settings?.addressedMembers.count == 3 && found.settings?.clientAddress == "127.0.0.1")
         #expect(try problems(text, myid: "4", secret: nil).first?.contains("must share a secret") == true)
@@ -154,7 +154,7 @@ struct ClusterSettingsTests {
     @Test("three servers form a cluster, sorted by ID")
     func three() throws {
         let reversed = Self.three.split(separator: "\n").reversed().joined(separator: "\n")
-        let found = judge(try sources(reversed, myid: " 2 \n"))
+        let found = validate(try sources(reversed, myid: " 2 \n"))
         #expect(found.problems == [])
         #expect(found.settings?.ownReplica == ReplicaID(rawValue: 2))
         #expect(found.settings?.members.map(\.host) == ["a.example", "b.example", "c.example"])
@@ -167,16 +167,16 @@ struct ClusterSettingsTests {
 
     @Test("zero or one server lines mean standalone")
     func alone() throws {
-        let none = judge(try sources("dataDir=/d", myid: nil, secret: nil))
+        let none = validate(try sources("dataDir=/d", myid: nil, secret: nil))
         #expect(none.settings == nil && none.problems == [] && none.warnings == [])
         let alone = try sources("server.1=a:2888:3888;2185", myid: nil, secret: nil)
-        let one = judge(alone)
+        let one = validate(alone)
         #expect(one.settings == nil && one.problems == [])
         #expect(one.warnings.count == 1 && one.warnings[0].hasPrefix("zoo.cfg:1: server.1 is the only server"))
         #expect(alone.ownEntry?.clientPort == 2185)
         var without = ClusterSources()
         without.replicaOption = 2
-        #expect(judge(without).problems.first?.hasPrefix("--replica: 2 is") == true)
+        #expect(validate(without).problems.first?.hasPrefix("--replica: 2 is") == true)
     }
 
     @Test("duplicate IDs and peer addresses are refused")
@@ -195,7 +195,7 @@ struct ClusterSettingsTests {
         let observers = try problems("server.1=a:1:2:observer\nserver.2=b:1:2:observer")
         #expect(observers.count == 1 && observers[0].hasPrefix("zoo.cfg:1: every server is an observer"))
         #expect(try problems("server.1=a:1:2:observer").count == 1)
-        let even = judge(try sources("server.1=a:1\nserver.2=b:1\nserver.3=c:1:observer"))
+        let even = validate(try sources("server.1=a:1\nserver.2=b:1\nserver.3=c:1:observer"))
         #expect(even.problems == [] && even.warnings.count == 1)
         #expect(even.warnings[0].hasPrefix("zoo.cfg:1: 2 voters tolerate no more failures than 1"))
         let many = (1...65).map { "server.\($0)=h\($0):1" }.joined(separator: "\n")
@@ -214,14 +214,15 @@ struct ClusterSettingsTests {
         #expect(try problems(Self.three, myid: "257").count == 1)
         var option = try sources(Self.three, myid: nil)
         option.replicaOption = 3
-        #expect(judge(option).settings?.ownReplica == ReplicaID(rawValue: 3))
+        #expect(validate(option).settings?.ownReplica == ReplicaID(rawValue: 3))
         option.myid = "3"
-        #expect(judge(option).problems == [])
+        #expect(validate(option).problems == [])
         option.myid = "2"
-        #expect(judge(option).problems == ["--replica: the option is 3, but /data/myid contains 2: make them the same"])
+        #expect(
+            validate(option).problems == ["--replica: the option is 3, but /data/myid contains 2: make them the same"])
         option.myid = nil
         option.replicaOption = 9
-        #expect(judge(option).problems.first?.hasPrefix("--replica: there is no server 9") == true)
+        #expect(validate(option).problems.first?.hasPrefix("--replica: there is no server 9") == true)
     }
 
     @Test("a peer secret is required across a network, but not on loopback")
@@ -229,9 +230,9 @@ struct ClusterSettingsTests {
         let open = try problems(Self.three, secret: nil)
         #expect(open.count == 1 && open[0].hasPrefix("zoo.cfg:1: server.1 is reached over a network"))
         #expect(open[0].contains("aviary.peerSecretFile"))
-        let local = judge(try sources(Self.local, secret: nil))
+        let local = validate(try sources(Self.local, secret: nil))
         #expect(local.problems == [] && local.warnings == [] && local.settings?.secret == nil)
-        let mixed = judge(try sources("server.1=[::1]:1\nserver.2=LOCALHOST:2\nserver.3=10.0.0.1:3", secret: nil))
+        let mixed = validate(try sources("server.1=[::1]:1\nserver.2=LOCALHOST:2\nserver.3=10.0.0.1:3", secret: nil))
         #expect(mixed.problems.count == 1 && mixed.problems[0].hasPrefix("zoo.cfg:3: "))
         #expect(mixed.warnings.count == 1 && mixed.warnings[0].hasPrefix("zoo.cfg:1: server.1 is on ::1"))
         for host in ["127.0.0.1.example", "127.example", "1270.0.0.1", "127.0.0.256", "128.0.0.1"] {
@@ -264,7 +265,7 @@ struct ClusterSettingsTests {
 
     @Test("the client port must differ from the peer port")
     func clash() throws {
-        let settings = try #require(judge(try sources(Self.local, myid: "2")).settings)
+        let settings = try #require(validate(try sources(Self.local, myid: "2")).settings)
         #expect(
             settings.clash(withClientsAt: "127.0.0.1", port: 2282)?.hasPrefix("port 2282 is both the client port")
                 == true)

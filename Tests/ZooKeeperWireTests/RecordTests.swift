@@ -89,7 +89,7 @@ struct RecordTests {
         #expect(array(request.path) == Array("/a".utf8))
         if let data = request.data { #expect(array(data) == [120]) } else { Issue.record("there is data") }
         #expect(CreateMode(rawValue: request.flags) == .ephemeralSequential)
-        var entries = try AccessListReader(request.accessList)
+        var entries = try ACLReader(request.acl)
         if let entry = try entries.next() {
             #expect(entry.permissions == .all && entry.scheme.equals("world") && entry.id.equals("anyone"))
         } else {

@@ -22,7 +22,7 @@ struct ArchiveOptions: ParsableArguments {
 }
 
 /// The options for point-in-time recovery.
-struct PastOptions: ParsableArguments {
+struct PointInTimeOptions: ParsableArguments {
     @Option(name: .customLong("to-zxid"), help: "Stop after this zxid, given in decimal or with 0x.")
     var lastZxid: SessionNumber?
     @Option(name: .customLong("to-time"), help: "Stop at this UTC time, such as 2026-03-01T04:05:06.")
@@ -38,7 +38,7 @@ struct PastOptions: ParsableArguments {
     /// Whether any of these options was given.
     var isGiven: Bool { lastZxid != nil || lastTime != nil || base != nil || lossy || archive.archive != nil }
 
-    private var moment: Moment {
+    private var moment: PointInTime {
         if let lastZxid { return .zxid(Zxid(rawValue: lastZxid.rawValue)) }
         return lastTime.map { .time(WallClockTime(rawValue: $0.milliseconds)) } ?? .end
     }
@@ -50,8 +50,8 @@ struct PastOptions: ParsableArguments {
     }
 
     /// Writes a snapshot of the selected point in time, and reports any data that it lacks.
-    func write(_ directory: StoppedDirectory, to file: FilePath) throws(EngineError) -> PastSnapshot.Written {
-        let past = PastSnapshot(
+    func write(_ directory: StoppedDirectory, to file: FilePath) throws(EngineError) -> PointInTimeSnapshot.Written {
+        let past = PointInTimeSnapshot(
             of: directory, at: moment, from: base.map { FilePath($0) }, to: file, isLossy: lossy)
         let written = try past.run { printError($0) }
         if written.laterSlotCount > 0 {
@@ -63,7 +63,9 @@ struct PastOptions: ParsableArguments {
                     + "use aviaryctl recover-quorum to include them")
         }
         for slot in written.lostSlots { printError("LOST: the writes in slot \(slot.rawValue)") }
-        if let reason = written.lostLog { printError("LOST: the writes after slot \(written.slot.rawValue): \(reason)") }
+        if let reason = written.lostLog {
+            printError("LOST: the writes after slot \(written.slot.rawValue): \(reason)")
+        }
         return written
     }
 }

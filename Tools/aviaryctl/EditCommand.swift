@@ -30,7 +30,7 @@ struct EditCommand: AsyncParsableCommand {
     fileprivate static func run(
         _ place: DirectoryOptions, _ archive: String?, _ body: (MetadataStore) async throws -> Void
     ) async throws {
-        try refuseOthers(place)
+        try requireSoleVoter(place)
         do throws(any Error) {
             var options = StoreOptions()
             options.logDirectory = place.logDirectory
@@ -60,7 +60,7 @@ struct EditCommand: AsyncParsableCommand {
 
     /// Accepts only a sole voter's directory. Opening any other would bootstrap a new cluster, or make a replica
     /// diverge.
-    private static func refuseOthers(_ place: DirectoryOptions) throws {
+    private static func requireSoleVoter(_ place: DirectoryOptions) throws {
         do throws(EngineError) {
             let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
             if directory.hasLog, directory.state.isSoleVoter { return }

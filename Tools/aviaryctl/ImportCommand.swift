@@ -47,7 +47,7 @@ struct ImportCommand: ParsableCommand {
                         continue
                     }
                     let data = try znode.bytes(at: "\(file), line \(number)")
-                    try maker.add(Array(znode.path.utf8), data, znode.accessList, owner: znode.owner, znode.stat)
+                    try maker.add(Array(znode.path.utf8), data, znode.aclEntries, owner: znode.owner, znode.stat)
                     count += 1
                     progress.note("importing", UInt64(count), of: nil, "znodes")
                 }
@@ -120,10 +120,10 @@ private struct ZnodeLine: Decodable {
         container == true ? .container : ttlMs.flatMap { ZnodeOwner(ttlMilliseconds: $0) } ?? .none
     }
 
-    var accessList: [AccessEntry] {
-        guard let acl else { return AccessList.worldAnyoneAll.entries }
+    var aclEntries: [ACLEntry] {
+        guard let acl else { return ACL.worldAnyoneAll.entries }
         return acl.map { entry in
-            AccessEntry(
+            ACLEntry(
                 permissions: Permissions(letters: entry.permissions), scheme: Array(entry.scheme.utf8),
                 id: Array(entry.id.utf8))
         }

@@ -84,12 +84,12 @@ struct InspectCommand: ParsableCommand {
 
     private func identity(_ summary: DirectorySummary) -> [(String, String)] {
         switch summary.state {
-        case .unfounded(let identity):
+        case .awaitingBootstrap(let identity):
             return [("replica", "\(identity.replica.rawValue), in a cluster that has not bootstrapped yet")]
         case .restored(_, nil): return [("state", "incomplete restore; run aviaryctl restore again")]
         case .restored(_, let base?): return [("state", "restored from a snapshot, not started yet; base \(base.text)")]
         case .founded(let identity):
-            let isAlone = identity.foundingMembers == nil
+            let isAlone = identity.initialMembers == nil
             var rows = [
                 ("cluster", "\(identity.cluster.value)\(isAlone ? ", standalone" : "")"),
                 ("replica", "\(identity.serverID), incarnation \(identity.incarnation.value)"),
@@ -171,10 +171,10 @@ struct InspectCommand: ParsableCommand {
 
     private func stateName(_ state: DirectoryState) -> String {
         switch state {
-        case .unfounded: "unfounded"
+        case .awaitingBootstrap: "unfounded"
         case .restored(_, nil): "unfinished"
         case .restored: "restored"
-        case .founded(let identity): identity.foundingMembers == nil ? "alone" : "member"
+        case .founded(let identity): identity.initialMembers == nil ? "alone" : "member"
         }
     }
 }

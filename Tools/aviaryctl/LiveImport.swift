@@ -37,7 +37,7 @@ struct LiveImport {
 
     private static let requestCountMax = 256
     /// How long to wait for unresponsive servers.
-    private static let patience = Duration.seconds(60)
+    private static let responseTimeout = Duration.seconds(60)
     /// Not copied, because it lists the old ensemble's servers.
     private static let skipped: Set<String> = ["/zookeeper/config"]
     /// Never deleted from the copy: every Aviary tree has these znodes, even if the source does not.
@@ -65,7 +65,7 @@ struct LiveImport {
     func run(onProgress: (UInt64) -> Void) async throws -> Pass {
         var (pass, waiting, doneCount) = (Pass(), ["/"], UInt64(0))
         // A follower can lag behind acknowledged writes.
-        try await MetadataStore.withTimeout(Self.patience) { try await client.sync() }
+        try await MetadataStore.withTimeout(Self.responseTimeout) { try await client.sync() }
         while !waiting.isEmpty {
             var batch: [Known] = []
             while batch.count < Self.requestCountMax, let path = waiting.popLast() {
@@ -74,7 +74,7 @@ struct LiveImport {
             }
             let client = client
             let questions = batch
-            let answers = try await MetadataStore.withTimeout(Self.patience) {
+            let answers = try await MetadataStore.withTimeout(Self.responseTimeout) {
                 try await withThrowingTaskGroup(of: Answer.self) { group in
                     for known in questions { group.addTask { try await Self.ask(client, known) } }
                     return try await group.reduce(into: [Answer]()) { $0.append($1) }
@@ -180,7 +180,7 @@ struct LiveImport {
                         --auth-file
                         """)
                 }
-                access = AccessList(new).entries
+                access = ACL(new).entries
             }
             try mirror.put(path, data, access, imported)
         } else if answer.children != nil {
@@ -206,7 +206,7 @@ struct LiveImport {
 
 extension LiveImport {
     /// Whether the operator has requested the cutover, by entering a line or closing standard input.
-    static var isToldToEnd: Bool {
+    static var isCutoverRequested: Bool {
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         return poll(&input, 1, 0) > 0
     }
@@ -220,7 +220,7 @@ extension LiveImport {
             var progress = ProgressReporter()
             let pass = try await run { progress.note("pass \(number)", $0, of: nil, "znodes") }
             if wasTold, pass.changeCount == 0 { return pass }
-            isTold = isTold || Self.isToldToEnd
+            isTold = isTold || Self.isCutoverRequested
             printError(
                 "pass \(number): \(pass.changeCount) of \(mirror.znodeCount) znodes changed"
                     + (pass.examples.isEmpty

@@ -137,7 +137,7 @@ struct LogCommand: ParsableCommand {
 
         func run() throws {
             try selection.run(selection.filter, withResults: false) { history throws(EngineError) in
-                var (figures, groups, progress) = (LogStatistics(), GroupFigures(), ProgressReporter())
+                var (figures, groups, progress) = (LogStatistics(), GroupStatistics(), ProgressReporter())
                 try history.run { entry in
                     figures.add(entry)
                     progress.note("reading the log", history.readByteCount, of: history.byteCount)
@@ -225,7 +225,7 @@ extension LoggedCommand {
 }
 
 /// Statistics about groups, which show how many writes shared each sync.
-struct GroupFigures {
+struct GroupStatistics {
     private(set) var count: UInt64 = 0
     private(set) var byteCount: UInt64 = 0
     private(set) var recordCount: UInt64 = 0
@@ -241,7 +241,7 @@ struct GroupFigures {
 }
 
 extension LogStatistics {
-    fileprivate func print(_ groups: GroupFigures, _ top: Int) {
+    fileprivate func print(_ groups: GroupStatistics, _ top: Int) {
         let span = [firstTime, lastTime].compactMap { $0.map { TimeText.text($0) } }.joined(separator: " to ")
         Swift.print("\(commandCount) commands\(span.isEmpty ? "" : ", \(span)")")
         let rate = meanRate.map { "\(Int($0.rounded())) per second on average, " } ?? ""
@@ -262,7 +262,7 @@ extension LogStatistics {
         }
     }
 
-    fileprivate func members(_ groups: GroupFigures, _ top: Int) -> [(name: String, value: JSONValue)] {
+    fileprivate func members(_ groups: GroupStatistics, _ top: Int) -> [(name: String, value: JSONValue)] {
         [
             ("commands", .number(commandCount)), ("first_ms", firstTime.map { .signed($0.rawValue) } ?? .none),
             ("last_ms", lastTime.map { .signed($0.rawValue) } ?? .none), ("most_in_a_second", .number(peakRate)),

@@ -113,7 +113,7 @@ struct RepairCommand: ParsableCommand {
             "truncate the log at \(place): the data there cannot be verified, and may have been acknowledged"
         case .copySlots: "copy the missing log records from \(from.joined(separator: ", "))"
         case .rebuildStore: "rebuild the store from the snapshot and the log"
-        case .beginAnew(let written):
+        case .resetForNewCluster(let written):
             "recreate the directory from the \(written.znodeCount) recoverable znodes, and end all sessions"
                 + (lost(step).isEmpty ? "; no write is lost" : "")
         case .finish: "finish the interrupted repair"
@@ -121,7 +121,7 @@ struct RepairCommand: ParsableCommand {
     }
 
     private func lost(_ step: DirectoryRepair.Step) -> [String] {
-        guard case .beginAnew(let written) = step else { return [] }
+        guard case .resetForNewCluster(let written) = step else { return [] }
         var lines = written.lostSlots.map { "the writes in slot \($0.rawValue)" }
         if let reason = written.lostLog {
             lines.append(

@@ -45,7 +45,7 @@ struct RestoreCommand: ParsableCommand {
             assigned after the snapshot. Use the same value on every server.
             """)
     var skippedZxidCount = DirectoryRestore.skippedZxidCountMin
-    @OptionGroup var past: PastOptions
+    @OptionGroup var past: PointInTimeOptions
     @Option(
         name: .customLong("source-log-dir"),
         help: "The transaction log directory (dataLogDir) of the source, if it is separate.")

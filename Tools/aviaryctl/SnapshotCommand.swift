@@ -41,7 +41,7 @@ struct CreateSnapshot: AsyncParsableCommand {
     @OptionGroup var place: DirectoryOptions
     @Option(name: .customLong("to"), help: "Where to write the snapshot. An existing snapshot there is replaced.")
     var path: String?
-    @OptionGroup var past: PastOptions
+    @OptionGroup var past: PointInTimeOptions
     @Flag(help: "Print one JSON object: file, slot, zxid, bytes.")
     var json = false
 
@@ -58,7 +58,7 @@ struct CreateSnapshot: AsyncParsableCommand {
         var question = ControlMessage(("command", "snapshot"))
         if let path { question = ControlMessage(("command", "snapshot"), ("path", absolute(path))) }
         guard question.isWritable else { throw ValidationError("--to must not contain line breaks") }
-        let waiting = Task { try await sayThatItTakesLong() }
+        let waiting = Task { try await reportElapsedTime() }
         defer { waiting.cancel() }
         let answer: ControlMessage
         do throws(ControlClient.NoServer) {
@@ -105,7 +105,7 @@ struct CreateSnapshot: AsyncParsableCommand {
         }
     }
 
-    private func sayThatItTakesLong() async throws {
+    private func reportElapsedTime() async throws {
         let start = ContinuousClock.now
         while true {
             try await Task.sleep(for: .seconds(2))

@@ -26,10 +26,10 @@ struct StoreCommand: ParsableCommand {
     /// Replays the transaction log and runs `body` on the resulting tree. An error is printed and converted to an exit
     /// code.
     ///
-    /// - Parameter isOldGood: whether to run `body` on an earlier state if replay stops at a corrupt slot that peers
+    /// - Parameter allowsEarlierState: whether to run `body` on an earlier state if replay stops at a corrupt slot that peers
     ///   have.
     static func run(
-        _ place: DirectoryOptions, isOldGood: Bool = true, _ body: (StoppedTree) throws -> Void
+        _ place: DirectoryOptions, allowsEarlierState: Bool = true, _ body: (StoppedTree) throws -> Void
     ) throws {
         do {
             let tree = try StoppedDirectory(place.directory, logDirectory: place.logDirectory).openTree()
@@ -41,7 +41,7 @@ struct StoreCommand: ParsableCommand {
                     server, so only the state before it is available; 
                     """
                         + "the other servers have the slot, see aviaryctl recover-quorum")
-                guard isOldGood else { throw ExitCode.damaged }
+                guard allowsEarlierState else { throw ExitCode.damaged }
             }
             try body(tree)
             if !isWhole { throw ExitCode.damaged }
@@ -71,7 +71,7 @@ struct StoreCommand: ParsableCommand {
         try walk(tree, from: path) { place, _ in
             guard json else { return lines.add(shown(place.path) + place.node.summary) }
             let (data, stat) = try tree.contents(of: place.path)
-            let list = try tree.accessList(of: place.path)
+            let list = try tree.acl(of: place.path)
             return lines.add(jsonObject(ZnodeRecord.members(place.path, place.node, data, stat, list)))
         }
         lines.flush()
@@ -137,7 +137,7 @@ struct StoreCommand: ParsableCommand {
                     var output = LineBuffer()
                     return output.write(data ?? [])
                 }
-                let list = try tree.accessList(of: path)
+                let list = try tree.acl(of: path)
                 if json { return print(jsonObject(ZnodeRecord.members(path, node, data, stat, list))) }
                 print(shown(path) + node.summary)
                 print(
@@ -220,7 +220,7 @@ struct StoreCommand: ParsableCommand {
 /// The JSON representation of a znode: its path, data, type, Stat and ACL.
 enum ZnodeRecord {
     static func members(
-        _ path: [UInt8], _ node: Znode, _ data: [UInt8]?, _ stat: Stat, _ list: [AccessEntry]
+        _ path: [UInt8], _ node: Znode, _ data: [UInt8]?, _ stat: Stat, _ list: [ACLEntry]
     ) -> [(name: String, value: JSONValue)] {
         var members: [(name: String, value: JSONValue)] = [("path", .text(String(decoding: path, as: UTF8.self)))]
         if let data, let text = String(validating: data, as: UTF8.self) {
@@ -254,7 +254,7 @@ enum ZnodeRecord {
     }
 }
 
-extension AccessEntry {
+extension ACLEntry {
     fileprivate var text: String { "\(shown(scheme)):\(shown(id)) \(permissions.letters)" }
 }
 

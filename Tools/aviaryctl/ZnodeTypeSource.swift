@@ -19,7 +19,9 @@ struct ZnodeTypeSource {
         self.logSource = logSource
         self.scratch = scratch
         guard source.contains("://") else {
-            if access(source, R_OK) != 0 { printError("warning: \(source) is not readable yet; it is needed at the cutover") }
+            if access(source, R_OK) != 0 {
+                printError("warning: \(source) is not readable yet; it is needed at the cutover")
+            }
             return
         }
         let server = try ZooKeeperAdminServer(url: source)

@@ -204,7 +204,7 @@ struct ExportZooKeeperCommand: ParsableCommand {
     var json = false
 
     func run() throws {
-        try StoreCommand.run(place, isOldGood: false) { tree in
+        try StoreCommand.run(place, allowsEarlierState: false) { tree in
             var progress = ProgressReporter()
             let total = tree.tree.nodeCount
             let written = try ZooKeeperExport(tree).run(into: target) {

@@ -47,7 +47,7 @@ struct Aviaryd: AsyncParsableCommand {
         await main(arguments)
     }
 
-    @OptionGroup(title: "Configuration and storage") var place: PlaceOptions
+    @OptionGroup(title: "Configuration and storage") var place: StorageOptions
     @OptionGroup(title: "Clients") var clients: ClientOptions
     @OptionGroup(title: "Cluster") var cluster: ClusterOptions
     @OptionGroup(title: "Server log") var messages: MessageOptions

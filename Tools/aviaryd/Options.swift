@@ -4,7 +4,7 @@ import Logging
 import ZooKeeperServer
 
 /// Options for the configuration and the storage directories.
-struct PlaceOptions: ParsableArguments {
+struct StorageOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Read settings from this ZooKeeper configuration file.", valueName: "zoo.cfg"))
     var config: String?
 

@@ -53,7 +53,7 @@ struct ServerService {
         guard let own = settings.onlyServer else { return nil }
         switch try? DataDirectory.state(in: FilePath(settings.dataDirectory), RealFileSystem()) {
         case .founded, .restored: return nil
-        case .unfounded, nil: break
+        case .awaitingBootstrap, nil: break
         }
         do {
             let watch = try await FormerClusterWatch.start(

@@ -48,7 +48,7 @@ extension Settings {
             try takeSecurePlace(own)
             try takeClientPlace(own, clients, file)
         }
-        try judgePlainPort(own, clients, file)
+        try choosePlainPort(own, clients, file)
         if clients.clientAddress == nil, file?.clientAddressLine ?? 0 == 0, own?.clientAddress == nil {
             isLocalByDefault = cluster == nil && server.security.secureAddress == nil
             if let cluster { server.clientAddress = cluster.clientAddress }
@@ -63,7 +63,7 @@ extension Settings {
     ///
     /// If the server's ID is unknown, the first line stands in, so that `readCluster` reports the real cause.
     static func presumedOwnEntry(
-        _ options: ClusterOptions, place: PlaceOptions, file: ConfigurationFile
+        _ options: ClusterOptions, place: StorageOptions, file: ConfigurationFile
     ) throws(StartFailure) -> ServerEntry? {
         var sources = ClusterSources()
         sources.servers = options.servers.isEmpty ? file.servers : try servers(ofCommandLine: options)
@@ -93,7 +93,7 @@ extension Settings {
         let isMeantToGrow = server.isReconfigurable && server.voterCountMin == 1
         let state = try? DataDirectory.state(in: FilePath(dataDirectory), RealFileSystem())
         if case .founded(let identity) = state {
-            if identity.foundingMembers != nil { return true }
+            if identity.initialMembers != nil { return true }
         } else if isMeantToGrow, remedies.isEmpty {
             return true
         }
@@ -123,7 +123,7 @@ extension Settings {
         var servers: [ServerEntry] = []
         for option in options.servers {
             let parts = option.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            do throws(ServerEntryFlaw) {
+            do throws(ServerEntryError) {
                 let (number, value) = (String(parts[0]), parts.count == 2 ? String(parts[1]) : "")
                 servers.append(try ServerEntry(number: number, value: value, file: "--server", line: 0))
             } catch {
@@ -162,7 +162,7 @@ extension Settings {
 
     /// Decides whether to open a plain client port. As in ZooKeeper, the port after the `;` of this server's line is
     /// plain, unless it equals the TLS port.
-    private mutating func judgePlainPort(_ own: ServerEntry?, _ clients: ClientOptions, _ file: ConfigurationFile?)
+    private mutating func choosePlainPort(_ own: ServerEntry?, _ clients: ClientOptions, _ file: ConfigurationFile?)
         throws(StartFailure)
     {
         let isListed = own?.clientPort != nil && own?.clientPort != server.security.securePort

@@ -22,7 +22,7 @@ struct Settings {
     var isLocalByDefault = false
 
     init(
-        place: PlaceOptions, clients: ClientOptions, cluster options: ClusterOptions, isUnsafe: Bool
+        place: StorageOptions, clients: ClientOptions, cluster options: ClusterOptions, isUnsafe: Bool
     ) throws(StartFailure) {
         let file = try Settings.read(place, options, forcesAdminPort: clients.adminPort != nil)
         guard let directory = place.dataDir ?? file?.dataDirectory else {
@@ -134,7 +134,7 @@ struct Settings {
 
     /// Nil if there is neither a configuration file nor a system property.
     private static func read(
-        _ place: PlaceOptions, _ cluster: ClusterOptions, forcesAdminPort: Bool
+        _ place: StorageOptions, _ cluster: ClusterOptions, forcesAdminPort: Bool
     ) throws(StartFailure) -> ConfigurationFile? {
         let (path, properties) = (place.config, place.systemProperties)
         guard path != nil || !properties.isEmpty else { return nil }
@@ -197,7 +197,7 @@ struct Settings {
             server.frameByteCountMax = bytes
         }
         if let port = try number(options.adminPort, 0...65_535, "admin-port") {
-            server.administration = server.administration ?? HTTPPlace(address: "127.0.0.1", port: port)
+            server.administration = server.administration ?? HTTPEndpoint(address: "127.0.0.1", port: port)
             server.administration?.port = port
         }
         if let words = options.fourLetterWords {
@@ -211,7 +211,7 @@ struct Settings {
         }
     }
 
-    private func check(place: PlaceOptions, clients: ClientOptions, file: ConfigurationFile?) throws(StartFailure) {
+    private func check(place: StorageOptions, clients: ClientOptions, file: ConfigurationFile?) throws(StartFailure) {
         let lowest = server.sessionTimeoutMillisecondsMin ?? 2 * server.tickTimeMilliseconds
         let highest = server.sessionTimeoutMillisecondsMax ?? 20 * server.tickTimeMilliseconds
         if lowest > highest {

@@ -17,7 +17,7 @@ struct MatrixReport {
     var text: String {
         let row = tally.row
         var lines = ["\(row.rawValue): \(row.title) (\(duration.components.seconds) s)"]
-        lines.append("  " + tally.figures.map { "\($0.name) \($0.count)" }.joined(separator: ", "))
+        lines.append("  " + tally.namedCounts.map { "\($0.name) \($0.count)" }.joined(separator: ", "))
         lines.append("  paper: \(row.paper)")
         for failure in tally.failures.prefix(Self.shownFailureCountMax) {
             lines.append("  FAILED: simulate matrix --seed \(seed) --row \(row.rawValue) --case \(failure.number)")
@@ -29,6 +29,6 @@ struct MatrixReport {
     var json: String {
         jsonObject(
             [("row", .text(tally.row.rawValue)), ("seed", .number(seed))]
-                + tally.figures.map { ($0.name, .signed(Int64($0.count))) })
+                + tally.namedCounts.map { ($0.name, .signed(Int64($0.count))) })
     }
 }

@@ -2,7 +2,7 @@ package import CoreTypes
 
 /// Reports read performance only, excluding concurrent writes, relative to the primary server.
 extension ComparisonReport {
-    private static let readMetrics: [RoundFigures.Metric] = [.readRate, .readP50, .readP99]
+    private static let readMetrics: [RoundResult.Metric] = [.readRate, .readP50, .readP99]
 
     /// Returns a table with one row for each workload and server.
     package func readsText(_ outcomes: [ServerComparison.Outcome]) -> String {
@@ -10,14 +10,14 @@ extension ComparisonReport {
         var table = TextTable(
             ["workload", "server", "read rate", "of \(base)", "range", "p50", "x \(base)", "p99", "x \(base)"],
             leftCount: 2)
-        func percent(_ share: Double) -> String { Figures.decimal(share * 100, 1) }
+        func percent(_ share: Double) -> String { Format.decimal(share * 100, 1) }
         for outcome in outcomes {
             for (index, rounds) in outcome.rounds.enumerated() {
                 let cells = Self.readMetrics.flatMap { metric in
                     let (median, share) = (Self.median(metric, rounds), outcome.ratio(metric, of: index, to: primary))
-                    guard metric == .readRate else { return [Figures.time(median), Figures.ratio(share.median)] }
+                    guard metric == .readRate else { return [Format.time(median), Format.ratio(share.median)] }
                     let range = "\(percent(share.lowest)) .. \(percent(share.highest)) %"
-                    return [Figures.rate(median), "\(percent(share.median)) %", range]
+                    return [Format.rate(median), "\(percent(share.median)) %", range]
                 }
                 table.add([index == 0 ? outcome.workload.description : "", names[index]] + cells)
             }

@@ -29,18 +29,18 @@ package struct ComparisonReport {
             "generator CPU", "other CPU", "RSS",
         ])
         for (index, rounds) in outcome.rounds.enumerated() {
-            func spread(_ metric: RoundFigures.Metric) -> Spread { Spread(rounds.map { $0.value(metric) }) }
+            func spread(_ metric: RoundResult.Metric) -> Spread { Spread(rounds.map { $0.value(metric) }) }
             let usage = rounds.compactMap(\.server)
             table.add([
-                names[index], Figures.rate(spread(.rate).median),
-                "\(Figures.decimal(spread(.rate).relativeHalfWidth * 100, 0)) %", Figures.time(spread(.p50).median),
-                Figures.time(spread(.p99).median), Figures.time(spread(.p999).median),
-                Figures.time(spread(.max).median),
-                Figures.rate(spread(.slowest).median),
-                usage.isEmpty ? "-" : Figures.decimal(spread(.serverCPU).median, 2),
-                Figures.decimal(spread(.generatorCPU).median, 2),
-                Figures.decimal(spread(.othersCPU).median + spread(.stolenCPU).median, 2),
-                usage.last.map { Figures.bytes(Double($0.residentBytes)) } ?? "-",
+                names[index], Format.rate(spread(.rate).median),
+                "\(Format.decimal(spread(.rate).relativeHalfWidth * 100, 0)) %", Format.time(spread(.p50).median),
+                Format.time(spread(.p99).median), Format.time(spread(.p999).median),
+                Format.time(spread(.max).median),
+                Format.rate(spread(.slowest).median),
+                usage.isEmpty ? "-" : Format.decimal(spread(.serverCPU).median, 2),
+                Format.decimal(spread(.generatorCPU).median, 2),
+                Format.decimal(spread(.othersCPU).median + spread(.stolenCPU).median, 2),
+                usage.last.map { Format.bytes(Double($0.residentBytes)) } ?? "-",
             ])
         }
         return ([table.text] + ratioLines(outcome) + costLines(outcome) + counterLines(outcome))
@@ -54,13 +54,13 @@ package struct ComparisonReport {
         for (index, rounds) in outcome.rounds.enumerated() {
             let rate = Spread(rounds.map { $0.value(.rate) }).median
             let name = names[index] + String(repeating: " ", count: width - names[index].count)
-            lines.append("  \(name) \(Figures.bar(rate, of: highest, width: 50)) \(Figures.rate(rate))")
+            lines.append("  \(name) \(Format.bar(rate, of: highest, width: 50)) \(Format.rate(rate))")
         }
         for (server, index) in pairs {
-            let parts = [RoundFigures.Metric.rate, .p50, .p99].map { metric in
+            let parts = [RoundResult.Metric.rate, .p50, .p99].map { metric in
                 let ratio = outcome.ratio(metric, of: server, to: index)
-                return "\(metric.rawValue) \(Figures.ratio(ratio.median))"
-                    + " [\(Figures.ratio(ratio.lowest)) .. \(Figures.ratio(ratio.highest))]"
+                return "\(metric.rawValue) \(Format.ratio(ratio.median))"
+                    + " [\(Format.ratio(ratio.lowest)) .. \(Format.ratio(ratio.highest))]"
             }
             lines.append("  \(names[server]) / \(names[index]): \(parts.joined(separator: ", "))")
         }
@@ -83,13 +83,13 @@ package struct ComparisonReport {
             let others = Spread(rounds.map { $0.value(.othersCPU) + $0.value(.stolenCPU) }).median
             if others > ServerComparison.Options().othersMax {
                 lines.append(
-                    "other load used \(Figures.decimal(others, 2)) cores during the rounds of \(names[index]);"
+                    "other load used \(Format.decimal(others, 2)) cores during the rounds of \(names[index]);"
                         + " repeat the run on an idle machine")
             }
         }
         for (index, warmUp) in outcome.warmUps.enumerated() where !warmUp.isSteady {
             lines.append(
-                "\(names[index]) had no steady throughput after \(Figures.decimal(warmUp.seconds, 0)) s of warm-up")
+                "\(names[index]) had no steady throughput after \(Format.decimal(warmUp.seconds, 0)) s of warm-up")
         }
         return lines
     }
@@ -106,7 +106,7 @@ package struct ComparisonReport {
             }
             guard !moved.isEmpty else { return nil }
             let parts = moved.sorted().map { name in
-                let values = rounds.map { Figures.decimal($0.counters[name] ?? 0, 0) }
+                let values = rounds.map { Format.decimal($0.counters[name] ?? 0, 0) }
                 return "\(name) +\(values.joined(separator: "/"))"
             }
             return "  \(names[index]) counters, by round: \(parts.joined(separator: ", "))"
@@ -138,8 +138,8 @@ package struct ComparisonReport {
             })
     }
 
-    private func json(_ round: RoundFigures) -> JSONValue {
-        var members: [(String, JSONValue)] = RoundFigures.Metric.allCases.map { metric in
+    private func json(_ round: RoundResult) -> JSONValue {
+        var members: [(String, JSONValue)] = RoundResult.Metric.allCases.map { metric in
             (metric.rawValue, .rounded(round.value(metric)))
         }
         members += [
@@ -170,7 +170,7 @@ package struct ComparisonReport {
             pairs.map { server, index in
                 .object(
                     [("of", .text(names[server])), ("to", .text(names[index]))]
-                        + ([.rate, .p50, .p99, .p999] + RoundFigures.Metric.costs).map { metric in
+                        + ([.rate, .p50, .p99, .p999] + RoundResult.Metric.costs).map { metric in
                             let ratio = outcome.ratio(metric, of: server, to: index)
                             return (
                                 metric.rawValue,
@@ -186,7 +186,7 @@ package struct ComparisonReport {
 
 /// Reports the cost of each request in CPU time, system calls and disk writes.
 extension ComparisonReport {
-    private static let titles: [RoundFigures.Metric: String] = [
+    private static let titles: [RoundResult.Metric: String] = [
         .timePerWrite: "CPU", .switchesPerWrite: "switches", .readCallsPerWrite: "read calls",
         .writeCallsPerWrite: "write calls", .bytesPerWrite: "charged B", .diskBytesPerWrite: "disk B",
         .syncsPerWrite: "log syncs",
@@ -196,7 +196,7 @@ extension ComparisonReport {
     func costLines(_ outcome: ServerComparison.Outcome) -> [String] {
         let request = outcome.workload.kind.writes ? "write" : "read"
         let others = [.mixed, .zipf].contains(outcome.workload.kind) ? " and its nine reads" : ""
-        let costs = RoundFigures.Metric.costs
+        let costs = RoundResult.Metric.costs
         var table = TextTable(
             ["per \(request)\(others)"] + costs.map { Self.titles[$0] ?? $0.rawValue } + ["\(request)s per log sync"])
         var isEmpty = true
@@ -205,19 +205,19 @@ extension ComparisonReport {
             let batches = rounds.filter { $0.syncCount > 0 }.map { $0.costDivisor / $0.syncCount }
             table.add(
                 [names[index]] + figures.map { Self.text($0.0, $0.1) }
-                    + [batches.isEmpty ? "-" : Figures.decimal(Spread(batches).median, 1)])
+                    + [batches.isEmpty ? "-" : Format.decimal(Spread(batches).median, 1)])
             isEmpty = false
         }
         return isEmpty ? [] : ["", table.text]
     }
 
-    private static func text(_ metric: RoundFigures.Metric, _ value: Double) -> String {
+    private static func text(_ metric: RoundResult.Metric, _ value: Double) -> String {
         switch metric {
-        case .rate: Figures.rate(value)
-        case .p50, .p99, .p999, .timePerWrite: Figures.time(value)
-        case .bytesPerWrite, .diskBytesPerWrite: Figures.bytes(value)
+        case .rate: Format.rate(value)
+        case .p50, .p99, .p999, .timePerWrite: Format.time(value)
+        case .bytesPerWrite, .diskBytesPerWrite: Format.bytes(value)
         case .syncsPerWrite where value == 0: "-"
-        default: Figures.decimal(value, value < 0.1 ? 4 : value < 10 ? 2 : 0)
+        default: Format.decimal(value, value < 0.1 ? 4 : value < 10 ? 2 : 0)
         }
     }
 }
@@ -230,7 +230,7 @@ extension ComparisonReport {
         let references = names.indices.filter { $0 != primary && names[$0].hasPrefix("zookeeper") }
         guard !references.isEmpty else { return nil }
         let title = references.count == 1 ? names[references[0]] : "zookeeper"
-        let metrics: [RoundFigures.Metric] = [.rate, .p50, .p99]
+        let metrics: [RoundResult.Metric] = [.rate, .p50, .p99]
         var table = TextTable(
             ["workload"] + metrics.flatMap { ["\(names[primary]) \($0.rawValue)", title, "ratio"] })
         for outcome in outcomes {
@@ -239,14 +239,14 @@ extension ComparisonReport {
                 let best = references.map { Self.median(metric, outcome.rounds[$0]) }
                 let reference = (metric.isSmallerBetter ? best.min() : best.max()) ?? 0
                 let ratio = outcome.worstRatio(metric, of: primary, to: references) ?? 0
-                return [Self.text(metric, own), Self.text(metric, reference), Figures.ratio(ratio)]
+                return [Self.text(metric, own), Self.text(metric, reference), Format.ratio(ratio)]
             }
             table.add([outcome.workload.description] + cells)
         }
         return table.text
     }
 
-    static func median(_ metric: RoundFigures.Metric, _ rounds: [RoundFigures]) -> Double {
+    static func median(_ metric: RoundResult.Metric, _ rounds: [RoundResult]) -> Double {
         Spread(rounds.map { $0.value(metric) }).median
     }
 }

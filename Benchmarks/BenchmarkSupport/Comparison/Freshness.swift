@@ -70,10 +70,10 @@ package struct Freshness: Sendable {
     }
 
     package var text: String {
-        let share = "\(Figures.decimal(staleShare * 100, 2)) % of \(readCount)"
+        let share = "\(Format.decimal(staleShare * 100, 2)) % of \(readCount)"
         guard !delays.isEmpty else { return share }
         let spread = Spread(delays)
-        return "\(share), median lag \(Figures.time(spread.median)), maximum \(Figures.time(spread.highest))"
+        return "\(share), median lag \(Format.time(spread.median)), maximum \(Format.time(spread.highest))"
     }
 
     package var json: JSONValue {

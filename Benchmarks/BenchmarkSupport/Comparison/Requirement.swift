@@ -7,7 +7,7 @@
 /// exist. The `zk_` prefix of the name is optional.
 package struct Requirement: Sendable, CustomStringConvertible {
     package enum Subject: Sendable, Equatable {
-        case ratio(RoundFigures.Metric)
+        case ratio(RoundResult.Metric)
         case counter(String)
     }
 
@@ -38,10 +38,10 @@ package struct Requirement: Sendable, CustomStringConvertible {
         reference = parts.count == 2 ? String(parts[1]) : nil
         if name.hasPrefix("counter("), name.hasSuffix(")") {
             subject = .counter(String(name.dropFirst(8).dropLast()))
-        } else if let metric = RoundFigures.Metric(rawValue: String(name)) {
+        } else if let metric = RoundResult.Metric(rawValue: String(name)) {
             subject = .ratio(metric)
         } else {
-            throw wrong("valid metrics are \(RoundFigures.Metric.allCases.map(\.rawValue).joined(separator: ", "))")
+            throw wrong("valid metrics are \(RoundResult.Metric.allCases.map(\.rawValue).joined(separator: ", "))")
         }
         self.bound = bound
         isMinimum = rest[sign] == ">"

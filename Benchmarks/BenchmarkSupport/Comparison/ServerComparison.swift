@@ -24,7 +24,7 @@ package final class ServerComparison {
         package var othersMax = 0.2
         package var seed: UInt64 = 1
         /// Whether to measure the disk and loopback baselines before each workload.
-        package var measuresFloors = false
+        package var measuresBaselines = false
 
         package init() {}
 
@@ -39,7 +39,7 @@ package final class ServerComparison {
     /// The results of one workload. Each array is indexed like `servers`.
     package struct Outcome: Sendable {
         package var workload: Workload
-        package var rounds: [[RoundFigures]]
+        package var rounds: [[RoundResult]]
         /// Each server's warm-up time, and whether its throughput became steady.
         package var warmUps: [(seconds: Double, isSteady: Bool)]
         /// For each server, the number of rounds repeated because of other CPU load.
@@ -48,12 +48,12 @@ package final class ServerComparison {
         package var stallCounts: [Int]
 
         /// Returns the per-round ratios of `server` to `reference` for one metric.
-        package func ratio(_ metric: RoundFigures.Metric, of server: Int, to reference: Int) -> Spread {
+        package func ratio(_ metric: RoundResult.Metric, of server: Int, to reference: Int) -> Spread {
             Spread.ratio(of: rounds[server].map { $0.value(metric) }, to: rounds[reference].map { $0.value(metric) })
         }
 
         /// Returns the median ratio to the best-performing reference, or nil if `references` is empty.
-        package func worstRatio(_ metric: RoundFigures.Metric, of server: Int, to references: [Int]) -> Double? {
+        package func worstRatio(_ metric: RoundResult.Metric, of server: Int, to references: [Int]) -> Double? {
             let ratios = references.map { ratio(metric, of: server, to: $0).median }
             return metric.isSmallerBetter ? ratios.max() : ratios.min()
         }
@@ -66,7 +66,7 @@ package final class ServerComparison {
     private var stallCounts: [Int] = []
     package let options: Options
     package private(set) var servers: [MeasuredServer] = []
-    package private(set) var floors = FloorFigures()
+    package private(set) var floors = BaselineResults()
     private let directory: String
     private let disk: MachineDescription
 
@@ -122,7 +122,7 @@ package final class ServerComparison {
             stallCounts: [])
         stallCounts = servers.map { _ in 0 }
         for server in servers { outcome.warmUps.append(try warmUp(server, workload)) }
-        if options.measuresFloors {
+        if options.measuresBaselines {
             sync()
             try floors.measure(directory: directory, nanoseconds: min(500_000_000, options.roundNanoseconds / 4))
         }
@@ -146,7 +146,7 @@ package final class ServerComparison {
                 let pairCount = max(1, server.addresses.count * (server.addresses.count - 1))
                 let readsPerPair = max(1, readCount / options.roundCount / pairCount)
                 try again(server) {
-                    try server.blamed { try found[index].measure(server, readsPerPair: readsPerPair) }
+                    try server.labelingErrors { try found[index].measure(server, readsPerPair: readsPerPair) }
                 }
             }
         }
@@ -173,7 +173,7 @@ package final class ServerComparison {
     /// Runs one round. Repeats it, up to `repeatCountMax` times, if other load used too much CPU time.
     func undisturbed(
         _ server: MeasuredServer, _ workload: Workload, round: Int, repeatCount: inout Int
-    ) throws -> RoundFigures {
+    ) throws -> RoundResult {
         for attempt in 0... {
             let figures = try again(server) {
                 try measure(server, workload, seed: options.seed &+ UInt64(round))
@@ -182,9 +182,9 @@ package final class ServerComparison {
             let isDisturbed = others > options.othersMax
             ProgressReporter.step(
                 "\(workload) round \(round + 1)/\(options.roundCount) \(server.name):"
-                    + " \(Figures.rate(figures.value(.rate))), p50 \(Figures.time(figures.value(.p50))),"
-                    + " p99 \(Figures.time(figures.value(.p99)))"
-                    + (isDisturbed ? ", disturbed: other load used \(Figures.decimal(others, 2)) cores" : ""))
+                    + " \(Format.rate(figures.value(.rate))), p50 \(Format.time(figures.value(.p50))),"
+                    + " p99 \(Format.time(figures.value(.p99)))"
+                    + (isDisturbed ? ", disturbed: other load used \(Format.decimal(others, 2)) cores" : ""))
             if !isDisturbed || attempt >= options.repeatCountMax { return figures }
             repeatCount += 1
         }
@@ -208,15 +208,15 @@ package final class ServerComparison {
             seed &+= 1
             seconds = Double(monotonicNanoseconds() - startedAt) / 1e9
         }
-        let rates = steadiness.rates.map { Figures.rate($0) }
+        let rates = steadiness.rates.map { Format.rate($0) }
         let shown = rates.count > 8 ? rates.prefix(3) + ["..."] + rates.suffix(4) : rates[...]
         ProgressReporter.step(
             "\(workload) warm-up \(server.name): \(shown.joined(separator: ", "))"
-                + (steadiness.isSteady ? "" : " - NOT STEADY after \(Figures.decimal(seconds, 0)) s"))
+                + (steadiness.isSteady ? "" : " - NOT STEADY after \(Format.decimal(seconds, 0)) s"))
         return (seconds, steadiness.isSteady)
     }
 
-    private func measure(_ server: MeasuredServer, _ workload: Workload, seed: UInt64) throws -> RoundFigures {
+    private func measure(_ server: MeasuredServer, _ workload: Workload, seed: UInt64) throws -> RoundResult {
         sync()
         if !server.waitUntilIdle() { ProgressReporter.step("\(server.name) was still busy when its round began") }
         let place = try server.place(options.placement)
@@ -244,7 +244,7 @@ package final class ServerComparison {
         let generator = ownAfter.since(own)
         let busy = Int64(clamping: machineAfter.busyNanoseconds - machine.busyNanoseconds)
         let known = Int64(clamping: used.processorNanoseconds + generator.processorNanoseconds)
-        return RoundFigures(
+        return RoundResult(
             result: result, server: server.processes.isEmpty ? nil : used, generator: generator,
             // The CPU time of an external server cannot be distinguished from other load.
             othersNanoseconds: server.processes.isEmpty ? 0 : UInt64(max(0, busy - known)),

@@ -23,11 +23,11 @@ extension Experiment {
                     var plan = try comparison.plan(server, workload, at: server.place(nil))
                     plan.durationNanoseconds = options.roundNanoseconds
                     var (before, after): ([Double], [Double]) = ([], [])
-                    let result = try server.blamed {
+                    let result = try server.labelingErrors {
                         try server.run(
                             plan, atStart: { before = engines[index].look() }, atEnd: { after = engines[index].look() })
                     }
-                    ProgressReporter.step("\(workload) round \(round + 1) \(server.name): \(Figures.rate(result.rate))")
+                    ProgressReporter.step("\(workload) round \(round + 1) \(server.name): \(Format.rate(result.rate))")
                     findings.add("\(workload)", server.name, "rate", .perSecond, [result.rate])
                     for (figure, used) in zip(EngineThread.figures, zip(after, before).map(-)) {
                         findings.add(

@@ -65,7 +65,7 @@ extension Experiment {
             _ = server.waitUntilIdle()
             var before = try look(server)
             for operation in repeatElement(Self.countedOperations, count: options.roundCount).joined() {
-                _ = try server.blamed {
+                _ = try server.labelingErrors {
                     try server.run(LoadPlan(addresses: server.addresses, keySpace: keys, choice: .pass(operation)))
                 }
                 let after = try look(server)

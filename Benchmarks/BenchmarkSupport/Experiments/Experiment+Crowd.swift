@@ -12,9 +12,10 @@ extension Experiment {
                     for (round, index) in turns(of: recipes.count, roundCount: warmUpCount + options.roundCount) {
                         let server = comparison.servers[index]
                         _ = server.waitUntilIdle()
-                        for (name, nanoseconds) in try server.blamed({ try measure(server, count) })
+                        for (name, nanoseconds) in try server.labelingErrors({ try measure(server, count) })
                         where round >= warmUpCount {
-                            ProgressReporter.step("\(subject), \(name), \(server.name): \(Figures.time(Double(nanoseconds)))")
+                            ProgressReporter.step(
+                                "\(subject), \(name), \(server.name): \(Format.time(Double(nanoseconds)))")
                             findings.add(subject, server.name, name, .nanoseconds, [Double(nanoseconds)])
                         }
                     }

@@ -10,7 +10,7 @@ extension Experiment {
     ///
     /// If the host charges disk I/O to a virtual machine's CPU share, it pauses a busy machine for milliseconds. No
     /// busy server can then have a lower tail latency than these writes.
-    package func floorOfTails() throws -> Findings {
+    package func tailLatencyBaseline() throws -> Findings {
         var findings = Findings()
         ProgressReporter.step("measuring raw synced writes with idle and busy CPUs")
         for (_, index) in turns(of: 2, roundCount: options.roundCount) {
@@ -23,11 +23,11 @@ extension Experiment {
             for _ in MachineDescription.allowedProcessors where index == 1 {
                 threads.append(
                     try WorkerThread {
-                        WorkerThread.goLast()
+                        WorkerThread.setIdlePriority()
                         while !stop.isRaised {}
                     })
             }
-            let times = try DiskFloor.measure(
+            let times = try DiskBaseline.measure(
                 .directSynchronous, byteCount: 4096, directory: directory,
                 nanoseconds: min(options.roundNanoseconds, 1_000_000_000))
             for (name, share) in [("p50", 0.5), ("p99.9", 0.999), ("max", 1)] {
@@ -43,7 +43,7 @@ extension Experiment {
     /// full size, because the baseline server's log is preallocated.
     package func goalsOfOneServer() throws -> Findings {
         let floor = [ServerRecipe(name: "floor", program: .floor)]
-        return try Experiment(recipes + floor, options, directory: directory).judge(
+        return try Experiment(recipes + floor, options, directory: directory).evaluate(
             "one server",
             [
                 (Workload(.set, 16, 8), "rate", floor, .atLeast(0.85)),
@@ -60,7 +60,7 @@ extension Experiment {
         var cluster = self
         for index in recipes.indices { cluster.recipes[index].replicaCount = 3 }
         cluster.options.placement = .spread
-        var findings = try cluster.judge(
+        var findings = try cluster.evaluate(
             "three servers",
             [
                 (Workload(.set, 1, 1), "p50", zooKeepers, .atMost(0.5)),
@@ -85,7 +85,7 @@ extension Experiment {
         let tails = [recipes[0].name, "floor"].map { server in
             ["with", "without"].map { findings.rounds("\($0) snapshots", server, "p99.9") }
         }
-        findings.judge(
+        findings.evaluate(
             "\(znodeCount) znodes: p99.9 of sets with snapshots / without", of: tails[0][0], to: tails[0][1],
             .atMost(2),
             bare: Spread.knownRatio(of: tails[1][0], to: tails[1][1]))
@@ -100,25 +100,25 @@ extension Experiment {
             (recipe.name, recipe.keyCount) = (name, count)
             return recipe
         }
-        return try Experiment(sized, options, directory: directory).judge(
+        return try Experiment(sized, options, directory: directory).evaluate(
             "\(znodeCount) and 10000 znodes", [(Workload(.mixed, 16, 8), "rate", [sized[1]], .atLeast(0.8))])
     }
 
     package func goalOfReattaching(connectionCount: Int) throws -> Findings {
         var findings = try crowd(counts: [connectionCount])
-        judge(&findings, "\(connectionCount) connections", "re-attach", zooKeepers, .atMost(1.0 / 3))
+        evaluate(&findings, "\(connectionCount) connections", "re-attach", zooKeepers, .atMost(1.0 / 3))
         return findings
     }
 
-    private func judge(_ title: String, _ rows: [Row]) throws -> Findings {
+    private func evaluate(_ title: String, _ rows: [Row]) throws -> Findings {
         let workloads = rows.reduce(into: [Workload]()) { if !$0.contains($1.workload) { $0.append($1.workload) } }
         var findings = try compare(workloads, title: title)
-        for row in rows { judge(&findings, "\(title), \(row.workload)", row.figure, row.references, row.limit) }
+        for row in rows { evaluate(&findings, "\(title), \(row.workload)", row.figure, row.references, row.limit) }
         return findings
     }
 
     /// Adds a goal for the ratio to the best-performing reference.
-    private func judge(
+    private func evaluate(
         _ findings: inout Findings, _ subject: String, _ figure: String, _ references: [ServerRecipe],
         _ limit: Goal.Limit
     ) {
@@ -127,7 +127,7 @@ extension Experiment {
         }
         let best = if case .atLeast = limit { rising.last } else { rising.first }
         let bare = references[0].name == "floor" ? [] : findings.rounds(subject, "floor", figure)
-        findings.judge(
+        findings.evaluate(
             "\(subject): \(figure) / \(references[0].name)", of: findings.rounds(subject, recipes[0].name, figure),
             to: best ?? [], limit, bare: Spread.knownRatio(of: bare, to: best ?? []))
     }

@@ -26,13 +26,13 @@ extension Experiment {
             if growth == .bytes { sized.options.valueByteCount = size }
             let found = try sized.withServers(for: [workload]) { comparison, findings in
                 let crowds = try comparison.servers.map { server in
-                    try server.blamed { try bystanders(growth, size, at: server) }
+                    try server.labelingErrors { try bystanders(growth, size, at: server) }
                 }
                 findings.add(try comparison.run(workload), of: recipes, as: subject)
                 for (server, crowd) in zip(comparison.servers, crowds) {
                     findings.add(
                         subject, server.name, "disk", .bytes, [Double(ScratchDirectory.byteCount(server.directory))])
-                    try server.blamed { try crowd?.close() }
+                    try server.labelingErrors { try crowd?.close() }
                 }
             }
             all.add(found)

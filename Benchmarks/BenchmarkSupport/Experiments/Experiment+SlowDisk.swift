@@ -25,7 +25,7 @@ extension Experiment {
                     let best = fixed.map { findings.rounds(subject, $0.name, "rate") }.max {
                         Spread($0).median < Spread($1).median
                     }
-                    findings.judge(
+                    findings.evaluate(
                         "\(subject): rate / best fixed wait", of: findings.rounds(subject, recipes[0].name, "rate"),
                         to: best ?? [], .atLeast(0.95))
                 }

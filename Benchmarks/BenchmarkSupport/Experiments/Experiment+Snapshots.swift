@@ -8,16 +8,16 @@ extension Experiment {
     /// to need no checkpoint. At five times this rate, a virtual disk can pause on its own and hide the cost of
     /// snapshots.
     ///
-    /// The baseline is `BareStore`, which checkpoints the same number of keys but takes no snapshots.
+    /// The baseline is `MinimalStore`, which checkpoints the same number of keys but takes no snapshots.
     func snapshots() throws -> Findings {
         let ratePerSecond = 1000
         let workload = Workload(.set, 16, 8).at(ratePerSecond)
         let scratch = "\(directory)/lmdb-floor"
         defer { ScratchDirectory.remove(scratch) }
-        let lmdb = try LMDBFloor(
+        let lmdb = try LMDBBaseline(
             .path, directory: scratch, keyCount: options.keyCount, rowByteCount: options.valueByteCount + 40)
         _ = try lmdb.load()
-        let bare = BareStore(directory: directory, lmdb: lmdb)
+        let bare = MinimalStore(directory: directory, lmdb: lmdb)
         return try withServers(for: [workload]) { comparison, findings in
             let server = comparison.servers[0]
             _ = try comparison.warmUp(server, workload)
@@ -29,10 +29,10 @@ extension Experiment {
                 let before = checkpointCount
                 var plan = try comparison.plan(server, workload, at: server.addresses)
                 plan.durationNanoseconds = min(options.roundNanoseconds, 10_000_000_000)
-                let result = try server.blamed { try isBusy ? duringSnapshots(plan, server) : server.run(plan) }
+                let result = try server.labelingErrors { try isBusy ? duringSnapshots(plan, server) : server.run(plan) }
                 _ = server.waitUntilIdle()
                 let tail = Double(result.latencies.percentile(0.999))
-                ProgressReporter.step("\(workload) \(subject): p99.9 \(Figures.time(tail))")
+                ProgressReporter.step("\(workload) \(subject): p99.9 \(Format.time(tail))")
                 findings.add(subject, server.name, "p99", .nanoseconds, [Double(result.latencies.percentile(0.99))])
                 findings.add(subject, server.name, "p99.9", .nanoseconds, [tail])
                 findings.add(subject, server.name, "checkpoints", .count, [checkpointCount - before])

@@ -9,7 +9,7 @@ extension Experiment {
             var searches = closed.rounds.map {
                 RateSearch(capacityPerSecond: Int(ComparisonReport.median(.rate, $0)), stepCount: stepCount)
             }
-            var points: [[Int: [RoundFigures]]] = recipes.map { _ in [:] }
+            var points: [[Int: [RoundResult]]] = recipes.map { _ in [:] }
             var repeatCount = 0
             for _ in 0..<stepCount + halvingCount {
                 for (round, index) in turns(of: recipes.count, roundCount: options.roundCount) {
@@ -27,7 +27,7 @@ extension Experiment {
                         (rate, keepsUp && ComparisonReport.median(.p99, rounds) <= p99Nanoseconds))
                 }
             }
-            let subject = "\(workload), p99 within \(Figures.time(p99Nanoseconds))"
+            let subject = "\(workload), p99 within \(Format.time(p99Nanoseconds))"
             for (index, recipe) in recipes.enumerated() {
                 for (rate, rounds) in points[index].sorted(by: { $0.key < $1.key }) {
                     findings.add("\(workload.at(rate))", recipe.name, rounds)
@@ -55,8 +55,7 @@ extension Experiment {
         }
     }
 
-    private func curve(_ metric: RoundFigures.Metric, _ workload: Workload, _ points: [[Int: [RoundFigures]]]) -> Chart
-    {
+    private func curve(_ metric: RoundResult.Metric, _ workload: Workload, _ points: [[Int: [RoundResult]]]) -> Chart {
         var chart = Chart(
             title: "\(workload): \(metric.rawValue) against throughput",
             x: Chart.Axis("requests due", .perSecond, isLogarithmic: true),

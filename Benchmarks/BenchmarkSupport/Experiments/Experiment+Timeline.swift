@@ -21,7 +21,7 @@ extension Experiment {
                 var chart = Chart(
                     title: "\(workload), \(server.name): throughput over time", x: Chart.Axis("time", .nanoseconds),
                     y: Chart.Axis("replies", .perSecond))
-                let result = try server.blamed {
+                let result = try server.labelingErrors {
                     try observe(server, comparison.plan(server, workload, at: place), &chart.marks)
                 }
                 for tenth in 0..<Int(options.roundNanoseconds / 100_000_000) {

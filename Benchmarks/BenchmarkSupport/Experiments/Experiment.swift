@@ -21,20 +21,21 @@ package struct Experiment {
         defer { comparison.stop() }
         try comparison.prepare(recipes)
         var findings = Findings()
-        findings.notes = comparison.servers.compactMap { server in server.tlsAgreement.map { "\(server.name): \($0)" } }
+        findings.notes = comparison.servers.compactMap { server in server.negotiatedTLS.map { "\(server.name): \($0)" }
+        }
         try body(comparison, &findings)
         return findings
     }
 
     /// Runs workloads on all servers, and names each case `TITLE, WORKLOAD`. For a single writer on a cluster, it also
-    /// measures `BareQuorum` and reports it as the server `floor`.
+    /// measures `MinimalQuorum` and reports it as the server `floor`.
     func compare(_ workloads: [Workload], title: String) throws -> Findings {
         try withServers(for: workloads) { comparison, findings in
             for workload in workloads {
                 var bare: [Double] = []
                 let outcome = try comparison.run(workload) {
                     guard recipes[0].replicaCount > 1, workload == Workload(.set, 1, 1) else { return }
-                    let times = try BareQuorum.measure(directory: directory, nanoseconds: options.roundNanoseconds)
+                    let times = try MinimalQuorum.measure(directory: directory, nanoseconds: options.roundNanoseconds)
                     bare.append(Double(times.percentile(0.5)))
                 }
                 findings.add(outcome, of: recipes, as: "\(title), \(workload)")

@@ -7,11 +7,11 @@ package struct Figure: Codable, Sendable {
 
         func text(_ value: Double) -> String {
             switch self {
-            case .perSecond: Figures.rate(value)
-            case .nanoseconds: Figures.time(value)
-            case .bytes: Figures.bytes(value)
-            case .count: Figures.decimal(value, value == value.rounded() ? 0 : value < 0.1 ? 4 : 2)
-            case .share: "\(Figures.decimal(value * 100, 2)) %"
+            case .perSecond: Format.rate(value)
+            case .nanoseconds: Format.time(value)
+            case .bytes: Format.bytes(value)
+            case .count: Format.decimal(value, value == value.rounded() ? 0 : value < 0.1 ? 4 : 2)
+            case .share: "\(Format.decimal(value * 100, 2)) %"
             case .nines:
                 value < 1
                     ? "p0"

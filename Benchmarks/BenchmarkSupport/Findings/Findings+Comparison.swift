@@ -11,8 +11,8 @@ extension Findings {
 
     /// Adds the results of one server. Costs are per write, or per read for a read-only workload. Unknown values are
     /// omitted.
-    mutating func add(_ subject: String, _ server: String, _ rounds: [RoundFigures]) {
-        var metrics: [(String, RoundFigures.Metric, Figure.Unit)] = [
+    mutating func add(_ subject: String, _ server: String, _ rounds: [RoundResult]) {
+        var metrics: [(String, RoundResult.Metric, Figure.Unit)] = [
             ("rate", .rate, .perSecond), ("p50", .p50, .nanoseconds), ("p99", .p99, .nanoseconds),
             ("p99.9", .p999, .nanoseconds),
         ]

@@ -27,7 +27,7 @@ package struct Findings: Codable, Sendable {
     }
 
     /// Adds a goal for the per-round ratio of two series.
-    package mutating func judge(
+    package mutating func evaluate(
         _ name: String, of dividends: [Double], to divisors: [Double], _ limit: Goal.Limit, bare: Spread? = nil
     ) {
         goals.append(Goal(name, Spread.knownRatio(of: dividends, to: divisors), limit, bare: bare))

@@ -34,8 +34,8 @@ package struct Goal: Codable, Sendable {
         return "MISSED, also by baseline"
     }
 
-    private var measuredText: String { measured.map { Figures.ratio($0.median) } ?? "not measured" }
-    private var boundText: String { "\(isMinimum ? ">=" : "<=") \(Figures.ratio(bound))" }
+    private var measuredText: String { measured.map { Format.ratio($0.median) } ?? "not measured" }
+    private var boundText: String { "\(isMinimum ? ">=" : "<=") \(Format.ratio(bound))" }
 
     package var line: String { "\(name): \(measuredText), goal \(boundText): \(verdict)" }
 
@@ -44,9 +44,9 @@ package struct Goal: Codable, Sendable {
         var table = TextTable(["result", "measured", "range", "goal"] + (hasBare ? ["baseline"] : []) + ["verdict"])
         for goal in goals {
             let range = goal.measured.flatMap {
-                $0.lowest == $0.highest ? nil : "\(Figures.ratio($0.lowest)) .. \(Figures.ratio($0.highest))"
+                $0.lowest == $0.highest ? nil : "\(Format.ratio($0.lowest)) .. \(Format.ratio($0.highest))"
             }
-            let bare = hasBare ? [goal.bare.map { Figures.ratio($0.median) } ?? "-"] : []
+            let bare = hasBare ? [goal.bare.map { Format.ratio($0.median) } ?? "-"] : []
             table.add([goal.name, goal.measuredText, range ?? "-", goal.boundText] + bare + [goal.verdict])
         }
         return table

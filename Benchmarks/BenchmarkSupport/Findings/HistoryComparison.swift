@@ -60,7 +60,7 @@ package struct HistoryComparison: Encodable {
             table.add([
                 change.title, figure.subject, figure.server, figure.name, figure.unit.text(change.before.spread.median),
                 figure.unit.text(figure.spread.median),
-                change.percent.map { "\($0 > 0 ? "+" : "")\(Figures.decimal($0, 1)) %" } ?? "-",
+                change.percent.map { "\($0 > 0 ? "+" : "")\(Format.decimal($0, 1)) %" } ?? "-",
                 change.verdict.rawValue,
             ])
         }

@@ -39,6 +39,7 @@ package struct RunRecord: Codable, Sendable {
     }
 
     package func append(to path: String) throws {
-        try TextFile.write(JSONValue(encoding: self, isOneLine: true).formatted(.indented) + "\n", to: path, isAppended: true)
+        try TextFile.write(
+            JSONValue(encoding: self, isOneLine: true).formatted(.indented) + "\n", to: path, isAppended: true)
     }
 }

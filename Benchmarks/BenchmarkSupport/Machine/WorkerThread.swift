@@ -24,7 +24,7 @@ final class WorkerThread {
     }
 
     /// Moves the calling thread to `SCHED_IDLE`, so that any other thread preempts it immediately.
-    static func goLast() {
+    static func setIdlePriority() {
         var none = sched_param()
         sched_setscheduler(0, 5, &none)
     }

@@ -109,7 +109,7 @@ package final class RecoveryMeasurement {
             } catch let error as BenchmarkError {
                 guard monotonicNanoseconds() < end, server.isRunning else {
                     throw BenchmarkError(
-                        "\(server.name) did not recover after the restart: \(error)\n\(server.lastWords)")
+                        "\(server.name) did not recover after the restart: \(error)\n\(server.outputTail)")
                 }
                 // Extend the timeout only if a reply was missing. A refused connection fails immediately.
                 if !error.description.hasPrefix("connect") { patience = min(patience * 2, 2000) }

@@ -41,7 +41,7 @@ struct AxisScale {
         guard !suffixes.isEmpty else { return axis.unit.text(tick) }
         let base = axis.unit == .bytes ? 1024.0 : 1000
         let index = suffixes.indices.last { pow(base, Double($0)) <= tick } ?? 0
-        var digits = Figures.decimal(tick / pow(base, Double(index)), 3)
+        var digits = Format.decimal(tick / pow(base, Double(index)), 3)
         while digits.contains("."), digits.last == "0" || digits.last == "." { digits.removeLast() }
         return tick == 0 ? "0" : digits + suffixes[index]
     }

@@ -36,8 +36,8 @@ struct ChartDrawing {
             """
     }
 
-    private func x(_ value: Double) -> String { Figures.decimal(left + horizontal.place(value) * (right - left), 1) }
-    private func y(_ value: Double) -> String { Figures.decimal(bottom - vertical.place(value) * (bottom - top), 1) }
+    private func x(_ value: Double) -> String { Format.decimal(left + horizontal.place(value) * (right - left), 1) }
+    private func y(_ value: Double) -> String { Format.decimal(bottom - vertical.place(value) * (bottom - top), 1) }
 
     private var markNames: [String] { chart.marks.map(\.name).distinct }
 

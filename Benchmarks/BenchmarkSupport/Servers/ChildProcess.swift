@@ -43,7 +43,7 @@ final class ChildProcess {
         let child = try ChildProcess(name: path, path: path, arguments: arguments, logPath: logPath)
         var status: Int32 = -1
         child.hasEnded = waitpid(child.process, &status, 0) == child.process
-        guard status == 0 else { throw BenchmarkError("\(path) failed; last output:\n\(child.lastWords)") }
+        guard status == 0 else { throw BenchmarkError("\(path) failed; last output:\n\(child.outputTail)") }
     }
 
     /// True as long as the program runs.
@@ -73,7 +73,7 @@ final class ChildProcess {
     }
 
     /// The last lines of the process's output, for error messages.
-    var lastWords: String {
+    var outputTail: String {
         let lines = (TextFile.read(logPath) ?? "").split(separator: "\n").suffix(12)
         return lines.isEmpty ? "(no output)" : lines.map { "    \($0)" }.joined(separator: "\n")
     }

@@ -5,7 +5,7 @@ package final class MeasuredServer {
     package let recipe: ServerRecipe
     package let addresses: [ServerAddress]
     /// The negotiated TLS version and cipher, or nil for a plaintext server.
-    package private(set) var tlsAgreement: String?
+    package private(set) var negotiatedTLS: String?
     /// The TLS address of each replica, keyed by its plaintext port. Counters are read from the plaintext port.
     private var secureAddresses: [UInt16: ServerAddress] = [:]
     private var children: [ChildProcess] = []
@@ -75,11 +75,11 @@ package final class MeasuredServer {
         while true {
             do {
                 let client = try SimpleClient(address, replyMilliseconds: 5000)
-                tlsAgreement = client.agreement
+                negotiatedTLS = client.agreement
                 return try client.close()
             } catch {
                 guard monotonicNanoseconds() < end else {
-                    throw BenchmarkError("\(name) does not serve TLS at \(address): \(error)\n\(lastWords)")
+                    throw BenchmarkError("\(name) does not serve TLS at \(address): \(error)\n\(outputTail)")
                 }
                 usleep(5000)
             }
@@ -97,7 +97,7 @@ package final class MeasuredServer {
             : LoadRun.start(plan, atStart: atStart).finish(atEnd: atEnd)
         // A replica without clients could crash unnoticed, which would give the others more of the machine.
         for child in children where !child.isRunning {
-            throw BenchmarkError("a server process exited under load; last output:\n\(child.lastWords)")
+            throw BenchmarkError("a server process exited under load; last output:\n\(child.outputTail)")
         }
         return result
     }
@@ -116,7 +116,7 @@ package final class MeasuredServer {
     }
 
     /// Runs `body`, and prefixes any error with this server's name.
-    func blamed<Value>(_ body: () throws -> Value) throws -> Value {
+    func labelingErrors<Value>(_ body: () throws -> Value) throws -> Value {
         do { return try body() } catch { throw BenchmarkError(name, error) }
     }
 
@@ -149,10 +149,10 @@ package final class MeasuredServer {
                     break
                 } catch let error as BenchmarkError {
                     for child in children where !child.isRunning {
-                        throw BenchmarkError("\(name) exited during startup; last output:\n\(child.lastWords)")
+                        throw BenchmarkError("\(name) exited during startup; last output:\n\(child.outputTail)")
                     }
                     guard monotonicNanoseconds() < end else {
-                        let words = children.first?.lastWords ?? ""
+                        let words = children.first?.outputTail ?? ""
                         throw BenchmarkError(
                             "\(name) at \(address) is not ready after \(seconds) s: \(error)\n\(words)")
                     }
@@ -259,7 +259,7 @@ package final class MeasuredServer {
     var endedCount: Int { children.count { !$0.isRunning } }
 
     /// The last lines of the first process's output.
-    package var lastWords: String { children.first?.lastWords ?? "" }
+    package var outputTail: String { children.first?.outputTail ?? "" }
 
     /// Kills all processes with SIGKILL.
     package func kill() { for child in children { child.kill() } }

@@ -47,7 +47,7 @@ package struct ServerRecipe: Sendable {
     }
 
     /// True for an aviaryd or ZooKeeper that this tool starts. Such a server has sessions and can be killed.
-    package var isOwnTree: Bool { isAviary || needsLongWarmUp }
+    package var isManagedZnodeServer: Bool { isAviary || needsLongWarmUp }
 
     package var isEtcd: Bool {
         if case .etcd = program { return true }

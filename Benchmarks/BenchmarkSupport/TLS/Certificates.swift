@@ -2,19 +2,19 @@
 struct Certificates {
     private let directory: String
 
-    var authorityPath: String { "\(directory)/ca.pem" }
+    var caPath: String { "\(directory)/ca.pem" }
     /// A key and its certificate in one file.
     var serverPath: String { "\(directory)/server.pem" }
     var clientPath: String { "\(directory)/client.pem" }
 
     init(directory: String) throws {
         self.directory = directory
-        try make("ca", to: authorityPath, [])
+        try make("ca", to: caPath, [])
         for name in ["server", "client"] {
             try make(
                 name, to: "\(directory)/\(name).crt",
                 [
-                    "-CA", authorityPath, "-CAkey", "\(directory)/ca.key", "-addext", "basicConstraints=CA:FALSE",
+                    "-CA", caPath, "-CAkey", "\(directory)/ca.key", "-addext", "basicConstraints=CA:FALSE",
                     "-addext", "subjectAltName=IP:127.0.0.1,DNS:localhost",
                 ])
             let parts = ["key", "crt"].compactMap { TextFile.read("\(directory)/\(name).\($0)") }

@@ -18,7 +18,7 @@ final class TLSClient: @unchecked Sendable, Equatable {
         self.version = version
         certificates = try Certificates(directory: directory)
         let made = benchmark_tls_context_create(
-            version.wireNumber, version.cipher, certificates.authorityPath, certificates.clientPath)
+            version.wireNumber, version.cipher, certificates.caPath, certificates.clientPath)
         guard let made else {
             throw BenchmarkError("cannot create an OpenSSL context: \(String(cString: benchmark_tls_failure()))")
         }
@@ -35,7 +35,7 @@ final class TLSClient: @unchecked Sendable, Equatable {
         secureClientPort=\(port)
         secureClientPortAddress=127.0.0.1
         ssl.keyStore.location=\(certificates.serverPath)
-        ssl.trustStore.location=\(certificates.authorityPath)
+        ssl.trustStore.location=\(certificates.caPath)
         ssl.clientAuth=need
         ssl.enabledProtocols=\(version.name)
         ssl.ciphersuites=\(version.cipher)

@@ -22,7 +22,7 @@ struct FrameBuilder {
     }
 
     /// Appends the open ACL, `world:anyone` with all permissions.
-    mutating func appendOpenAccessList() {
+    mutating func appendOpenACL() {
         append(1 as Int32)
         append(31 as Int32)
         append(buffer: Array("world".utf8))

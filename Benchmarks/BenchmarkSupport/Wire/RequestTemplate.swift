@@ -36,7 +36,7 @@ struct RequestTemplate: Sendable {
         case .create:
             frame.append(buffer: value)
             valueStart = frame.bytes.count - value.count
-            frame.appendOpenAccessList()
+            frame.appendOpenACL()
             frame.append((isSequential ? 2 : 0) as Int32)
             replyByteCount = ReplyLayout.bodyOffset + 4 + path.count
         case .set:

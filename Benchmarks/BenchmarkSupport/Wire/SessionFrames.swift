@@ -39,7 +39,7 @@ enum SessionFrames {
         switch operation {
         case .create:
             frame.append(buffer: value)
-            frame.appendOpenAccessList()
+            frame.appendOpenACL()
             frame.append(0 as Int32)
         case .set, .multi:
             frame.append(buffer: value)

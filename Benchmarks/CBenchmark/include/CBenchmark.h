@@ -68,7 +68,7 @@ int benchmark_tls_load(void);
 /// Creates a client context that offers one version (0x0304 is TLS 1.3) and one cipher, given by its standard name.
 /// Returns NULL on failure.
 struct benchmark_tls_context *benchmark_tls_context_create(
-    int version, const char *cipher, const char *authorityPath, const char *identityPath);
+    int version, const char *cipher, const char *caPath, const char *identityPath);
 void benchmark_tls_context_free(struct benchmark_tls_context *context);
 
 /// Performs the handshake on a blocking socket, which the caller still owns. Returns NULL on failure.

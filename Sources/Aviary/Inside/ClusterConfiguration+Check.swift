@@ -8,12 +8,12 @@ extension ClusterConfiguration {
     ///
     /// - Throws: `badArguments`.
     func check() throws(AviaryError) {
-        if let problem = problemOfMembers ?? problemOfBuild ?? problemOfPlaces ?? problemOfSecret {
+        if let problem = memberProblem ?? buildProblem ?? addressProblem ?? secretProblem {
             throw AviaryError(.badArguments, "invalid cluster configuration: \(problem)")
         }
     }
 
-    private var problemOfMembers: String? {
+    private var memberProblem: String? {
         let numbers = members.map(\.number).sorted()
         if members.isEmpty {
             return "no members are listed; list them, or omit the cluster to open a standalone store"
@@ -33,7 +33,7 @@ extension ClusterConfiguration {
         return nil
     }
 
-    private var problemOfBuild: String? {
+    private var buildProblem: String? {
         #if Network
         return nil
         #else
@@ -43,7 +43,7 @@ extension ClusterConfiguration {
         #endif
     }
 
-    private var problemOfPlaces: String? {
+    private var addressProblem: String? {
         guard case .network = transport else { return nil }
         for (index, member) in members.enumerated() {
             if member.host.isEmpty { return "member \(member.number) has no host; specify its address" }
@@ -59,7 +59,7 @@ extension ClusterConfiguration {
         return nil
     }
 
-    private var problemOfSecret: String? {
+    private var secretProblem: String? {
         guard case .network = transport else { return nil }
         if tls != nil, tls?.keyStore == nil { return "TLS between replicas needs a certificate; set keyStore" }
         let bounds = Limits.peerSecretByteCountMin...Limits.peerSecretByteCountMax

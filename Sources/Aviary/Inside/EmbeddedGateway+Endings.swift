@@ -12,7 +12,7 @@ extension EmbeddedGateway {
     func servingChanged(_ isServing: Bool) {
         self.isServing = isServing
         guard !isServing else {
-            isToAskAgain = true
+            needsResubmit = true
             return
         }
         deliver()
@@ -31,9 +31,9 @@ extension EmbeddedGateway {
     /// Resubmits the requests that the engine dropped, and the writes that were waiting for a new session.
     ///
     /// - Returns: whether anything was submitted to the engine.
-    func goOn(with engine: ReplicaEngine) -> Bool {
-        guard isToAskAgain, isServing else { return submitHeld(to: engine) }
-        isToAskAgain = false
+    func resubmitPending(with engine: ReplicaEngine) -> Bool {
+        guard needsResubmit, isServing else { return submitHeld(to: engine) }
+        needsResubmit = false
         let openings = postponed
         postponed.removeAll()
         for opening in openings { ask(opening, engine) }

@@ -37,7 +37,7 @@ final class EmbeddedGateway: ClientGateway {
     /// False while the replica installs a snapshot from a peer.
     var isServing = true
     /// Set when the engine resumes serving, because it has dropped the earlier requests.
-    var isToAskAgain = false
+    var needsResubmit = false
     /// Writes that wait for their session to be renewed.
     private var held: [HeldWrite] = []
     var watches: [AttachmentID: LocalWatch] = [:]
@@ -266,12 +266,12 @@ final class EmbeddedGateway: ClientGateway {
         }
     }
 
-    func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {
+    func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {
         let change = ZnodeEvent(event, path: path)
         for watcher in watchers {
             guard let watch = watches[watcher] else { continue }
             let stream = watch.stream
-            if let identities = watch.guest?.identities, !AccessCheck.allows(.read, accessList, identities.span.bytes) {
+            if let identities = watch.guest?.identities, !AccessCheck.allows(.read, acl, identities.span.bytes) {
                 // A one-time watch has now been consumed. End its stream so that the caller does not wait forever.
                 if stream.firesOnce {
                     stream.end(AviaryError(.notAuthorized, "the ACL does not allow this watch"))

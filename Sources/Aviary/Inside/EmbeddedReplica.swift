@@ -67,7 +67,7 @@ final class EmbeddedReplica {
     /// Connects to the peers and, on the first start, bootstraps the cluster. This call blocks.
     ///
     /// - Throws: the reason for a failure, or `notReady` if the deadline passes. Nothing remains open in either case.
-    func form(until deadline: Tick, orUntil isGivenUp: () -> Bool) throws(AviaryError) -> ReplicaEngine {
+    func bootstrap(until deadline: Tick, orUntil isGivenUp: () -> Bool) throws(AviaryError) -> ReplicaEngine {
         do throws(AviaryError) {
             try begin()
             let waitMilliseconds = min(

@@ -50,13 +50,13 @@ final class EngineDriver: @unchecked Sendable {
     private let seenEvents = Atomic<UInt64>(0)
     private var tick = Tick(rawValue: 0)
     private var touchTick = Tick(rawValue: 0)
-    private var writerTurnCount = 0
+    private var writerIterationCount = 0
     /// On a single core, a driving writer would prevent other writers from joining its batch.
     private let canWritersDrive = DedicatedThread.processorCount > 1
 
     /// The maximum sleep of the store's thread, which is also the timer resolution.
     private let tickMilliseconds: UInt64
-    private static let tickMillisecondsAlone: UInt64 = 250
+    private static let tickMillisecondsStandalone: UInt64 = 250
     /// Shorter in a cluster, so that a replica detects a failed leader promptly.
     private static let tickMillisecondsInCluster: UInt64 = 10
     /// The interval at which this process's sessions are kept alive.
@@ -65,17 +65,17 @@ final class EngineDriver: @unchecked Sendable {
     private static let drainMilliseconds: UInt64 = 10_000
     /// The timeout of one leadership transfer, slightly longer than the engine's own, and the maximum number of
     /// attempts.
-    private static let handOverMilliseconds: UInt64 = 500
-    private static let handOverCountMax = 3
+    private static let leadershipTransferMilliseconds: UInt64 = 500
+    private static let leadershipTransferCountMax = 3
     /// The sync latency above which writers do not drive. Driving would block one of the few threads that run the
     /// program's tasks, and thread hops are cheap compared with such a sync.
     private static let fastSyncNanoseconds: UInt64 = 1_000_000
 
     /// After this many writer-driven iterations, the writer yields to other tasks.
-    private static let writerTurnCountMax = 16
+    private static let writerIterationCountMax = 16
     /// The minimum number of commands per slot, and the approximate maximum number of slots per iteration.
     private static let slotCommandCountMin = 16
-    private static let turnSlotCountMax = 8
+    private static let iterationSlotCountMax = 8
     /// The first slot of an iteration is smaller, because its results wake the task threads.
     private static let firstSlotCommandCount = 4
     /// When at most this many writers are missing, the driver starts no other work, because that would delay the group.
@@ -91,7 +91,7 @@ final class EngineDriver: @unchecked Sendable {
         self.wake = wake
         self.replica = replica
         self.reporter = reporter
-        tickMilliseconds = replica == nil ? Self.tickMillisecondsAlone : Self.tickMillisecondsInCluster
+        tickMilliseconds = replica == nil ? Self.tickMillisecondsStandalone : Self.tickMillisecondsInCluster
     }
 
     func start() {
@@ -167,14 +167,14 @@ final class EngineDriver: @unchecked Sendable {
     /// - Returns: whether the caller must call `yield`.
     private func drive() -> Bool {
         guard driverLock.tryLock() else { return false }
-        turn(writesLog: true)
-        writerTurnCount += 1
-        let isToYield = writerTurnCount.isMultiple(of: Self.writerTurnCountMax)
-        if isToYield { isWriterYielding.store(true, ordering: .relaxed) }
+        runIteration(writesLog: true)
+        writerIterationCount += 1
+        let shouldYield = writerIterationCount.isMultiple(of: Self.writerIterationCountMax)
+        if shouldYield { isWriterYielding.store(true, ordering: .relaxed) }
         mailbox.endPolling()
         driverLock.unlock()
         if isWorkLeft { wake.signal() }
-        return isToYield
+        return shouldYield
     }
 
     // MARK: The thread
@@ -183,7 +183,7 @@ final class EngineDriver: @unchecked Sendable {
         while true {
             if let stop = mailbox.stop { return end(stop) }
             if driverLock.tryLock() {
-                turn(writesLog: true, gathers: true)
+                runIteration(writesLog: true, gathers: true)
                 let goesOn = releasedCount > 0
                 if !goesOn { mailbox.endPolling() }
                 driverLock.unlock()
@@ -199,7 +199,7 @@ final class EngineDriver: @unchecked Sendable {
     /// Shuts the engine down. Keeps `driverLock` forever, so that no writer can drive afterwards.
     private func end(_ stop: @Sendable (EngineError?) -> Void) {
         driverLock.lock()
-        turn(writesLog: false)
+        runIteration(writesLog: false)
         if let replica {
             leaveCluster(replica.member)
             replica.stop()
@@ -219,24 +219,24 @@ final class EngineDriver: @unchecked Sendable {
     /// lost.
     private func leaveCluster(_ member: ClusterMember) {
         gateway.closeSessions(on: engine)
-        turnUntil(milliseconds: Self.drainMilliseconds, member) {
+        runUntil(milliseconds: Self.drainMilliseconds, member) {
             // The members no longer answer a removed replica.
             !gateway.isAwaited || engine.isRemoved && engine.health(of: engine.identity.replica) != .current
         }
-        turnUntil(milliseconds: Self.drainMilliseconds, member) { !engine.isLeftOut || engine.hasReleasedLeavers }
-        for _ in 0..<Self.handOverCountMax
+        runUntil(milliseconds: Self.drainMilliseconds, member) { !engine.isLeftOut || engine.hasReleasedLeavers }
+        for _ in 0..<Self.leadershipTransferCountMax
         where engine.mode == .leader && member.isQuorumConnected && engine.voters.count > 1 {
             engine.transferLeadership()
-            turnUntil(milliseconds: Self.handOverMilliseconds, member) { engine.mode == .follower }
+            runUntil(milliseconds: Self.leadershipTransferMilliseconds, member) { engine.mode == .follower }
         }
     }
 
-    private func turnUntil(milliseconds: UInt64, _ member: ClusterMember, _ isDone: () -> Bool) {
+    private func runUntil(milliseconds: UInt64, _ member: ClusterMember, _ isDone: () -> Bool) {
         let deadline = MonotonicClock.tick.adding(milliseconds: milliseconds)
-        turn(writesLog: false)
+        runIteration(writesLog: false)
         while !isDone(), member.isQuorumConnected, engine.stopReason == nil, MonotonicClock.tick < deadline {
             _ = wake.wait(nanoseconds: tickMilliseconds * 1_000_000)
-            turn(writesLog: false)
+            runIteration(writesLog: false)
         }
     }
 
@@ -252,18 +252,18 @@ final class EngineDriver: @unchecked Sendable {
     /// Runs one iteration of the driver.
     ///
     /// - Parameter gathers: whether to wait for the writers that were resumed in the last iteration.
-    private func turn(writesLog: Bool, gathers: Bool = false) {
+    private func runIteration(writesLog: Bool, gathers: Bool = false) {
         seenEvents.store(wake.eventCount, ordering: .relaxed)
         replica?.takeMessages()
         (isFirstSlot, openCommandCount) = (true, 0)
-        var writeCount = takeIn(awaiting: 0)
+        var writeCount = drainMailbox(awaiting: 0)
         if gathers, releasedCount > 0 { writeCount += gather(releasedCount - writeCount) }
         engine.endOfInput(writesLog: writesLog && isDiskFast)
         engine.processCompletions()
-        if gateway.goOn(with: engine) { engine.endOfInput() }
+        if gateway.resubmitPending(with: engine) { engine.endOfInput() }
         let resumedCount = gateway.takeResumedCount()
-        let (isLonely, isDiskFast) = (writeCount <= 1 && resumedCount <= 1, isDiskFast)
-        isForWriters.store(canWritersDrive && isLonely && isDiskFast, ordering: .relaxed)
+        let (isUnbatched, isDiskFast) = (writeCount <= 1 && resumedCount <= 1, isDiskFast)
+        isForWriters.store(canWritersDrive && isUnbatched && isDiskFast, ordering: .relaxed)
         let isGathering = replica == nil && isDiskFast && gathering.waits(afterReleasing: resumedCount)
         releasedCount = isGathering ? resumedCount : 0
         passTime()
@@ -273,7 +273,7 @@ final class EngineDriver: @unchecked Sendable {
     ///
     /// - Parameter count: the number of writes that the iteration waits for, including those drained now.
     /// - Returns: the number of writes drained.
-    private func takeIn(awaiting count: Int) -> Int {
+    private func drainMailbox(awaiting count: Int) -> Int {
         mailbox.takeAll(into: &taken, awaiting: count)
         for job in taken.jobs { job(engine, gateway) }
         isInterrupted = !taken.jobs.isEmpty || taken.stop != nil
@@ -297,17 +297,17 @@ final class EngineDriver: @unchecked Sendable {
         var (count, now, lastArrival) = (0, start, start)
         while count < missingCount {
             let isLookUpDue = releasedCount >= ReplicaEngine.lookUpGroupCommandCountMin
-            let arrivedCount = takeIn(awaiting: isLookUpDue ? missingCount - count : 0)
+            let arrivedCount = drainMailbox(awaiting: isLookUpDue ? missingCount - count : 0)
             count += arrivedCount
             if isInterrupted || isEventNew { return count }
             now = MonotonicClock.nanoseconds
             if count >= missingCount { break }
             if arrivedCount > 0 { lastArrival = now }
             if now - lastArrival > limit / 2 || now - start > limit {
-                count += takeIn(awaiting: 0)
+                count += drainMailbox(awaiting: 0)
                 break
             }
-            let next = now + min(gathering.nanosecondsToNextLook(missing: missingCount - count), limit / 4)
+            let next = now + min(gathering.nanosecondsToNextPoll(missing: missingCount - count), limit / 4)
             let isNearlyOver = missingCount - count <= Self.nearlyCount
             repeat {
                 if isNearlyOver || !engine.prepare() { DedicatedThread.yield() }
@@ -325,7 +325,7 @@ final class EngineDriver: @unchecked Sendable {
     private func submitTaken() {
         let bytes = taken.bytes
         let turnCount = max(taken.writes.count, releasedCount)
-        let laterCount = max(Self.slotCommandCountMin, turnCount / Self.turnSlotCountMax)
+        let laterCount = max(Self.slotCommandCountMin, turnCount / Self.iterationSlotCountMax)
         for write in taken.writes {
             gateway.submit(write, body: bytes.bytes.extracting(write.bytes), to: engine)
             openCommandCount += 1

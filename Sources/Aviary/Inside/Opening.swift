@@ -64,7 +64,7 @@ final class Opening: Sendable {
         // A store that was dropped a moment ago may still hold the directory, the peer port or its replica number.
         DroppedStores.wait(for: directory, before: number) { isGivenUp.load(ordering: .relaxed) }
         do throws(AviaryError) {
-            if let cluster { try openReplica(of: cluster, done) } else { try openAlone(done) }
+            if let cluster { try openReplica(of: cluster, done) } else { try openStandalone(done) }
         } catch {
             done(.failed(error, nil))
         }
@@ -72,7 +72,7 @@ final class Opening: Sendable {
 
     // MARK: Standalone
 
-    private func openAlone(_ done: @escaping @Sendable (Opened) -> Void) throws(AviaryError) {
+    private func openStandalone(_ done: @escaping @Sendable (Opened) -> Void) throws(AviaryError) {
         let wake = EngineWake()
         let engine: ReplicaEngine
         do throws(EngineError) {
@@ -114,7 +114,7 @@ final class Opening: Sendable {
             milliseconds: UInt64(UInt32(clamping: max(cluster.openTimeoutMilliseconds, 1))))
         let wake = EngineWake()
         let replica = try EmbeddedReplica(cluster, directory: directory, options: options.engineOptions, wake: wake)
-        let engine = try replica.form(until: deadline) { isGivenUp.load(ordering: .relaxed) }
+        let engine = try replica.bootstrap(until: deadline) { isGivenUp.load(ordering: .relaxed) }
         let gateway = EmbeddedGateway(member: replica.member)
         engine.register(gateway)
         let tree = engine.shared
@@ -137,27 +137,27 @@ final class Opening: Sendable {
         _ driver: EngineDriver, _ cluster: ClusterConfiguration, until deadline: Tick
     ) -> Result<LocalSession, AviaryError> {
         let timeout = UInt32(clamping: max(cluster.sessionTimeoutMilliseconds, 1))
-        let answer = Answer<Result<LocalSession, AviaryError>>()
+        let answer = OneShotValue<Result<LocalSession, AviaryError>>()
         _ = driver.perform { engine, gateway in
             gateway.open(timeoutMilliseconds: timeout, isHidden: false, isRenewable: true, on: engine) {
-                answer.give($0)
+                answer.set($0)
             }
         }
         while case let now = MonotonicClock.tick, now < deadline, !isGivenUp.load(ordering: .relaxed) {
-            let milliseconds = min(deadline.rawValue - now.rawValue, Self.lookMilliseconds)
+            let milliseconds = min(deadline.rawValue - now.rawValue, Self.pollMilliseconds)
             if let result = answer.wait(milliseconds: milliseconds) { return result }
         }
-        let reason = Answer<AviaryError>()
+        let reason = OneShotValue<AviaryError>()
         _ = driver.perform { engine, gateway in
             guard let member = gateway.member else { return }
-            reason.give(EmbeddedReplica.notReady(cluster, member, engine))
+            reason.set(EmbeddedReplica.notReady(cluster, member, engine))
         }
         return .failure(
             reason.wait(milliseconds: Self.reasonMilliseconds) ?? AviaryError(.notReady, "the replica is not serving"))
     }
 
     /// The interval for checking whether the caller has stopped waiting.
-    private static let lookMilliseconds: UInt64 = 100
+    private static let pollMilliseconds: UInt64 = 100
 
     /// How long to wait for the driver to explain why it is not ready. This allows for one iteration on a heavily
     /// loaded machine.
@@ -181,11 +181,11 @@ extension AviaryError {
 }
 
 /// A value that one thread sets once and another thread waits for.
-final class Answer<Value: Sendable>: Sendable {
+final class OneShotValue<Value: Sendable>: Sendable {
     private let value = Mutex<Value?>(nil)
     private let given = WakeSignal()
 
-    func give(_ value: Value) {
+    func set(_ value: Value) {
         self.value.withLock { $0 = value }
         given.signal()
     }

@@ -34,7 +34,7 @@ struct WriterGathering: Equatable {
 
     /// Returns the delay before the next poll: half the time that the missing writers are expected to need. The driver
     /// thus polls rarely while many writers are missing, and notices the last one quickly.
-    func nanosecondsToNextLook(missing count: Int) -> UInt64 { UInt64(max(count, 0)) * nanosecondsPerWriter / 2 }
+    func nanosecondsToNextPoll(missing count: Int) -> UInt64 { UInt64(max(count, 0)) * nanosecondsPerWriter / 2 }
 
     /// Records the result of a wait.
     ///

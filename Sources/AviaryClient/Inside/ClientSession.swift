@@ -57,7 +57,7 @@ final class ClientSession: @unchecked Sendable {
     /// The requests that have not been sent yet.
     private var waiting: Deque<ClientCall> = []
     /// The time at which data was last received on this connection.
-    private var heardAt = NIODeadline.now()
+    private var lastReceivedAt = NIODeadline.now()
     private var sentAt = NIODeadline.now()
     /// The send times of the unanswered pings.
     private var pings: Deque<NIODeadline> = []
@@ -133,7 +133,7 @@ final class ClientSession: @unchecked Sendable {
                     ClientCall(
                         number: number, operation: .exists, body: ClientCall.body(path, watch: false), isRead: true
                     ) { [self] outcome in
-                        watches.looked(at: path, outcome, isNew: watch)
+                        watches.reconcile(at: path, outcome, isNew: watch)
                         completion(outcome)
                     },
                 ])
@@ -194,7 +194,7 @@ final class ClientSession: @unchecked Sendable {
                 if let deadline { loop.execute { self.giveUp(number, after: deadline - .now) } }
             }
         } onCancel: {
-            giveUp(number, after: isRead ? CallLimit.grace : CallLimit.graceOfWrites)
+            giveUp(number, after: isRead ? CallLimit.grace : CallLimit.writeGrace)
         }
     }
 
@@ -315,7 +315,7 @@ final class ClientSession: @unchecked Sendable {
         guard phase == .waiting else { return }
         failureCount += 1
         lastFailure.withLock { $0 = reason }
-        keys?.lookSoon(logger: logger)
+        keys?.scheduleReload(logger: logger)
         let name = server.map { "\($0)" } ?? "a server"
         if failureCount == 1 || failureCount % 64 == 0 { logger.warning("connection to \(name) failed: \(reason)") }
         // Try each server once without delay, then back off exponentially with jitter.
@@ -332,7 +332,7 @@ final class ClientSession: @unchecked Sendable {
         guard phase == .connecting else { return channel.close(promise: nil) }
         self.channel = channel
         phase = .attaching
-        heardAt = .now()
+        lastReceivedAt = .now()
         let request = ConnectRequest(
             lastZxidSeen: lastZxid, timeoutMilliseconds: askedTimeoutMilliseconds, session: id, password: password)
         frames.removeAll()
@@ -374,8 +374,8 @@ final class ClientSession: @unchecked Sendable {
         func isOver(_ start: NIODeadline, twelfths: Int64) -> Bool {
             (now - start).nanoseconds / 1_000 * 12 >= timeoutMilliseconds * 1_000 * twelfths
         }
-        if isOver(heardAt, twelfths: 8) { return channel.close(promise: nil) }
-        guard phase == .attached, isOver(sentAt, twelfths: 3) || isOver(heardAt, twelfths: 3) else { return }
+        if isOver(lastReceivedAt, twelfths: 8) { return channel.close(promise: nil) }
+        guard phase == .attached, isOver(sentAt, twelfths: 3) || isOver(lastReceivedAt, twelfths: 3) else { return }
         pings.append(now)
         frames.removeAll()
         frames.append(bigEndian: Int32(truncatingIfNeeded: RequestHeader.byteCount))
@@ -402,7 +402,7 @@ final class ClientSession: @unchecked Sendable {
     /// - Returns: false if the frame is malformed or unexpected.
     func take(frame: RawSpan, on channel: any Channel) -> Bool {
         guard self.channel === channel else { return true }
-        heardAt = .now()
+        lastReceivedAt = .now()
         var reader = JuteReader(frame)
         do throws(JuteError) {
             if phase == .attaching {
@@ -448,7 +448,7 @@ final class ClientSession: @unchecked Sendable {
         logger.debug("session \(isNew ? "opened" : "reattached") session=\(String(id.rawValue, radix: 16))")
         if isNew { safeUntil.store(.max, ordering: .relaxed) }
         confirm(sentAt)
-        proveIdentities()
+        sendCredentials()
         let calls = waiting
         waiting.removeAll()
         var first: [ClientCall] = []
@@ -456,14 +456,14 @@ final class ClientSession: @unchecked Sendable {
             first.append(setting(of: path, isRead: false))
             first.append(
                 ClientCall(operation: .exists, body: ClientCall.body(path, watch: false)) { [self] outcome in
-                    watches.looked(at: path, outcome)
+                    watches.reconcile(at: path, outcome)
                 })
         }
         send(first + calls)
     }
 
     /// Sends the credentials. Authentication is per connection, so this runs after every reconnect.
-    private func proveIdentities() {
+    private func sendCredentials() {
         guard let channel, !credentials.isEmpty else { return }
         frames.removeAll()
         for (scheme, secret) in credentials {

@@ -29,7 +29,7 @@ struct ClientWatches {
         }
     }
 
-    private struct Told {
+    private struct ReportedZxids {
         var existence: Int64
         var data: Int64
         var children: Int64
@@ -37,37 +37,37 @@ struct ClientWatches {
         init(_ zxid: Int64) { (existence, data, children) = (zxid, zxid, zxid) }
     }
 
-    private struct Place {
+    private struct PathState {
         /// Whether the program watches the subtree.
         var isRecursive = false
         /// Whether the server has confirmed a recursive watch.
-        var isToldRecursively = false
+        var isRecursiveOnServer = false
         /// The zxids up to which all changes have been reported. Nil before the first `exists` reply.
-        var told: Told?
+        var reported: ReportedZxids?
         /// Whether the znode existed at the zxid up to which creations and deletions have been reported.
-        var wasThere = false
+        var existed = false
         /// Whether the znode exists, according to the events since then.
-        var isThere = false
+        var existsNow = false
     }
 
     private var watches: [UInt64: Watch] = [:]
-    private var places: [String: Place] = [:]
+    private var paths: [String: PathState] = [:]
 
     mutating func add(_ number: UInt64, _ path: String, _ scope: WatchScope, _ feed: WatchStream) {
         watches[number] = Watch(path: path, scope: scope, feed: feed)
-        places[path, default: Place()].isRecursive = isRecursive(path) || scope == .subtree
+        paths[path, default: PathState()].isRecursive = isRecursive(path) || scope == .subtree
     }
 
-    func isRecursive(_ path: String) -> Bool { places[path]?.isRecursive == true }
+    func isRecursive(_ path: String) -> Bool { paths[path]?.isRecursive == true }
 
     /// Records that a server confirmed the watch on a path.
-    mutating func isSet(_ path: String, isRecursive: Bool) { places[path]?.isToldRecursively = isRecursive }
+    mutating func isSet(_ path: String, isRecursive: Bool) { paths[path]?.isRecursiveOnServer = isRecursive }
 
     /// - Returns: the path, if it has no watches left.
     mutating func remove(_ number: UInt64) -> String? {
         guard let watch = watches.removeValue(forKey: number) else { return nil }
         if watches.values.contains(where: { $0.path == watch.path }) { return nil }
-        places[watch.path] = nil
+        paths[watch.path] = nil
         return watch.path
     }
 
@@ -85,33 +85,33 @@ struct ClientWatches {
         case .nodeDeleted: kind = .deleted
         case .nodeDataChanged: kind = .dataChanged
         case .nodeChildrenChanged:
-            if places[path]?.isToldRecursively == true { return }
+            if paths[path]?.isRecursiveOnServer == true { return }
             kind = .childrenChanged
         default: return
         }
-        if kind == .created || kind == .deleted { places[path]?.isThere = kind == .created }
+        if kind == .created || kind == .deleted { paths[path]?.existsNow = kind == .created }
         note(kind, path, zxid)
-        tell(ZnodeEvent(kind, path: path, zxid: zxid ?? least))
+        notify(ZnodeEvent(kind, path: path, zxid: zxid ?? least))
         guard kind == .created || kind == .deleted else { return }
-        if let parent = path.parentPath, places[parent]?.isToldRecursively == true {
+        if let parent = path.parentPath, paths[parent]?.isRecursiveOnServer == true {
             note(.childrenChanged, parent, zxid)
-            tell(ZnodeEvent(.childrenChanged, path: parent, zxid: zxid ?? least))
+            notify(ZnodeEvent(.childrenChanged, path: parent, zxid: zxid ?? least))
         }
     }
 
     private mutating func note(_ kind: ZnodeEvent.Kind, _ path: String, _ zxid: Int64?) {
-        guard let zxid, let place = places[path] else { return }
+        guard let zxid, let place = paths[path] else { return }
         switch kind {
         case .created, .deleted:
-            places[path]?.told = Told(zxid)
-            places[path]?.wasThere = place.isThere
-        case .dataChanged: places[path]?.told?.data = zxid
-        case .childrenChanged: places[path]?.told?.children = zxid
+            paths[path]?.reported = ReportedZxids(zxid)
+            paths[path]?.existed = place.existsNow
+        case .dataChanged: paths[path]?.reported?.data = zxid
+        case .childrenChanged: paths[path]?.reported?.children = zxid
         }
     }
 
     /// - Parameter isOld: whether the event may predate unconfirmed watches, which then do not receive it.
-    private mutating func tell(_ event: ZnodeEvent, isOld: Bool = false) {
+    private mutating func notify(_ event: ZnodeEvent, isOld: Bool = false) {
         for (number, watch) in watches where !watch.isOver && watch.wants(event) && (watch.isSet || !isOld) {
             if watch.scope == .nextChange || watch.scope == .nextChildrenChange { watches[number]?.isOver = true }
             watch.feed.send(event)
@@ -132,7 +132,7 @@ struct ClientWatches {
     ///
     /// - Returns: the paths to watch again and to check for missed changes.
     mutating func connectionChanged() -> [String] {
-        for path in places.keys { places[path]?.isToldRecursively = false }
+        for path in paths.keys { paths[path]?.isRecursiveOnServer = false }
         // Changes in a subtree during the disconnection cannot be reconstructed.
         for (number, watch) in watches where watch.scope == .subtree && watch.isSet && !watch.isOver {
             watches[number]?.isOver = true
@@ -144,48 +144,50 @@ struct ClientWatches {
                     and set a new watch
                     """))
         }
-        return places.keys.sorted()
+        return paths.keys.sorted()
     }
 
     /// Handles the `exists` reply that follows an `addWatch`, and reports the changes that were missed while
     /// disconnected.
     ///
     /// - Parameter number: the watch's number if it is new, or nil after a reconnect.
-    mutating func looked(at path: String, _ outcome: CallOutcome, isNew number: UInt64? = nil) {
+    mutating func reconcile(at path: String, _ outcome: CallOutcome, isNew number: UInt64? = nil) {
         guard case .reply(let error, let body, let zxid) = outcome, error == .ok || error == .noNode,
-            let place = places[path]
+            let place = paths[path]
         else { return }
         if let number { watches[number]?.isSet = true }
         var reader = JuteReader(body.bytes)
         let stat = error == .ok ? try? Stat(from: &reader) : nil
-        if number == nil, let told = place.told { compare(path, stat, place, told, now: zxid) }
-        places[path]?.isThere = stat != nil
-        places[path]?.wasThere = stat != nil
-        places[path]?.told = Told(max(zxid, place.told?.existence ?? 0))
+        if number == nil, let reported = place.reported { compare(path, stat, place, reported, now: zxid) }
+        paths[path]?.existsNow = stat != nil
+        paths[path]?.existed = stat != nil
+        paths[path]?.reported = ReportedZxids(max(zxid, place.reported?.existence ?? 0))
     }
 
-    private mutating func compare(_ path: String, _ stat: Stat?, _ place: Place, _ told: Told, now zxid: Int64) {
+    private mutating func compare(
+        _ path: String, _ stat: Stat?, _ place: PathState, _ reported: ReportedZxids, now zxid: Int64
+    ) {
         guard let stat else {
-            if place.isThere { tell(ZnodeEvent(.deleted, path: path, zxid: zxid), isOld: true) }
+            if place.existsNow { notify(ZnodeEvent(.deleted, path: path, zxid: zxid), isOld: true) }
             return
         }
-        if stat.czxid > told.existence, !place.isThere || place.wasThere {
-            if place.isThere { tell(ZnodeEvent(.deleted, path: path, zxid: stat.czxid), isOld: true) }
-            return tell(ZnodeEvent(.created, path: path, zxid: stat.czxid), isOld: true)
+        if stat.czxid > reported.existence, !place.existsNow || place.existed {
+            if place.existsNow { notify(ZnodeEvent(.deleted, path: path, zxid: stat.czxid), isOld: true) }
+            return notify(ZnodeEvent(.created, path: path, zxid: stat.czxid), isOld: true)
         }
         var missed: [ZnodeEvent] = []
-        if stat.mzxid > max(told.data, stat.czxid) {
+        if stat.mzxid > max(reported.data, stat.czxid) {
             missed.append(ZnodeEvent(.dataChanged, path: path, zxid: stat.mzxid))
         }
-        if stat.pzxid > max(told.children, stat.czxid) {
+        if stat.pzxid > max(reported.children, stat.czxid) {
             missed.append(ZnodeEvent(.childrenChanged, path: path, zxid: stat.pzxid))
         }
-        for event in missed.sorted(by: { $0.zxid < $1.zxid }) { tell(event, isOld: true) }
+        for event in missed.sorted(by: { $0.zxid < $1.zxid }) { notify(event, isOld: true) }
     }
 
     mutating func end() {
         for watch in watches.values { watch.feed.end(nil) }
         watches.removeAll()
-        places.removeAll()
+        paths.removeAll()
     }
 }

@@ -29,7 +29,7 @@ package final class CallLimit: Sendable {
     /// How long a cancelled task still waits for a result. A healthy store responds within this time.
     package static let grace = Duration.milliseconds(100)
     /// The grace period for writes. It is long enough for a cancelled caller to clean up during a leader election.
-    package static let graceOfWrites = Duration.seconds(1)
+    package static let writeGrace = Duration.seconds(1)
 
     package static var isOver: Bool { deadline.map { $0 <= .now } ?? false }
 

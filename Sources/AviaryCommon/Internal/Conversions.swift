@@ -13,18 +13,18 @@ extension NodeStat {
 }
 
 extension AccessRule {
-    package init(_ entry: AccessEntry) {
+    package init(_ entry: ACLEntry) {
         self.init(
             Permissions(rawValue: entry.permissions.rawValue), scheme: String(decoding: entry.scheme, as: UTF8.self),
             identity: String(decoding: entry.id, as: UTF8.self))
     }
 }
 
-extension AccessList {
+extension ACL {
     package init(_ rules: [AccessRule]) {
         self.init(
             rules.map {
-                AccessEntry(
+                ACLEntry(
                     permissions: ZooKeeperWire.Permissions(rawValue: $0.permissions.rawValue), scheme: $0.scheme,
                     id: $0.identity)
             })

@@ -116,7 +116,7 @@ public struct ZnodeLock: Sendable {
     }
 
     /// A holder or waiter, parsed from the name of its znode.
-    private struct Place {
+    private struct Contender {
         var name: String
         var isShared: Bool
         /// The sequence number, which wraps around on overflow.
@@ -133,13 +133,13 @@ public struct ZnodeLock: Sendable {
             return nil
         }
 
-        func isBefore(_ other: Place) -> Bool { number &- other.number < 0 }
+        func isBefore(_ other: Contender) -> Bool { number &- other.number < 0 }
     }
 
     /// Returns the holders and waiters, in queue order.
-    private func places() async throws(AviaryError) -> [Place] {
+    private func contenders() async throws(AviaryError) -> [Contender] {
         do throws(AviaryError) {
-            return try await store.childNames(of: path, limit: .max).compactMap { Place($0) }
+            return try await store.childNames(of: path, limit: .max).compactMap { Contender($0) }
                 .sorted { $0.isBefore($1) }
         } catch {
             if error.code == .noNode { return [] }
@@ -150,18 +150,18 @@ public struct ZnodeLock: Sendable {
     /// Returns the znode to wait for: the last earlier contender that conflicts with this one. Nil means that the lock
     /// is acquired.
     private func before(_ holding: Holding, _ isShared: Bool) async throws(AviaryError) -> String? {
-        var places = try await places()
-        func own() -> Int? { places.firstIndex { path.appendingName($0.name) == holding.path } }
+        var contenders = try await contenders()
+        func own() -> Int? { contenders.firstIndex { path.appendingName($0.name) == holding.path } }
         if own() == nil, holding.isHeld, store.readsMayBeOld {
             // The session may be connected to another server, which is ahead of the one that serves this read.
             try await store.sync()
-            places = try await self.places()
+            contenders = try await self.contenders()
         }
         guard let own = own(), holding.isHeld else {
             throw AviaryError(
                 .sessionExpired, "\(path.short): this contender's znode was lost while it waited for the lock")
         }
-        return places[..<own].last { !isShared || !$0.isShared }.map { path.appendingName($0.name) }
+        return contenders[..<own].last { !isShared || !$0.isShared }.map { path.appendingName($0.name) }
     }
 
     private func waitForEnd(of other: String, _ holding: Holding) async throws(AviaryError) {
@@ -175,7 +175,7 @@ public struct ZnodeLock: Sendable {
     /// - Throws: the same errors as `CoordinationStore.get`.
     public func holders() async throws(AviaryError) -> [String] {
         var texts: [String] = []
-        for place in try await places() {
+        for place in try await contenders() {
             do throws(AviaryError) {
                 texts.append(try await store.get(path.appendingName(place.name)).text ?? "")
             } catch {

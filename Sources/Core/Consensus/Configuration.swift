@@ -8,7 +8,7 @@ package struct Configuration: Hashable, Sendable {
 
     /// Whether other replicas may join later, even if there are none now. If so, a restart does not assume that every
     /// accepted slot is chosen.
-    package var mayHaveCompany = false
+    package var mayGainPeers = false
     /// Election priority, 0 to 7. Each step below 7 adds `priorityStepMilliseconds` to this replica's election timeout.
     package var priority: UInt8 = 7
     package var priorityStepMilliseconds: UInt64 = 20

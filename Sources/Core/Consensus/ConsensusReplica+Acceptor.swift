@@ -139,7 +139,7 @@ extension ConsensusReplica {
     /// A replica that is waiting for its vote does not acknowledge, unless writes may be waiting because of its lease.
     private func isObserver(of slot: Slot) -> Bool {
         guard !isFenced, slot <= lastGovernedSlot, votesFrom.map({ slot < $0 }) ?? true else { return false }
-        return leaseQuestion != nil || !isVoterSomewhere(configuration.identity.replica)
+        return leaseRequest != nil || !isVoterSomewhere(configuration.identity.replica)
     }
 
     /// Called when this replica becomes a voter. Sends the current leader a promise, which all writes may be waiting

@@ -10,7 +10,7 @@ extension ConsensusReplica {
     /// The report is redundant while a leader is in contact. It matters after a reconfiguration: the voters that chose
     /// the last slots of the old membership may have no vote in the new one, and the new voters elect no leader until
     /// they learn of it.
-    package mutating func heardOfChosen(through slot: Slot, from replica: ReplicaID, into effects: inout Effects) {
+    package mutating func peerReportedChosen(through slot: Slot, from replica: ReplicaID, into effects: inout Effects) {
         guard Message.isPlausible(slot) else { return }
         if role == .leader, slot > leadership.promisedThrough, slot >= leadership.nextSlot {
             // The voters whose promises this leader awaits have chosen slots without it. They may have lost their votes

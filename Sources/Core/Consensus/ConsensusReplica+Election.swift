@@ -259,7 +259,7 @@ extension ConsensusReplica {
         promised = max(promised, ballot)
         seen = max(seen, promised)
         failReads(into: &effects)
-        (lease, leaseQuestion) = (nil, nil)
+        (lease, leaseRequest) = (nil, nil)
         role = .follower
         self.leader = leader
         leadership.transferTarget = .none

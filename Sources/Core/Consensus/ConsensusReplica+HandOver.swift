@@ -31,7 +31,7 @@ extension ConsensusReplica {
     }
 
     /// Handles the leader's request to take over. A replica that lags far behind or has no log space declines, because
-    /// all writes would wait for it. A replica in `shunned` accepts only if the leader has no vote.
+    /// all writes would wait for it. A replica in `barredLeaders` accepts only if the leader has no vote.
     mutating func receiveLead(_ ballot: Ballot, from sender: ReplicaIdentity, into effects: inout Effects) {
         guard ballot == promised, ballot.replica == sender.replica, role == .follower, hasRoom,
             mayLead || mayVote && !hasVote(sender), !isFar(chosenThrough, behind: catchUp.target)
@@ -68,7 +68,7 @@ extension ConsensusReplica {
     /// The best target for a leadership transfer: the voter in recent contact that has acknowledged the most. The
     /// target of the last failed transfer ranks last.
     ///
-    /// A leader without a vote falls back to the voters in `shunned` if there is no other voter, or if a transfer to
+    /// A leader without a vote falls back to the voters in `barredLeaders` if there is no other voter, or if a transfer to
     /// another voter has failed. Only a voter can change the membership, and only such a change gives other replicas a
     /// vote.
     private var mostAdvancedPeer: ReplicaID? {
@@ -77,11 +77,11 @@ extension ConsensusReplica {
             $0 != ownIndex && hasVote(peers[$0]) && (peers[$0].lastHeard?.rawValue ?? 0) >= since
         }
         let refuser = leadership.transferRefuser
-        var able = heard.filter { !shunned.contains(peers[$0].replica) }
+        var able = heard.filter { !barredLeaders.contains(peers[$0].replica) }
         if !hasVote(configuration.identity), able.count < heard.count,
             able.isEmpty || able.contains(where: { peers[$0].replica == refuser })
         {
-            able = heard.filter { shunned.contains(peers[$0].replica) }
+            able = heard.filter { barredLeaders.contains(peers[$0].replica) }
         }
         func isBetter(_ left: Peer, _ right: Peer) -> Bool {
             if left.replica == refuser || right.replica == refuser { return right.replica == refuser }

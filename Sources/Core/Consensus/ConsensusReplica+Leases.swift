@@ -10,13 +10,13 @@ struct HeldLease: Hashable, Sendable {
     var since: Tick
 }
 
-struct LeaseQuestion: Hashable, Sendable {
+struct LeaseRequest: Hashable, Sendable {
     var token: ReadToken
     var tick: Tick
 }
 
 /// The leader's record of a lease that it granted.
-struct GivenLease: Hashable, Sendable {
+struct GrantedLease: Hashable, Sendable {
     var holder: ReplicaIdentity
     /// The holder's reads wait for every slot through this one.
     var heardThrough: Slot
@@ -69,14 +69,14 @@ extension ConsensusReplica {
         // A replica that lags far behind cannot use a lease, and could not acknowledge the slots that its lease would
         // delay.
         guard announcedThrough < lastGovernedSlot else { return false }
-        return leaseQuestion.map { now >= $0.tick.adding(milliseconds: leaseMilliseconds / 3) } ?? true
+        return leaseRequest.map { now >= $0.tick.adding(milliseconds: leaseMilliseconds / 3) } ?? true
     }
 
     /// Requests a lease if a renewal is due. Only replicas that serve reads hold leases, so writes wait only for those
     /// replicas.
     package mutating func renewLease(_ token: ReadToken, into effects: inout Effects) {
         guard isLeaseDue else { return }
-        leaseQuestion = LeaseQuestion(token: token, tick: now)
+        leaseRequest = LeaseRequest(token: token, tick: now)
         guard role == .leader else {
             return effects.send.append(Envelope(to: leader, .askLease(token: token, ballot: promised)))
         }
@@ -88,20 +88,20 @@ extension ConsensusReplica {
     }
 
     mutating func receiveLease(_ token: ReadToken, ballot: Ballot, floor: Slot) {
-        guard let question = leaseQuestion, question.token == token, ballot == promised else { return }
+        guard let question = leaseRequest, question.token == token, ballot == promised else { return }
         lease = HeldLease(floor: floor, since: question.tick)
     }
 
     // MARK: The leader
 
     /// Grants a lease. Call it only after a quorum has confirmed this leader since the request was sent.
-    mutating func giveLease(_ token: ReadToken, to holder: ReplicaIdentity, into effects: inout Effects) {
+    mutating func grantLease(_ token: ReadToken, to holder: ReplicaIdentity, into effects: inout Effects) {
         guard leaseMilliseconds > 0, knowsWhatWasChosen, leadership.nextSlot <= lastGovernedSlot else { return }
         guard holder != configuration.identity else {
             return receiveLease(token, ballot: leadership.ballot, floor: chosenThrough)
         }
         let floor = leadership.nextSlot.previous
-        var given = GivenLease(holder: holder, heardThrough: floor, floor: floor)
+        var given = GrantedLease(holder: holder, heardThrough: floor, floor: floor)
         if let index = leadership.leases.firstIndex(where: { $0.holder == holder }) {
             let former = leadership.leases[index]
             if hasRunOut(since: former.since, leaseMilliseconds) {

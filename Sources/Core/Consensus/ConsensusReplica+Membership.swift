@@ -115,7 +115,7 @@ extension ConsensusReplica {
     ///
     /// It must know the membership of the next slot. A replica that has lost its store knows only an old one, in which it may
     /// even be the sole voter; its ballot would depose the real leader, and it could not propose.
-    var mayLead: Bool { mayVote && knowsNextMembership && !shunned.contains(configuration.identity.replica) }
+    var mayLead: Bool { mayVote && knowsNextMembership && !barredLeaders.contains(configuration.identity.replica) }
 
     var knowsNextMembership: Bool { chosenThrough < lastGovernedSlot }
 

@@ -169,7 +169,7 @@ extension ConsensusReplica {
     /// Records the chosen prefix if the last such record lags by more than half a window. A standalone replica needs no
     /// record, because every slot that it accepts is chosen.
     mutating func recordChosenIfDue(into effects: inout Effects) {
-        guard peers.count > 1 || configuration.mayHaveCompany,
+        guard peers.count > 1 || configuration.mayGainPeers,
             chosenThrough.rawValue - recordedChosen.rawValue > UInt64(configuration.membershipDelaySlotCount / 2)
         else { return }
         recordChosen(into: &effects)
@@ -177,7 +177,7 @@ extension ConsensusReplica {
 
     /// Records the chosen prefix in the log.
     mutating func recordChosen(into effects: inout Effects) {
-        guard peers.count > 1 || configuration.mayHaveCompany, chosenThrough > recordedChosen else { return }
+        guard peers.count > 1 || configuration.mayGainPeers, chosenThrough > recordedChosen else { return }
         recordedChosen = chosenThrough
         _ = issue(.chosen(through: chosenThrough), into: &effects)
     }

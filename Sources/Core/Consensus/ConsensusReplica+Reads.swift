@@ -121,7 +121,7 @@ extension ConsensusReplica {
 
     private mutating func answer(_ read: PendingRead, slot: Slot?, into effects: inout Effects) {
         if let holder = read.holder {
-            if slot != nil { giveLease(read.token, to: holder, into: &effects) }
+            if slot != nil { grantLease(read.token, to: holder, into: &effects) }
         } else if read.requester == .none {
             effects.readAnswers.append(ReadAnswer(token: read.token, slot: slot))
         } else {

@@ -256,7 +256,7 @@ extension ConsensusReplica {
     /// gone, or may have restarted and now know the value only as accepted. No replica will then ever answer the fetch.
     /// But a quorum accepted the value, so a new phase 1 finds it. If a replica does know the slots and is merely slow,
     /// the new ballot does no harm.
-    mutating func missesForgotten() -> Bool {
+    mutating func isCatchUpStalled() -> Bool {
         // A serving leader inherits more slots when new voters promise. A proposed slot that waits for a lease is not
         // missing.
         let isInheriting = !leadership.isServing || leadership.nextSlot <= leadership.inheritedThrough

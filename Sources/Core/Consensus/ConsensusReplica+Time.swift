@@ -53,7 +53,7 @@ extension ConsensusReplica {
                 return restartElectionWait()
             }
         }
-        if missesForgotten() { return campaign(into: &effects) }
+        if isCatchUpStalled() { return campaign(into: &effects) }
         if now >= leadership.heartbeatDeadline {
             sendHeartbeats(into: &effects)
             // The leader's own answer may already be a quorum.
@@ -144,7 +144,7 @@ extension ConsensusReplica {
 
     /// Extends the failure-detection timers after this replica has not read messages for `milliseconds` since the last
     /// tick. Silence during that time says nothing about the peers.
-    package mutating func heardNothing(milliseconds: UInt64) {
+    package mutating func discountSilence(milliseconds: UInt64) {
         lastContact = lastContact.adding(milliseconds: milliseconds)
         leaderTick = leaderTick.adding(milliseconds: milliseconds)
         for index in peers.indices {
@@ -155,7 +155,7 @@ extension ConsensusReplica {
     // MARK: Heartbeats
 
     /// Sends the heartbeats that are due while the leader is too busy to reach its next tick.
-    package mutating func keepInTouch(at tick: Tick, into effects: inout Effects) {
+    package mutating func sendDueHeartbeats(at tick: Tick, into effects: inout Effects) {
         guard role == .leader, peers.count > 1, tick >= leadership.heartbeatDeadline else { return }
         sendHeartbeats(into: &effects)
         leadership.heartbeatDeadline = tick.adding(milliseconds: configuration.heartbeatMilliseconds)

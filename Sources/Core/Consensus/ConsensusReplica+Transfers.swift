@@ -7,7 +7,7 @@ extension ConsensusReplica {
     /// Incoming bytes count as contact, like a complete message, so that the sender is not presumed dead during a long
     /// transfer. Progress also postpones retries. The awaited message may be the one in transit, and a retry would only
     /// add to the same queue.
-    package mutating func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
+    package mutating func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {
         guard let index = peerIndex(of: replica), index != ownIndex else { return }
         switch direction {
         case .outgoing: peers[index].sendingTick = now

@@ -95,7 +95,7 @@ package struct ConsensusReplica: Hashable, Sendable {
     package var electionTimeoutMilliseconds: UInt64
     /// The replicas that should not lead. They do not start elections, and are normally not targets of a leadership
     /// transfer.
-    package var shunned: [ReplicaID] = []
+    package var barredLeaders: [ReplicaID] = []
     /// The time of the last contact with the leader, or of the last restart of the election timer.
     var lastContact = Tick(rawValue: 0)
     private let neverLoaded = NeverLoaded()
@@ -121,7 +121,7 @@ package struct ConsensusReplica: Hashable, Sendable {
     var forwardedReads: Deque<ForwardedRead> = []
     var lease: HeldLease?
     /// The last lease request, with a tick from before it was sent.
-    var leaseQuestion: LeaseQuestion?
+    var leaseRequest: LeaseRequest?
 
     /// - Parameter recovered: the state read from disk, all of which must be durable.
     package init(configuration: Configuration, recovered: RecoveredState) {
@@ -187,12 +187,13 @@ package struct ConsensusReplica: Hashable, Sendable {
         case .damaged(let slots): damaged(slots, into: &effects)
         case .readIndex(let token): readIndex(token, into: &effects)
         case .renewLease(let token): renewLease(token, into: &effects)
-        case .heardOfChosen(let slot, let replica): heardOfChosen(through: slot, from: replica, into: &effects)
+        case .peerReportedChosen(let slot, let replica):
+            peerReportedChosen(through: slot, from: replica, into: &effects)
         case .transferLeadership(let target): transferLeadership(to: target, into: &effects)
         case .campaign: campaign(into: &effects)
         case .peerDisconnected(let replica): peerDisconnected(replica, into: &effects)
         case .peerConnected(let replica): peerConnected(replica, into: &effects)
-        case .transferGotOn(let direction, let replica): transferGotOn(direction, with: replica)
+        case .transferProgressed(let direction, let replica): transferProgressed(direction, with: replica)
         case .storageFailed: storageFailed(into: &effects)
         case .flush: flush(into: &effects)
         }

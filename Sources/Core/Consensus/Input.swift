@@ -28,7 +28,7 @@ package enum Input: Hashable, Sendable {
     /// Requests a lease, because reads are arriving that a lease could serve.
     case renewLease(ReadToken)
     /// A peer, whatever its role, has every slot through this one.
-    case heardOfChosen(through: Slot, from: ReplicaID)
+    case peerReportedChosen(through: Slot, from: ReplicaID)
     /// Transfers leadership to this replica, or to the most up-to-date voter if `none`.
     case transferLeadership(ReplicaID)
     /// Starts phase 1 immediately, without a timeout or a pre-vote.
@@ -38,7 +38,7 @@ package enum Input: Hashable, Sendable {
     /// This replica connected or reconnected. Messages in flight on the previous connection are lost.
     case peerConnected(ReplicaID)
     /// Part of a large message was received from the given replica or sent to it.
-    case transferGotOn(TransferDirection, with: ReplicaID)
+    case transferProgressed(TransferDirection, with: ReplicaID)
     /// The local log failed permanently.
     case storageFailed
     /// Ends an event-loop iteration: no more inputs follow before the effects are executed.

@@ -70,7 +70,7 @@ struct Leadership: Hashable, Sendable {
     /// The first tick after the last promise arrived, or nil until that tick. No lease of a lower ballot began later.
     var promisesTick: Tick?
     /// The last lease granted to each incarnation in this ballot.
-    var leases: [GivenLease] = []
+    var leases: [GrantedLease] = []
 
     // MARK: Leadership transfer
 

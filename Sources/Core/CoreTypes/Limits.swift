@@ -27,7 +27,7 @@ package enum Limits {
     /// Maximum number of components in a path. A deeper path is rejected with BADARGUMENTS.
     package static let pathDepthMax = 1_024
     /// Maximum number of entries in an ACL. A longer ACL is rejected with INVALIDACL.
-    package static let accessEntryCountMax = 1_024
+    package static let aclEntryCountMax = 1_024
     /// Maximum number of operations in a multi. A longer multi is rejected with BADARGUMENTS.
     package static let multiOperationCountMax = 65_536
     /// Default maximum number of connections per client address (`maxClientCnxns`). The server closes further
@@ -105,7 +105,7 @@ package enum Limits {
     /// Timeout from the start of a peer connection to the end of its handshake. A slower connection is closed.
     package static let peerHandshakeMillisecondsMax = 5_000
     /// Maximum number of unauthenticated connections on the peer port. A further connection closes the oldest one.
-    package static let unprovenConnectionCountMax = 64
+    package static let unauthenticatedPeerCountMax = 64
     /// Amount of transaction log that a cluster member retains so that absent peers can catch up. It holds more than a
     /// million small writes.
     package static let logTailByteCountForPeers = 512 * 1_048_576
@@ -118,7 +118,7 @@ package enum Limits {
     /// Size of the waiting batches at which the leader drops forwarded ones: the full windows of four followers.
     package static let waitingByteCountMax = 4 * windowByteCountMax
     /// Maximum size of the description that a replica sends about itself during bootstrap.
-    package static let formationByteCountMax = 8_192
+    package static let bootstrapByteCountMax = 8_192
     /// Maximum size of the part of a snapshot in one message. Only one such message is in flight at a time.
     package static let snapshotPieceByteCountMax = 1_048_576
 

@@ -26,7 +26,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// bytes.
     case snapshotPiece(SnapshotName, offset: UInt64)
     /// A replica's description of itself during cluster bootstrap. The payload is opaque to this module, and at most
-    /// `Limits.formationByteCountMax` bytes.
+    /// `Limits.bootstrapByteCountMax` bytes.
     case formation
     /// Asks the leader to let the sender rejoin as a voter, after its data directory was lost and replaced. The new
     /// incarnation is the one that the transport authenticated. There is no payload.

@@ -86,7 +86,7 @@ package enum PeerWire {
         case .snapshotPiece:
             try check(actual, isAtMost: Limits.snapshotPieceByteCountMax, at: reader.offset)
         case .formation:
-            try check(actual, isAtMost: Limits.formationByteCountMax, at: reader.offset)
+            try check(actual, isAtMost: Limits.bootstrapByteCountMax, at: reader.offset)
         }
         return (message, reader.offset)
     }

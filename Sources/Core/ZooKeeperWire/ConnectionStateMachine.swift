@@ -186,7 +186,7 @@ package struct ConnectionStateMachine {
     }
 
     /// Handles a SASL authentication step whose reply is already known. The step executes in request order.
-    package mutating func receivedLoginStep(_ header: RequestHeader, at now: Int64) -> RequestAction {
+    package mutating func receivedSASLStep(_ header: RequestHeader, at now: Int64) -> RequestAction {
         guard phase == .served else { return .ignore }
         if queue.isEmpty { return .execute }
         append(header, .turn, at: now)

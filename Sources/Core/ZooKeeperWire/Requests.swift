@@ -63,7 +63,7 @@ package struct CreateRequest: ~Escapable {
     /// Nil if the client sent null, which is distinct from empty data.
     package let data: RawSpan?
     /// The encoded `vector<ACL>`.
-    package let accessList: RawSpan
+    package let acl: RawSpan
     /// The raw value of a `CreateMode`, not validated.
     package let flags: Int32
     /// The TTL: the znode is deleted after this long without a change. 0 unless the operation is createTTL.
@@ -75,10 +75,10 @@ package struct CreateRequest: ~Escapable {
     package init(from reader: inout JuteReader, hasTTL: Bool) throws(JuteError) {
         let path = try reader.requiredString()
         let data = try reader.buffer()
-        let accessList = try AccessListReader.skip(&reader)
+        let acl = try ACLReader.skip(&reader)
         self.path = path
         self.data = data
-        self.accessList = accessList
+        self.acl = acl
         flags = try reader.int32()
         ttlMilliseconds = hasTTL ? try reader.int64() : 0
     }
@@ -87,12 +87,12 @@ package struct CreateRequest: ~Escapable {
 extension ByteBuilder {
     /// A create request as a client sends it.
     package func append(
-        createRequest path: String, data: [UInt8]?, accessList: AccessList = .worldAnyoneAll,
+        createRequest path: String, data: [UInt8]?, acl: ACL = .worldAnyoneAll,
         mode: CreateMode = .persistent, ttlMilliseconds: Int64? = nil
     ) {
         append(juteString: path)
         append(juteBytes: data)
-        accessList.encode(into: self)
+        acl.encode(into: self)
         append(bigEndian: mode.rawValue)
         if let ttlMilliseconds { append(bigEndian: ttlMilliseconds) }
     }
@@ -152,7 +152,7 @@ extension ByteBuilder {
 package struct SetACLRequest: ~Escapable {
     package let path: RawSpan
     /// The encoded `vector<ACL>`.
-    package let accessList: RawSpan
+    package let acl: RawSpan
     /// Expected aversion, -1 for any.
     package let version: Int32
 
@@ -160,16 +160,16 @@ package struct SetACLRequest: ~Escapable {
     @_lifetime(reader: copy reader)
     package init(from reader: inout JuteReader) throws(JuteError) {
         path = try reader.requiredString()
-        accessList = try AccessListReader.skip(&reader)
+        acl = try ACLReader.skip(&reader)
         version = try reader.int32()
     }
 }
 
 extension ByteBuilder {
     /// A setACL request as a client sends it.
-    package func append(setACLRequest path: String, accessList: AccessList, version: Int32) {
+    package func append(setACLRequest path: String, acl: ACL, version: Int32) {
         append(juteString: path)
-        accessList.encode(into: self)
+        acl.encode(into: self)
         append(bigEndian: version)
     }
 }

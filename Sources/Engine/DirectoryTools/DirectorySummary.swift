@@ -55,7 +55,7 @@ package struct DirectorySummary: Sendable {
         path = directory.directory.path
         state = directory.state
         serverIDs = state.serverIDs
-        if case .unfounded = state { return }
+        if case .awaitingBootstrap = state { return }
         readSnapshots(directory)
         var log: StoppedLog?
         do throws(EngineError) {

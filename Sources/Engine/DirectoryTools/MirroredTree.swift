@@ -29,11 +29,11 @@ package final class MirroredTree {
 
     /// Creates or replaces a znode with the given Stat. Does nothing if its parent is missing.
     package func put(
-        _ path: [UInt8], _ data: [UInt8]?, _ access: [AccessEntry], _ stat: ImportedStat
+        _ path: [UInt8], _ data: [UInt8]?, _ access: [ACLEntry], _ stat: ImportedStat
     ) throws(EngineError) {
-        let list = AccessList(access).stored
+        let list = ACL(access).stored
         let isPut = try tree.changing { () throws(TreeFailure) in
-            unsafe try tree.tree.importZnode(path.span.bytes, stat, accessList: list.span.bytes, data: data)
+            unsafe try tree.tree.importZnode(path.span.bytes, stat, acl: list.span.bytes, data: data)
         }
         guard isPut else {
             // The parent was deleted in the meantime, so this znode was too.
@@ -61,8 +61,8 @@ package final class MirroredTree {
     }
 
     /// Returns the copy's data and ACL for a znode.
-    package func contents(of path: [UInt8]) throws(EngineError) -> (data: [UInt8]?, access: [AccessEntry]) {
-        (try tree.contents(of: path).data, try tree.accessList(of: path))
+    package func contents(of path: [UInt8]) throws(EngineError) -> (data: [UInt8]?, access: [ACLEntry]) {
+        (try tree.contents(of: path).data, try tree.acl(of: path))
     }
 
     /// Turns znodes into containers and TTL znodes. Call it after the last change.

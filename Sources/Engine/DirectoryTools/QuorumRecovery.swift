@@ -24,7 +24,7 @@ package struct QuorumRecovery {
         package var damagedSlots: [Slot] = []
         /// Whether a log was written without syncs, or lost records that cannot be identified.
         package var isLogIncomplete = false
-        package var written: PastSnapshot.Written
+        package var written: PointInTimeSnapshot.Written
 
         /// Whether every acknowledged write is certain to have been recovered.
         package var isComplete: Bool { isQuorum && damagedSlots.isEmpty && !isLogIncomplete }
@@ -39,7 +39,7 @@ package struct QuorumRecovery {
         var cluster: ClusterID?
         for directory in directories {
             let path = directory.directory.path
-            guard case .founded(let identity) = directory.state, identity.foundingMembers != nil else {
+            guard case .founded(let identity) = directory.state, identity.initialMembers != nil else {
                 throw EngineError(.directoryNotUsable, "\(path): this is not a replica of a cluster")
             }
             guard cluster == nil || cluster == identity.cluster else {
@@ -60,7 +60,7 @@ package struct QuorumRecovery {
         var failure = EngineError(.directoryNotUsable, "no directory was specified")
         for (number, start) in starts(onStep).enumerated() {
             do throws(EngineError) {
-                let past = PastSnapshot(
+                let past = PointInTimeSnapshot(
                     of: start.directory, at: .end, from: start.snapshot, to: target, survivors: directories)
                 var report: Report?
                 let written = try past.run(onStep: onStep) { tree in report = self.report(tree) }
@@ -111,6 +111,6 @@ package struct QuorumRecovery {
             voterCount: voters.last?.count ?? 0,
             isQuorum: !voters.isEmpty && isQuorum, unconfirmedSlotCount: doubts.unconfirmedSlotCount,
             damagedSlots: doubts.damagedSlots, isLogIncomplete: doubts.isLogIncomplete,
-            written: PastSnapshot.Written(slot: .none, zxid: .zero, time: .zero, znodeCount: 0, byteCount: 0))
+            written: PointInTimeSnapshot.Written(slot: .none, zxid: .zero, time: .zero, znodeCount: 0, byteCount: 0))
     }
 }

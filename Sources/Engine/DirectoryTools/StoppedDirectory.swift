@@ -15,7 +15,7 @@ package final class StoppedDirectory {
     /// This directory's folder in the archive, or nil if no archive was given.
     package let archive: FilePath?
     /// Whether only the archive exists. Its newest snapshot may then lack part or all of the later log.
-    let isArchiveAlone: Bool
+    let isArchiveOnly: Bool
 
     /// - Parameters:
     ///   - logDirectory: the transaction log directory, or nil if the log is in the data directory.
@@ -23,13 +23,13 @@ package final class StoppedDirectory {
     /// - Throws: `.directoryInUse` if a process has the directory open; `.directoryNotUsable` if it is not a data
     ///   directory.
     package convenience init(_ path: String, logDirectory: String?, archive: String? = nil) throws(EngineError) {
-        try self.init(path, logDirectory: logDirectory, archive: archive, isArchiveAlone: false)
+        try self.init(path, logDirectory: logDirectory, archive: archive, isArchiveOnly: false)
     }
 
     private init(
-        _ path: String, logDirectory: String?, archive: String?, isArchiveAlone: Bool
+        _ path: String, logDirectory: String?, archive: String?, isArchiveOnly: Bool
     ) throws(EngineError) {
-        self.isArchiveAlone = isArchiveAlone
+        self.isArchiveOnly = isArchiveOnly
         // Reading an archive opens many files.
         if archive != nil { DescriptorLimit.raise() }
         directory = try DataDirectory.existing(path, logDirectory: logDirectory)
@@ -67,7 +67,7 @@ package final class StoppedDirectory {
         } catch {
             throw EngineError(file: error, purpose: "the archive cannot be read")
         }
-        try self.init(path.string, logDirectory: logDirectory, archive: folder.string, isArchiveAlone: true)
+        try self.init(path.string, logDirectory: logDirectory, archive: folder.string, isArchiveOnly: true)
     }
 
     deinit { directory.release() }

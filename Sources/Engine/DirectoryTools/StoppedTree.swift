@@ -121,7 +121,7 @@ package final class StoppedTree {
             source = survivors.isEmpty ? nil : try SurvivorLogs(survivors, after: tree.appliedSlot)
             return
         }
-        if directory.isArchiveAlone {
+        if directory.isArchiveOnly {
             let hasLog = try directory.hasLog(through: checkpointSlot)
             guard hasLog else {
                 (log, source) = (nil, nil)
@@ -181,7 +181,7 @@ package final class StoppedTree {
         nextSlot = nextSlot.next
         // After a lost slot, execute commands despite gaps in their session's sequence. Otherwise, reject them as
         // usual, because the missing commands come later in the log.
-        tree.forgivesGaps = source.hasLost
+        tree.allowsSequenceGaps = source.hasLost
         return ballot
     }
 
@@ -204,7 +204,7 @@ package final class StoppedTree {
     ///
     /// - Returns: false if the log ends before that point, or lacks a slot.
     @discardableResult
-    package func advance(to moment: Moment = .end) throws(EngineError) -> Bool {
+    package func advance(to moment: PointInTime = .end) throws(EngineError) -> Bool {
         output.keepsEvents = false
         while !moment.isReached(by: tree.lastZxid) {
             guard try readNext() != nil else { return moment.isReachedAtEnd && nextSlot > lastSlot }
@@ -277,7 +277,7 @@ package final class StoppedTree {
 }
 
 /// A point in a directory's history.
-package enum Moment: Sendable, Equatable {
+package enum PointInTime: Sendable, Equatable {
     /// The end of the log.
     case end
     /// Just after this zxid was assigned.
@@ -294,7 +294,7 @@ package enum Moment: Sendable, Equatable {
     }
 
     /// Whether a state with the given last zxid and time is later than this point.
-    func isBehind(_ zxid: Zxid, _ time: WallClockTime) -> Bool {
+    func precedes(_ zxid: Zxid, _ time: WallClockTime) -> Bool {
         switch self {
         case .end: false
         case .zxid(let last): zxid > last

@@ -67,7 +67,7 @@ final class SurvivorLogs: ProposalSource {
 
     func read(_ slot: Slot, into proposal: ByteBuilder) throws(EngineError) -> Ballot? {
         let found = try find(slot, into: proposal)
-        return try judge(slot, found.best, found.highestLostBallot)
+        return try resolve(slot, found.best, found.highestLostBallot)
     }
 
     /// The survivors' combined records for one slot.
@@ -104,7 +104,7 @@ final class SurvivorLogs: ProposalSource {
         return result
     }
 
-    private func judge(
+    private func resolve(
         _ slot: Slot, _ best: AcceptedEntry?, _ highestLostBallot: Ballot?
     ) throws(EngineError) -> Ballot {
         if let best, best.isChosen { return best.ballot }

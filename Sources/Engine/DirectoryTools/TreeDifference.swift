@@ -51,7 +51,7 @@ package enum TreeDifference {
         var parts: [String] = []
         let (before, after) = (try old.contents(of: left.path), try new.contents(of: right.path))
         if before.data != after.data { parts.append("data") }
-        if try old.accessList(of: left.path) != new.accessList(of: right.path) { parts.append("access") }
+        if try old.acl(of: left.path) != new.acl(of: right.path) { parts.append("access") }
         if left.node.owner != right.node.owner { parts.append("kind") }
         if !ignoresStat, before.stat != after.stat { parts.append("stat") }
         return parts

@@ -39,11 +39,11 @@ package struct TreeMaker {
     ///   - owner: the owner to use if `stat` is nil.
     ///   - stat: the imported Stat, or nil to generate one.
     package mutating func add(
-        _ path: [UInt8], _ data: [UInt8]?, _ accessList: [AccessEntry], owner: ZnodeOwner = .none, _ stat: ImportedStat?
+        _ path: [UInt8], _ data: [UInt8]?, _ acl: [ACLEntry], owner: ZnodeOwner = .none, _ stat: ImportedStat?
     ) throws(EngineError) {
         let slash = UInt8(ascii: "/")
         if let end = path.lastIndex(of: slash), end > 0, try tree.znode(at: Array(path[..<end])) == nil {
-            try add(Array(path[..<end]), [], AccessList.worldAnyoneAll.entries, nil)
+            try add(Array(path[..<end]), [], ACL.worldAnyoneAll.entries, nil)
         }
         let isNew = stat == nil
         var stat = stat ?? newStat(owner)
@@ -51,9 +51,9 @@ package struct TreeMaker {
         if let former = try tree.znode(at: path) { stat.createCount = max(stat.createCount, former.createCount) }
         lastZxid = max(lastZxid, stat.czxid, stat.mzxid, stat.pzxid)
         if stat.mzxid >= lastZxid { lastTime = stat.mtime }
-        let list = AccessList(accessList).stored
+        let list = ACL(acl).stored
         let isPut = try tree.changing { () throws(TreeFailure) in
-            unsafe try tree.tree.importZnode(path.span.bytes, stat, accessList: list.span.bytes, data: data)
+            unsafe try tree.tree.importZnode(path.span.bytes, stat, acl: list.span.bytes, data: data)
         }
         guard isPut else {
             throw EngineError(.damaged, "\(String(decoding: path, as: UTF8.self)): invalid znode path")
@@ -65,7 +65,7 @@ package struct TreeMaker {
                 _ = unsafe try tree.tree.changeImported(parent.span.bytes) { parent in
                     if isNew { parent.createCount &+= 1 }
                     // The next sequential child's name must not collide with this one.
-                    parent.createCount = max(parent.createCount, Self.countBehind(name))
+                    parent.createCount = max(parent.createCount, Self.nextSequenceNumber(name))
                     if isNew { parent.pzxid = max(parent.pzxid, zxid) }
                 }
             }
@@ -74,7 +74,7 @@ package struct TreeMaker {
     }
 
     /// Returns a sequential name's number plus one, or 0 for other names.
-    private static func countBehind(_ name: ArraySlice<UInt8>) -> Int32 {
+    private static func nextSequenceNumber(_ name: ArraySlice<UInt8>) -> Int32 {
         let digits = name.suffix(10)
         guard digits.count == 10, let number = Int32(String(decoding: digits, as: UTF8.self)), number >= 0 else {
             return 0

@@ -130,12 +130,12 @@ extension StoppedTree {
         }
     }
 
-    package func accessList(of path: [UInt8]) throws(EngineError) -> [AccessEntry] {
+    package func acl(of path: [UInt8]) throws(EngineError) -> [ACLEntry] {
         try reading { () throws(TreeFailure) in
             let (body, owner) = (ByteBuilder(), Identities.owner)
             unsafe try tree.getACL(path.span.bytes, identities: owner.span.bytes, into: body)
             var reader = JuteReader(body.bytes)
-            return (try? AccessList(from: &reader))?.entries ?? []
+            return (try? ACL(from: &reader))?.entries ?? []
         }
     }
 

@@ -49,7 +49,7 @@ package struct EngineOptions: Sendable {
     /// The schedule and rate of the scrub; nil disables scrubbing.
     package var scrub: ScrubOptions? = ScrubOptions()
     /// In a cluster, the maximum number of ephemerals of ending sessions to look up per event-loop iteration.
-    package var ephemeralCountPerTurn = 10_000
+    package var ephemeralCountPerIteration = 10_000
     /// The granularity of session expiry.
     package var sessionPeriodMilliseconds: UInt64 = 500
 
@@ -78,7 +78,7 @@ package struct EngineOptions: Sendable {
 package struct ReplicationOptions: Sendable {
     /// The cluster ID, incarnation and initial membership that the first start gives to the directory. A directory that
     /// already has an identity keeps it, and keeps the membership in its log.
-    package var founding: Founding
+    package var founding: BootstrapResult
     /// The configured voters. Any of them that does not vote yet gets its vote once it has caught up.
     package var voters: [ReplicaID] = []
     /// The configured servers and policy. They apply until the cluster has stored a server list of its own.
@@ -104,10 +104,10 @@ package struct ReplicationOptions: Sendable {
     package var snapshotBytesPerSecond = defaultSnapshotBytesPerSecond
     static let defaultSnapshotBytesPerSecond: UInt64 = 32 * 1_048_576
 
-    package init(founding: Founding) { self.founding = founding }
+    package init(founding: BootstrapResult) { self.founding = founding }
 
     /// The result of bootstrapping a cluster, as this replica needs it.
-    package struct Founding: Sendable, Equatable {
+    package struct BootstrapResult: Sendable, Equatable {
         package var cluster: ClusterID
         package var incarnation: Incarnation
         package var membership: Membership

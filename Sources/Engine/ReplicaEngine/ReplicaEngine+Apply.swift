@@ -19,7 +19,7 @@ extension ReplicaEngine {
         checkpointer.startDueWork(self)
         forwarder.sendUnsent(self)
         proposeWaiting()
-        endTurn()
+        endIteration()
     }
 
     /// Hands the results of the maintenance threads to the components that wait for them.
@@ -67,7 +67,7 @@ extension ReplicaEngine {
     func applyChosen() {
         guard appliedSlot < chosenSlot, stopReason == nil else { return }
         let before = appliedSlot
-        tellOthersFirst()
+        notifyPeersFirst()
         while appliedSlot < chosenSlot, stopReason == nil, mayApply {
             let slot = appliedSlot.next
             if let held = pending[slot], held.batch != nil || held.value.kind == .noOp {
@@ -89,12 +89,12 @@ extension ReplicaEngine {
     /// The leader notifies replicas with clients of the chosen slots before it responds to its own clients. A client
     /// that has its response may read from another replica at once, or cause another client to (article *0009*).
     /// Waiting batches are proposed in the same messages.
-    private func tellOthersFirst() {
+    private func notifyPeersFirst() {
         guard isClustered, isProposing, sessions.mayOthersHaveClients(self) else { return }
         closeCurrent()
         forwarder.sendUnsent(self)
         proposeWaiting()
-        tellPeers()
+        flushToPeers()
     }
 
     /// Reports that the next slot is unreadable. Consensus fetches it from a peer, and the apply then resumes.
@@ -117,11 +117,13 @@ extension ReplicaEngine {
     ///
     /// - Returns: false if the slot must wait for a later iteration.
     private func hasFoundEndings(of slot: Slot, _ batch: ProposalBatch?) -> Bool {
-        let countMax = options.ephemeralCountPerTurn
+        let countMax = options.ephemeralCountPerIteration
         guard isClustered, let batch, shared.withLock({ $0.ephemeralCount }) > countMax else { return true }
-        var place = endingSearch?.slot == slot ? endingSearch?.place ?? EndingPlace() : EndingPlace()
+        var place =
+            endingSearch?.slot == slot
+            ? endingSearch?.place ?? EphemeralPrefetchPosition() : EphemeralPrefetchPosition()
         let bytes = batch.bytes
-        let isDone = shared.withLock { $0.lookUpEndings(of: bytes.bytes, from: &place, count: countMax) }
+        let isDone = shared.withLock { $0.prefetchEphemerals(of: bytes.bytes, from: &place, count: countMax) }
         endingSearch = isDone ? nil : (slot, place)
         return isDone
     }
@@ -218,7 +220,7 @@ extension ReplicaEngine {
         while next < output.events.count, output.events[next].commandIndex <= commandIndex {
             fire(output.events[next])
             next += 1
-            if next % 4_096 == 0 { sender.keepInTouch(self) }
+            if next % 4_096 == 0 { sender.sendDueHeartbeats(self) }
         }
     }
 
@@ -233,13 +235,13 @@ extension ReplicaEngine {
         watches.fire(event.type, path: path, into: &fired)
         guard !fired.isEmpty else { return }
         // An empty ACL lets every watcher see the event.
-        let accessList = output.accessList(of: event)
-        let checkedByteCount = accessList.byteCount > 0 && skipsACLs ? 0 : accessList.byteCount
+        let acl = output.acl(of: event)
+        let checkedByteCount = acl.byteCount > 0 && skipsACLs ? 0 : acl.byteCount
         for index in gateways.all.indices {
             let watchers = fired.watchers.filter { Int($0.rawValue & 3) == index }
             guard !watchers.isEmpty else { continue }
             gateways.all[index].watchFired(
-                event, path: path, accessList: accessList.extracting(first: checkedByteCount), watchers: watchers)
+                event, path: path, acl: acl.extracting(first: checkedByteCount), watchers: watchers)
         }
     }
 

@@ -134,7 +134,7 @@ extension ReplicaEngine {
         closeCurrent()
         forwarder.sendUnsent(self)
         proposeWaiting()
-        return endTurn(writesLog: writesLog) || appliesLater
+        return endIteration(writesLog: writesLog) || appliesLater
     }
 
     /// Flushes this iteration's peer messages, and then starts the log write. Messages go first because the peers'
@@ -142,8 +142,8 @@ extension ReplicaEngine {
     ///
     /// - Returns: whether this thread wrote to the log; see `endOfInput`.
     @discardableResult
-    func endTurn(writesLog: Bool = false) -> Bool {
-        if stopReason == nil { tellPeers() }
+    func endIteration(writesLog: Bool = false) -> Bool {
+        if stopReason == nil { flushToPeers() }
         guard writesLog else {
             log.submit()
             return false
@@ -154,7 +154,7 @@ extension ReplicaEngine {
     }
 
     /// Sends the consensus updates that no other message has carried, and flushes all peer messages.
-    func tellPeers() {
+    func flushToPeers() {
         guard isClustered else { return }
         let hasRequested = barriers.endIteration(self)
         step { $0.flush(into: &$1) }

@@ -112,7 +112,7 @@ extension ReplicaEngine {
     private func finishInFlight() {
         endOfInput()
         var idleSecondCount = 0
-        while stopReason == nil, isWorkUnderWay {
+        while stopReason == nil, isWorkInFlight {
             if options.log.runsOwnThreads {
                 // Wait for a slow disk or a running checkpoint, but not for a full or hanging disk.
                 let isProgress = progress.wait(nanoseconds: 1_000_000_000)
@@ -128,7 +128,7 @@ extension ReplicaEngine {
 
     /// A standalone server waits for its proposals to be applied. A cluster member waits only for its own log, because
     /// choosing a slot depends on its peers.
-    private var isWorkUnderWay: Bool {
+    private var isWorkInFlight: Bool {
         if isClustered { return !records.isDurable && log.failure == nil }
         return !pending.isEmpty || !proposals.waiting.isEmpty
     }

@@ -68,7 +68,7 @@ extension ReplicaEngine {
         case .digest(let slot, let digest): digests.receive(digest, at: slot, from: peer, self)
         case .fetchSnapshot(let after, let name, let offset):
             snapshotSender.receive(
-                SnapshotOffers.Question(receiver: peer, after: after, name: name, offset: offset), self)
+                SnapshotOffers.PieceRequest(receiver: peer, after: after, name: name, offset: offset), self)
         case .snapshotPiece(let name, let offset): receiver.receive(payload, of: name, at: offset, from: peer, self)
         case .formation: break
         case .admission: admission.receiveRequest(from: sender, self)
@@ -113,11 +113,11 @@ extension ReplicaEngine {
         step { $0.peerDisconnected(replica, into: &$1) }
     }
 
-    /// Part of a large message was sent or received; see `ConsensusReplica.transferGotOn`.
-    package func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
+    /// Part of a large message was sent or received; see `ConsensusReplica.transferProgressed`.
+    package func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {
         guard stopReason == nil else { return }
-        consensus.transferGotOn(direction, with: replica)
-        if direction == .outgoing { forwarder.transferGotOn(to: replica, now: now) }
+        consensus.transferProgressed(direction, with: replica)
+        if direction == .outgoing { forwarder.transferProgressed(to: replica, now: now) }
     }
 
     /// Starts an election; for tests.

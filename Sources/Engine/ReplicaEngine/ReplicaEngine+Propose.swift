@@ -37,7 +37,7 @@ extension ReplicaEngine {
     }
 
     func noteCongestion() {
-        guard proposals.judgeCongestion() else { return }
+        guard proposals.updateCongestion() else { return }
         for gateway in gateways.all { gateway.congestionChanged(proposals.isCongested) }
     }
 

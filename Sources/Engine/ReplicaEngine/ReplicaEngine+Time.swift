@@ -40,7 +40,7 @@ extension ReplicaEngine {
         consensus.electionTimeoutMilliseconds = electionTimeout.milliseconds(now: now)
         // Silence during a pause of this process says nothing about the peers.
         if elapsed > Self.pauseMillisecondsMax {
-            consensus.heardNothing(milliseconds: elapsed - Self.pauseMillisecondsMax)
+            consensus.discountSilence(milliseconds: elapsed - Self.pauseMillisecondsMax)
         }
     }
 

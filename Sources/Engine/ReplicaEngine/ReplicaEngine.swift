@@ -84,7 +84,7 @@ package final class ReplicaEngine {
     @safe @exclusivity(unchecked) package internal(set) var appliedSlot: Slot
     @safe @exclusivity(unchecked) var chosenSlot: Slot
     /// The progress of looking up the ephemerals that the next slot deletes.
-    var endingSearch: (slot: Slot, place: EndingPlace)?
+    var endingSearch: (slot: Slot, place: EphemeralPrefetchPosition)?
     /// The last slot that could not be read when it was to be applied.
     var reportedDamage: Slot?
     /// The log position of the last applied slot's value.
@@ -149,7 +149,7 @@ package final class ReplicaEngine {
             nextNumber: parts.nextSessionNumber, periodMilliseconds: parts.options.sessionPeriodMilliseconds,
             now: parts.now)
         reaper = Reaper(now: parts.now)
-        barriers = Barriers(lifeNumber: parts.lifeNumber)
+        barriers = Barriers(runNumber: parts.runNumber)
         checkpointer = Checkpointer(parts)
         membership = MembershipRecord(chosenSlot: parts.chosenSlot)
         snapshotSender = SnapshotSender(parts.directory, parts.options.cluster)
@@ -158,7 +158,7 @@ package final class ReplicaEngine {
         progress = parts.progress
         wallClock = parts.wallClock
         consensus = parts.consensus
-        gateways = Gateways(parts.options.replica, lifeNumber: parts.lifeNumber)
+        gateways = Gateways(parts.options.replica, runNumber: parts.runNumber)
         appliedSlot = parts.appliedSlot
         commandVersion = parts.shared.withLock { $0.commandVersion }
         // Quotas may have been created before they were tracked, which needs the second command version.
@@ -171,7 +171,7 @@ package final class ReplicaEngine {
         now = parts.now
         openTick = parts.now
         lastStamp = parts.lastStamp
-        output.onLongWork = { [unowned self] in sender.keepInTouch(self) }
+        output.onLongWork = { [unowned self] in sender.sendDueHeartbeats(self) }
     }
 
     /// Gives consensus one input, and carries out the effects.

@@ -48,7 +48,7 @@ package final class ClusterMember {
     private var mayHaveServers = false
     private let logger: Logger
     private let openEngine: (ReplicationOptions) throws -> ReplicaEngine
-    private var formation: Formation
+    private var formation: ClusterBootstrap
     private weak var network: (any PeerNetwork)?
     private var engine: ReplicaEngine?
     /// The connected peers, in ascending order of ID.
@@ -81,7 +81,7 @@ package final class ClusterMember {
         identity = state.identity
         configuredIDs = ServerIDTable(terms.servers?.ids ?? [])
         serverID = configuredIDs[state.identity.replica]
-        var (founding, alone): (FoundingRecord?, ClusterID?)
+        var (founding, alone): (BootstrapRecord?, ClusterID?)
         if case .founded(let known) = state {
             founding = known.founding
             if founding == nil { alone = known.cluster }
@@ -94,7 +94,7 @@ package final class ClusterMember {
                     + "it a participant until the other servers have copied its data")
         }
         var random = SystemRandomNumberGenerator()
-        formation = Formation(
+        formation = ClusterBootstrap(
             own: identity, configured: configured, serverIDs: configuredIDs, base: state.base, founding: founding,
             alone: alone,
             drawn: clusterID ?? ClusterID(Identifier128(using: &random)), isInitializing: isInitializing)
@@ -154,13 +154,13 @@ package final class ClusterMember {
     /// Call this once the transport can connect to peers and accept their connections.
     package func begin() {
         perform { formation, effects in formation.start(into: &effects) }
-        sayWhoIsMissing()
+        logMissingVoters()
     }
 
     /// How long after `begin` to call `stopWaitingForObservers`. Peers redial within two seconds.
     package static let observerWaitMilliseconds: UInt64 = 3_000
 
-    /// See `Formation.stopWaitingForObservers`.
+    /// See `ClusterBootstrap.stopWaitingForObservers`.
     package func stopWaitingForObservers() {
         guard onOpened != nil else { return }
         perform { formation, effects in formation.stopWaitingForObservers(into: &effects) }
@@ -222,16 +222,16 @@ package final class ClusterMember {
             try engine?.receive(body, from: peer)
             return
         }
-        guard let facts = try? FormationFacts([UInt8](copying: payload)) else {
+        guard let facts = try? BootstrapFacts([UInt8](copying: payload)) else {
             throw PeerWireError(.badPayload, offset: 1)
         }
         perform { formation, effects in formation.received(facts, from: peer, into: &effects) }
-        sayWhoIsMissing()
+        logMissingVoters()
     }
 
     /// Part of a large message was sent to or received from a peer.
-    package func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
-        engine?.transferGotOn(direction, with: replica)
+    package func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {
+        engine?.transferProgressed(direction, with: replica)
     }
 
     // MARK: Server IDs
@@ -258,7 +258,7 @@ package final class ClusterMember {
     }
 
     /// Why the configured IDs are not those of the initial members; nil if they are, or may have changed since.
-    private func refusalOfConfiguredIDs(by record: FoundingRecord) -> FormationRefusal? {
+    private func refusalOfConfiguredIDs(by record: BootstrapRecord) -> BootstrapRefusal? {
         guard !terms.mayBeAhead, record.contains(identity) else { return nil }
         let other = terms.servers?.ids.first { id in
             record.membership.index(of: id.replica) != nil && record.serverIDs[id.replica] != id
@@ -268,14 +268,14 @@ package final class ClusterMember {
 
     // MARK: Bootstrap
 
-    private func perform(_ step: (inout Formation, inout [FormationEffect]) -> Void) {
-        var effects: [FormationEffect] = []
+    private func perform(_ step: (inout ClusterBootstrap, inout [BootstrapEffect]) -> Void) {
+        var effects: [BootstrapEffect] = []
         step(&formation, &effects)
         for effect in effects { perform(effect) }
         network?.flush()
     }
 
-    private func perform(_ effect: FormationEffect) {
+    private func perform(_ effect: BootstrapEffect) {
         switch effect {
         case .send(let facts, let replica):
             let body = ByteBuilder()
@@ -294,12 +294,12 @@ package final class ClusterMember {
         }
     }
 
-    private func join(_ record: FoundingRecord) {
+    private func join(_ record: BootstrapRecord) {
         open(record)
         if engine != nil { perform { formation, effects in formation.recordIsDurable(into: &effects) } }
     }
 
-    private func refuse(_ refusal: FormationRefusal) {
+    private func refuse(_ refusal: BootstrapRefusal) {
         let initialIDs = formation.founding?.serverIDs.extended ?? []
         let text = refusal.description(with: ServerIDTable(initialIDs + configuredIDs.extended + peerIDs.values))
         if refusal.isFatal { return fail(EngineError(.directoryNotUsable, text)) }
@@ -309,8 +309,8 @@ package final class ClusterMember {
     }
 
     /// Opens the engine. On return, either the record is durable or the start has failed.
-    private func open(_ record: FoundingRecord) {
-        var founding = ReplicationOptions.Founding(
+    private func open(_ record: BootstrapRecord) {
+        var founding = ReplicationOptions.BootstrapResult(
             cluster: record.cluster, incarnation: identity.incarnation, membership: record.membership)
         founding.serverIDs = record.serverIDs
         do {
@@ -319,11 +319,11 @@ package final class ClusterMember {
             options.voters = record.fits(configured) ? configured.voters : []
             (options.servers, options.isOnLoopbackOnly) = (terms.servers, terms.isOnLoopbackOnly)
             let engine = try openEngine(options)
-            if let refusal = judgeConfiguration(by: engine, record) {
+            if let refusal = validateConfiguration(by: engine, record) {
                 try engine.close()
                 return refuse(refusal)
             }
-            if !engine.isVoting, !record.contains(identity) { sayThatItMustBeReadmitted(record) }
+            if !engine.isVoting, !record.contains(identity) { logReadmissionNeeded(record) }
             if let network { engine.connect(network) }
             for peer in connected {
                 let (commands, messages) = peerVersions[peer.replica] ?? (1, PeerWire.versionMin)
@@ -344,8 +344,8 @@ package final class ClusterMember {
 
     /// Validates the configuration. Without a server list, it must list the voters. With one, a difference is only
     /// logged.
-    private func judgeConfiguration(by engine: ReplicaEngine, _ record: FoundingRecord) -> FormationRefusal? {
-        if engine.isLeftOut { sayThatItIsLeftOut() }
+    private func validateConfiguration(by engine: ReplicaEngine, _ record: BootstrapRecord) -> BootstrapRefusal? {
+        if engine.isLeftOut { logNotMember() }
         if let listed = engine.listedServers {
             guard let own = terms.servers, own.lines != listed.lines else { return nil }
             logger.warning(
@@ -359,7 +359,7 @@ package final class ClusterMember {
         if let refusal = refusalOfConfiguredIDs(by: record) { return refusal }
         var refusal = formation.ownRefusal
         if record.voters.count == 1, record.contains(identity), !engine.voters.allSatisfy(configured.voters.contains) {
-            refusal = .configuredOtherwise(configured: configured.voters, founded: engine.voters)
+            refusal = .votersMismatch(configured: configured.voters, founded: engine.voters)
         }
         guard terms.mayBeAhead, refusal != nil, let members = ConfiguredMembers(voters: engine.voters, observers: [])
         else {
@@ -398,7 +398,7 @@ package final class ClusterMember {
                 \(list.lines.joined(separator: " "))
                 """
             )
-            if engine.isLeftOut { sayThatItIsLeftOut() } else { onServers(list) }
+            if engine.isLeftOut { logNotMember() } else { onServers(list) }
             if terms.servers?.voters == [identity.replica], list.voters != [identity.replica], !engine.isLeftOut {
                 logger.warning(
                     """
@@ -425,7 +425,7 @@ package final class ClusterMember {
         }
     }
 
-    private func sayThatItIsLeftOut() {
+    private func logNotMember() {
         logger.warning(
             """
             this server is not a member of the cluster; it serves no clients until it is added with aviaryctl \
@@ -434,7 +434,7 @@ package final class ClusterMember {
     }
 
     /// Observers have no vote to wait for.
-    private func sayThatItMustBeReadmitted(_ record: FoundingRecord) {
+    private func logReadmissionNeeded(_ record: BootstrapRecord) {
         guard record.voters.contains(identity.replica) else { return }
         logger.warning(
             """
@@ -449,7 +449,7 @@ package final class ClusterMember {
         for notice in engine.takeNotices() { logger.notice("\(notice)") }
     }
 
-    private func sayWhoIsMissing() {
+    private func logMissingVoters() {
         let missing = formation.missingVoters
         guard !missing.isEmpty else { return }
         logger.info(

@@ -94,7 +94,7 @@ package final class InProcessPeers: Sendable {
     func disconnect(_ replica: ReplicaID, connection: UInt64) {
         state.withLock { state in
             guard let index = state.connections.firstIndex(where: { $0.number == connection }) else { return }
-            Self.tellEnd(of: state.connections[index], in: state)
+            Self.notifyDisconnect(of: state.connections[index], in: state)
             state.connections.remove(at: index)
         }
     }
@@ -132,18 +132,20 @@ package final class InProcessPeers: Sendable {
     }
 
     private static func disconnectAll(of replica: ReplicaID, in state: inout State) {
-        for connection in state.connections where connection.joins(replica) { tellEnd(of: connection, in: state) }
+        for connection in state.connections where connection.joins(replica) {
+            notifyDisconnect(of: connection, in: state)
+        }
         state.connections.removeAll { $0.joins(replica) }
     }
 
     /// Suspends a connection whose receiver has a full inbox, until the inbox has space again.
     private static func hold(_ index: Int, until receiver: Member, in state: inout State) {
-        tellEnd(of: state.connections[index], in: state)
+        notifyDisconnect(of: state.connections[index], in: state)
         state.connections[index].number = 0
         state.connections[index].waitsFor = receiver.identity.replica
     }
 
-    private static func tellEnd(of connection: Connection, in state: State) {
+    private static func notifyDisconnect(of connection: Connection, in state: State) {
         guard connection.number > 0 else { return }
         for (replica, other) in [(connection.lower, connection.higher), (connection.higher, connection.lower)] {
             guard let member = state.member(of: replica) else { continue }

@@ -60,8 +60,8 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
                 // A refused peer may have sent something before its connection ended.
                 guard connections[Int(peer.replica.rawValue)] > 0 else { continue }
                 receive(messages.bytes.span.bytes.extracting(place), from: peer, member)
-            case .transferGotOn(let direction, let replica):
-                member.transferGotOn(direction, with: replica)
+            case .transferProgressed(let direction, let replica):
+                member.transferProgressed(direction, with: replica)
             }
         }
         member.followServers()
@@ -151,7 +151,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
     }
 
     /// Part of a large message was sent to or received from a peer.
-    package func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
+    package func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {
         inbox.withLock { $0.note(direction, with: replica) }
     }
 
@@ -169,7 +169,7 @@ struct IncomingMessages: Sendable {
         /// A message, given as its range in `bytes`.
         case received(ReplicaIdentity, Range<Int>)
         /// Part of a large message was sent or received.
-        case transferGotOn(TransferDirection, with: ReplicaID)
+        case transferProgressed(TransferDirection, with: ReplicaID)
     }
 
     private(set) var items: [Item] = []
@@ -181,8 +181,8 @@ struct IncomingMessages: Sendable {
 
     /// Records progress of a large message. Consecutive identical reports are merged.
     mutating func note(_ direction: TransferDirection, with replica: ReplicaID) {
-        if case .transferGotOn(direction, with: replica)? = items.last { return }
-        items.append(.transferGotOn(direction, with: replica))
+        if case .transferProgressed(direction, with: replica)? = items.last { return }
+        items.append(.transferProgressed(direction, with: replica))
     }
 
     mutating func append(_ body: RawSpan, from peer: ReplicaIdentity) {

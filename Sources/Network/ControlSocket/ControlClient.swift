@@ -12,7 +12,7 @@ package enum ControlClient {
     /// Sends a request and waits for the response, without a timeout.
     ///
     /// - Throws: `NoServer` if no server runs on the directory, or if it closes the connection before responding.
-    package static func ask(_ question: ControlMessage, in dataDirectory: String) async throws(NoServer)
+    package static func ask(_ request: ControlMessage, in dataDirectory: String) async throws(NoServer)
         -> ControlMessage
     {
         let group = MultiThreadedEventLoopGroup.singleton
@@ -27,7 +27,7 @@ package enum ControlClient {
                 }
                 .connect(unixDomainSocketPath: address.socketPath).get()
             withExtendedLifetime(address) {}
-            try await channel.writeAndFlush(ByteBuffer(string: question.text)).get()
+            try await channel.writeAndFlush(ByteBuffer(string: request.text)).get()
         } catch {
             text.fail(error)
             let reason = (error as? IOError).map { "\(Errno(rawValue: $0.errnoCode))" }

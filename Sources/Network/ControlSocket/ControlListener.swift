@@ -49,7 +49,7 @@ private final class ControlConnection: ChannelInboundHandler {
         text += String(buffer: unwrapInboundIn(data))
         if text.utf8.count > ControlMessage.byteCountMax { return context.close(promise: nil) }
         guard text.hasSuffix("\n\n") else { return }
-        guard let question = ControlMessage(text) else {
+        guard let request = ControlMessage(text) else {
             return end(
                 context,
                 with: .failure(
@@ -60,7 +60,7 @@ private final class ControlConnection: ChannelInboundHandler {
         }
         isAnswered = true
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        answer(question).hop(to: context.eventLoop).whenComplete { result in
+        answer(request).hop(to: context.eventLoop).whenComplete { result in
             let (connection, context) = bound.value
             switch result {
             case .success(let message): connection.end(context, with: message)

@@ -9,7 +9,7 @@ package import TLS
 /// the `Host` header must name this machine, which defeats DNS rebinding.
 package final class HTTPListener: Sendable {
     /// Called on the event loop.
-    package typealias Answer = @Sendable (HTTPQuestion) -> EventLoopFuture<HTTPAnswer>
+    package typealias Answer = @Sendable (HTTPRequest) -> EventLoopFuture<HTTPResponse>
 
     /// How a port serves HTTPS.
     package struct Encryption: Sendable {
@@ -108,14 +108,14 @@ private final class HTTPConnection: ChannelInboundHandler {
                 context, with: .text("forbidden: the Host header must be localhost or an IP address\n", status: 403))
         }
         guard
-            var question = HTTPQuestion(target: head.uri, authorization: head.headers.first(name: "authorization"))
+            var request = HTTPRequest(target: head.uri, authorization: head.headers.first(name: "authorization"))
         else { return end(context, with: .text("bad request: invalid path\n", status: 400)) }
-        question.client = context.remoteAddress
-        question.isOverLoopback = Self.isLoopback(context.localAddress) && Self.isLoopback(context.remoteAddress)
+        request.client = context.remoteAddress
+        request.isOverLoopback = Self.isLoopback(context.localAddress) && Self.isLoopback(context.remoteAddress)
         // No timeout applies while the response is being produced.
         deadline?.cancel()
         let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        answer(question).hop(to: context.eventLoop).whenComplete { result in
+        answer(request).hop(to: context.eventLoop).whenComplete { result in
             let (connection, context) = bound.value
             guard context.channel.isActive else { return }
             connection.beginPatience(context)
@@ -160,7 +160,7 @@ private final class HTTPConnection: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
     /// Sends a file in chunks, each after the previous one was written. The file is read off the event loop.
-    private func send(_ file: HTTPAnswer.File, with answer: HTTPAnswer, _ context: ChannelHandlerContext) {
+    private func send(_ file: HTTPResponse.File, with answer: HTTPResponse, _ context: ChannelHandlerContext) {
         let (eventLoop, channel) = (context.eventLoop, context.channel)
         let bound = NIOLoopBound((self, context), eventLoop: eventLoop)
         let reading = NonBlockingFileIO(threadPool: .singleton)
@@ -187,7 +187,7 @@ private final class HTTPConnection: ChannelInboundHandler {
         }
     }
 
-    private func end(_ context: ChannelHandlerContext, with answer: HTTPAnswer) {
+    private func end(_ context: ChannelHandlerContext, with answer: HTTPResponse) {
         writeHead(context, of: answer, byteCount: answer.body.utf8.count)
         if !isHead {
             context.write(wrapOutboundOut(.body(.byteBuffer(ByteBuffer(string: answer.body)))), promise: nil)
@@ -200,7 +200,7 @@ private final class HTTPConnection: ChannelInboundHandler {
         context.writeAndFlush(wrapOutboundOut(.end(nil))).whenComplete { _ in channel.close(promise: nil) }
     }
 
-    private func writeHead(_ context: ChannelHandlerContext, of answer: HTTPAnswer, byteCount: Int) {
+    private func writeHead(_ context: ChannelHandlerContext, of answer: HTTPResponse, byteCount: Int) {
         var headers = HTTPHeaders([
             ("Content-Type", answer.contentType), ("Content-Length", "\(byteCount)"),
             ("Connection", "close"), ("Cache-Control", "no-store"), ("X-Content-Type-Options", "nosniff"),

@@ -1,7 +1,7 @@
 package import NIOCore
 
 /// An HTTP request: its path and query parameters.
-package struct HTTPQuestion: Sendable, Equatable {
+package struct HTTPRequest: Sendable, Equatable {
     /// Percent-decoded.
     package var path: String
     /// Percent-decoded, in request order.
@@ -34,7 +34,7 @@ package struct HTTPQuestion: Sendable, Equatable {
     /// The value of the first parameter with this name.
     package subscript(name: String) -> String? { parameters.first { $0.name == name }?.value }
 
-    package static func == (one: HTTPQuestion, other: HTTPQuestion) -> Bool {
+    package static func == (one: HTTPRequest, other: HTTPRequest) -> Bool {
         one.path == other.path && one.authorization == other.authorization
             && one.parameters.elementsEqual(other.parameters) { $0 == $1 }
     }
@@ -58,7 +58,7 @@ package struct HTTPQuestion: Sendable, Equatable {
 }
 
 /// An HTTP response: a text or a file.
-package struct HTTPAnswer: Sendable {
+package struct HTTPResponse: Sendable {
     package var status: Int
     package var contentType: String
     package var body: String
@@ -83,22 +83,22 @@ package struct HTTPAnswer: Sendable {
         self.body = body
     }
 
-    package static func text(_ body: String, status: Int = 200) -> HTTPAnswer {
-        HTTPAnswer(status: status, contentType: "text/plain; charset=utf-8", body: body)
+    package static func text(_ body: String, status: Int = 200) -> HTTPResponse {
+        HTTPResponse(status: status, contentType: "text/plain; charset=utf-8", body: body)
     }
 
-    package static func file(_ file: File, headers: [(name: String, value: String)]) -> HTTPAnswer {
-        var answer = HTTPAnswer(contentType: "application/octet-stream", body: "")
+    package static func file(_ file: File, headers: [(name: String, value: String)]) -> HTTPResponse {
+        var answer = HTTPResponse(contentType: "application/octet-stream", body: "")
         answer.file = file
         answer.headers = headers
         return answer
     }
 
-    package static func json(_ body: String, status: Int = 200) -> HTTPAnswer {
-        HTTPAnswer(status: status, contentType: "application/json", body: body)
+    package static func json(_ body: String, status: Int = 200) -> HTTPResponse {
+        HTTPResponse(status: status, contentType: "application/json", body: body)
     }
 
-    package static func html(_ body: String, status: Int = 200) -> HTTPAnswer {
-        HTTPAnswer(status: status, contentType: "text/html; charset=utf-8", body: body)
+    package static func html(_ body: String, status: Int = 200) -> HTTPResponse {
+        HTTPResponse(status: status, contentType: "text/html; charset=utf-8", body: body)
     }
 }

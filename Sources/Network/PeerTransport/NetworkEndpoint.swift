@@ -52,7 +52,7 @@ package final class NetworkEndpoint: PeerEndpoint {
         throws
     {
         let loop = group.next()
-        let facts = PeerFacts(
+        let facts = PeerInfo(
             cluster: cluster?.value, identity: identity, serverID: serverID, voters: addresses.voters,
             versions: .own(commands: ReplicaEngine.commandVersionMax))
         do {
@@ -126,7 +126,7 @@ package final class NetworkEndpoint: PeerEndpoint {
 /// Thread: confined to its event loop.
 final class EndpointTransport {
     /// This replica's description, sent to peers in the handshake.
-    var facts: PeerFacts
+    var facts: PeerInfo
     /// The configured IDs, and those under which peers have connected.
     private var serverIDs = ServerIDTable()
     private let queues: PeerQueues
@@ -137,7 +137,7 @@ final class EndpointTransport {
     /// For each replica, the number of the connection that is being closed because the receive queues were full.
     private var endings = [UInt64](repeating: 0, count: 256)
 
-    init(_ queues: PeerQueues, facts: PeerFacts) {
+    init(_ queues: PeerQueues, facts: PeerInfo) {
         self.queues = queues
         self.facts = facts
     }
@@ -175,13 +175,13 @@ final class EndpointTransport {
 }
 
 extension EndpointTransport: PeerTransportDelegate {
-    func ownFacts() -> PeerFacts { facts }
+    func localPeerInfo() -> PeerInfo { facts }
 
     var memberships: [ScheduledMembership] { queues.memberships }
 
     func serverID(of replica: ReplicaID) -> ServerID { serverIDs[replica] }
 
-    func peerConnected(_ facts: PeerFacts) -> String? {
+    func peerConnected(_ facts: PeerInfo) -> String? {
         serverIDs.insert(facts.serverID)
         connectionCount += 1
         connections[Int(facts.identity.replica.rawValue)] = connectionCount
@@ -209,8 +209,8 @@ extension EndpointTransport: PeerTransportDelegate {
         queues.announce()
     }
 
-    func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
-        queues.transferGotOn(direction, with: replica)
+    func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {
+        queues.transferProgressed(direction, with: replica)
         queues.announce()
     }
 

@@ -14,7 +14,7 @@ final class PeerState {
     private(set) var listed: PeerAddress?
     /// The alternative address, if `configured` and `listed` differ. Attempts alternate between them, because either
     /// may be newer.
-    private var spare: (address: PeerAddress, places: PeerPlaces)?
+    private var spare: (address: PeerAddress, places: ResolvedAddresses)?
     /// The most recently accepted connection, until its end has been reported to the delegate.
     var connection: PeerConnection?
     /// The outgoing connection, while it is open.
@@ -26,10 +26,10 @@ final class PeerState {
     /// The timer for the next attempt.
     var redial: Scheduled<Void>?
     /// The addresses to which the peer's host name last resolved. Empty if the host is an IP address.
-    var places = PeerPlaces()
+    var places = ResolvedAddresses()
     var isBeingLookedUp = false
     /// Whether the next attempt is waiting for the DNS lookup.
-    var awaitsPlace = false
+    var awaitsLookup = false
 
     init(replica: ReplicaID, address: PeerAddress?) {
         self.replica = replica
@@ -38,8 +38,8 @@ final class PeerState {
     }
 
     func move(to place: PeerAddress?) {
-        (listed, address, places, failedCount) = (place, place, PeerPlaces(), 0)
-        spare = place == nil || place == configured ? nil : configured.map { ($0, PeerPlaces()) }
+        (listed, address, places, failedCount) = (place, place, ResolvedAddresses(), 0)
+        spare = place == nil || place == configured ? nil : configured.map { ($0, ResolvedAddresses()) }
     }
 
     var hosts: [String] { [listed, configured].compactMap { $0?.host } }

@@ -45,7 +45,7 @@ extension PeerTransport {
     }
 
     /// Starts connecting to a peer. The replica with the higher ID dials first.
-    func lookFor(_ peer: PeerState) {
+    func startDialling(_ peer: PeerState) {
         if peer.replica < ownReplica { dial(peer) } else { redial(peer) }
     }
 
@@ -61,7 +61,7 @@ extension PeerTransport {
         }
         if let address = place.literal { return connect(peer, to: address) }
         lookUp(peer, place)
-        if let address = peer.places.next { connect(peer, to: address) } else { peer.awaitsPlace = true }
+        if let address = peer.places.next { connect(peer, to: address) } else { peer.awaitsLookup = true }
     }
 
     private func lookUp(_ peer: PeerState, _ place: PeerAddress) {
@@ -82,8 +82,8 @@ extension PeerTransport {
         case .failure(let error):
             noteUnreachable(peer, "cannot resolve the host name: \(error)")
         }
-        guard peer.awaitsPlace, !isStopped else { return }
-        peer.awaitsPlace = false
+        guard peer.awaitsLookup, !isStopped else { return }
+        peer.awaitsLookup = false
         if let address = peer.places.next { connect(peer, to: address) } else { redial(peer) }
     }
 
@@ -161,17 +161,19 @@ extension PeerTransport {
         if let target = connection.target {
             peer(target)?.dialled = connection
         } else {
-            unproven.append(connection)
-            if unproven.count > options.unprovenConnectionCountMax { mostCrowding?.end(.refused(.crowded)) }
+            unauthenticated.append(connection)
+            if unauthenticated.count > options.unauthenticatedPeerCountMax {
+                evictionCandidate?.end(.refused(.crowded))
+            }
         }
         return true
     }
 
     /// The oldest unauthenticated connection from the address that has the most. A machine that opens many connections
     /// therefore evicts only its own.
-    private var mostCrowding: PeerConnection? {
-        Dictionary(grouping: unproven.indices) { unproven[$0].context?.remoteAddress?.ipAddress }.values
-            .max { ($0.count, -$0[0]) < ($1.count, -$1[0]) }.map { unproven[$0[0]] }
+    private var evictionCandidate: PeerConnection? {
+        Dictionary(grouping: unauthenticated.indices) { unauthenticated[$0].context?.remoteAddress?.ipAddress }.values
+            .max { ($0.count, -$0[0]) < ($1.count, -$1[0]) }.map { unauthenticated[$0[0]] }
     }
 
     /// Returns the inputs for a connection's handshake, or closes the connection and returns nil.
@@ -186,7 +188,7 @@ extension PeerTransport {
         }
         var random = SystemRandomNumberGenerator()
         let nonce = (0..<Greeting.nonceByteCount).map { _ in UInt8.random(in: 0...255, using: &random) }
-        let facts = delegate.ownFacts()
+        let facts = delegate.localPeerInfo()
         invariant(facts.identity.replica == ownReplica, "the delegate describes another replica")
         return Handshake.Terms(
             facts: facts, secret: connection.certificate == nil ? secret : nil, nonce: nonce,

@@ -27,16 +27,16 @@ package final class PeerTransport {
     let logger: Logger
     private(set) weak var delegate: (any PeerTransportDelegate)?
     /// If set, a peer of another cluster that dials this replica is authenticated and reported here before it is refused.
-    package var onOtherCluster: ((PeerFacts) -> Void)?
+    package var onOtherCluster: ((PeerInfo) -> Void)?
 
     /// Every replica that was listed or has connected, with at most one entry per ID.
     @exclusivity(unchecked) private(set) var peers: [PeerState]
     /// Maps a replica ID to its index in `peers`, or to -1.
-    @exclusivity(unchecked) private var placeOfReplica: [Int]
+    @exclusivity(unchecked) private var indexOfReplica: [Int]
     /// Every open connection, authenticated or not.
     var open: [PeerConnection] = []
     /// The incoming connections that have not authenticated yet, oldest first.
-    var unproven: [PeerConnection] = []
+    var unauthenticated: [PeerConnection] = []
     /// Connections with output since the last flush.
     private var marked: [PeerConnection] = []
     /// True while the engine is inside `send` or `flush`, when it must not be called back.
@@ -47,7 +47,7 @@ package final class PeerTransport {
     /// The DNS resolver. Nil until a peer is dialled by host name.
     var names: NameLookup?
     private var reloading: RepeatedTask?
-    private var notes = EndNotes()
+    private var notes = DisconnectLogLimiter()
     /// A further host that a peer's certificate may name.
     package var nominatedHost: (ReplicaID) -> String? = { _ in nil }
     @exclusivity(unchecked) package internal(set) var counters = PeerTransportCounters()
@@ -74,8 +74,8 @@ package final class PeerTransport {
         self.delegate = delegate
         self.options = options
         self.peers = peers.sorted { $0.key < $1.key }.map { PeerState(replica: $0.key, address: $0.value) }
-        placeOfReplica = [Int](repeating: -1, count: 256)
-        for (place, peer) in self.peers.enumerated() { placeOfReplica[Int(peer.replica.rawValue)] = place }
+        indexOfReplica = [Int](repeating: -1, count: 256)
+        for (place, peer) in self.peers.enumerated() { indexOfReplica[Int(peer.replica.rawValue)] = place }
     }
 
     /// The port on which the transport listens, or nil before `start`.
@@ -90,7 +90,7 @@ package final class PeerTransport {
     }
 
     func peer(_ replica: ReplicaID) -> PeerState? {
-        let place = placeOfReplica[Int(replica.rawValue)]
+        let place = indexOfReplica[Int(replica.rawValue)]
         return place < 0 ? nil : peers[place]
     }
 
@@ -113,7 +113,7 @@ package final class PeerTransport {
             if self.isStopped {
                 listener.close(promise: nil)
             } else {
-                for peer in self.peers { self.lookFor(peer) }
+                for peer in self.peers { self.startDialling(peer) }
                 self.reloading = self.tls?.keys.watch(
                     on: self.eventLoop, logger: self.logger, onChange: self.endRevoked)
             }
@@ -184,7 +184,7 @@ package final class PeerTransport {
 
     private func add(_ replica: ReplicaID) -> PeerState {
         let peer = PeerState(replica: replica, address: nil)
-        placeOfReplica[Int(replica.rawValue)] = peers.count
+        indexOfReplica[Int(replica.rawValue)] = peers.count
         peers.append(peer)
         return peer
     }
@@ -215,10 +215,10 @@ package final class PeerTransport {
     /// Like `send`, but the body is held back until another body is flushed to the replica, or for
     /// `PeerTransportOptions.laterMicroseconds`.
     package func sendLater(_ body: RawSpan, to replica: ReplicaID) {
-        guard let connection = queue(body, for: replica), !connection.hasAlarm else { return }
-        connection.hasAlarm = true
+        guard let connection = queue(body, for: replica), !connection.hasFlushTimer else { return }
+        connection.hasFlushTimer = true
         eventLoop.assumeIsolated().scheduleTask(in: .microseconds(Int64(options.laterMicroseconds))) {
-            connection.hasAlarm = false
+            connection.hasFlushTimer = false
             connection.writeOutput()
         }
     }
@@ -276,20 +276,20 @@ package final class PeerTransport {
     func readComplete() { delegate?.peerReadComplete() }
 
     /// Reports to the delegate that part of a large body was sent.
-    func gotOn(_ connection: PeerConnection) {
+    func reportProgress(_ connection: PeerConnection) {
         guard !isInCall, connection.phase == .established, let replica = connection.facts?.identity.replica else {
             return
         }
-        delegate?.transferGotOn(.outgoing, with: replica)
+        delegate?.transferProgressed(.outgoing, with: replica)
     }
 
     /// Admits a peer that has authenticated.
     ///
     /// - Returns: the reason for refusing the peer, or nil if it is admitted.
-    func welcome(_ connection: PeerConnection, _ facts: PeerFacts) -> String? {
-        unproven.removeAll { $0 === connection }
+    func welcome(_ connection: PeerConnection, _ facts: PeerInfo) -> String? {
+        unauthenticated.removeAll { $0 === connection }
         guard let delegate else { return "the server is shutting down" }
-        if facts.belongsToOtherCluster(than: delegate.ownFacts()) {
+        if facts.belongsToOtherCluster(than: delegate.localPeerInfo()) {
             onOtherCluster?(facts)
             return "\(Refusal.otherCluster(facts.serverID))"
         }
@@ -324,7 +324,7 @@ package final class PeerTransport {
     func ended(_ connection: PeerConnection, _ reason: ConnectionEnd) {
         guard connection.isOpen else { return }
         open.removeAll { $0 === connection }
-        unproven.removeAll { $0 === connection }
+        unauthenticated.removeAll { $0 === connection }
         count(reason)
         note(reason, of: connection)
         if connection.isReported {

@@ -9,7 +9,7 @@ package import ReplicaEngine
 /// `PeerTransport/stop()`. The delegate may use the transport from any callback.
 package protocol PeerTransportDelegate: AnyObject {
     /// Returns this replica's description for the next handshake. If it changes, see `PeerTransport/greetAgain()`.
-    func ownFacts() -> PeerFacts
+    func localPeerInfo() -> PeerInfo
 
     /// Decides which of two connections with the same server ID is kept; see `ReplicaIdentity.replacesConnection`.
     var memberships: [ScheduledMembership] { get }
@@ -23,7 +23,7 @@ package protocol PeerTransportDelegate: AnyObject {
     /// to the same cluster. Bodies sent to the peer during this call are delivered only if it is admitted.
     ///
     /// - Returns: nil to admit the peer. Otherwise the reason for closing the connection, which both servers log.
-    func peerConnected(_ facts: PeerFacts) -> String?
+    func peerConnected(_ facts: PeerInfo) -> String?
 
     /// Called when a connection that `peerConnected` admitted has ended. Unanswered bodies may or may not have arrived.
     func peerDisconnected(_ replica: ReplicaID)
@@ -36,7 +36,7 @@ package protocol PeerTransportDelegate: AnyObject {
 
     /// Called for each part of a large body that is received or sent, except the last. It tells the engine that the
     /// body is still in transit.
-    func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID)
+    func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID)
 
     /// Called after all bodies of one socket read have been delivered, if there was at least one.
     func peerReadComplete()

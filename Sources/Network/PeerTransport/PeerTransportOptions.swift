@@ -8,7 +8,7 @@ package struct PeerTransportOptions: Sendable {
     /// The time allowed from connecting to completing the handshake.
     package var handshakeMillisecondsMax = Limits.peerHandshakeMillisecondsMax
     /// The maximum number of incoming connections that have not authenticated.
-    package var unprovenConnectionCountMax = Limits.unprovenConnectionCountMax
+    package var unauthenticatedPeerCountMax = Limits.unauthenticatedPeerCountMax
     /// The maximum number of bytes queued for one peer.
     package var queueByteCountMax = Limits.peerQueueByteCountMax
     /// The initial delay before reconnecting. It doubles with each failed attempt.

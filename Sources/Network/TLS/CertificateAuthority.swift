@@ -16,7 +16,7 @@ package struct CertificateAuthority {
     }
 
     private let key: [UInt8]
-    private let certificate: ShownCertificate
+    private let certificate: X509Certificate
 
     package var expirySeconds: Int64 { certificate.expirySeconds }
     package var certificateText: String { PEMBlock(label: PEMBlock.certificate, bytes: certificate.der).text }
@@ -26,7 +26,7 @@ package struct CertificateAuthority {
         let bytes = Array(text.utf8)
         guard let blocks = try? PEMBlock.all(inPEM: bytes), blocks.count == 2,
             let key = PEMBlock.firstKey(inPEM: bytes, password: ""),
-            let certificate = ShownCertificate(der: blocks[1].bytes),
+            let certificate = X509Certificate(der: blocks[1].bytes),
             aviary_certificate_has_key(certificate.pointer, key, key.count)
         else { return nil }
         (self.key, self.certificate) = (key, certificate)

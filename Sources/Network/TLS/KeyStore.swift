@@ -18,7 +18,7 @@ struct KeyStore {
         } else if bytes.starts(with: JavaKeyStore.magic) {
             let entries = try JavaKeyStore(password: password).blocks(in: bytes, wantsKey: wantsKey)
             if wantsKey { blocks = entries } else { blocks = try Self.trusted(among: entries) }
-        } else if ShownCertificate(der: bytes) != nil {
+        } else if X509Certificate(der: bytes) != nil {
             blocks = [PEMBlock(label: PEMBlock.certificate, bytes: bytes)]
         } else if bytes.first == 0x30, wantsKey {
             blocks = try PEMBlock.all(inPKCS12: bytes, password: password ?? "")

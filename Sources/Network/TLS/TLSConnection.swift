@@ -34,7 +34,7 @@ final class TLSConnection {
     static let closedInHandshake = Failure(reason: "the peer closed the connection during the handshake")
 
     /// The peer's certificate, once the handshake is complete.
-    private(set) var peer: ShownCertificate?
+    private(set) var peer: X509Certificate?
     private let files: WatchedFiles<TLSKeys>
     /// The keys that the handshake began with; `files` may have newer ones.
     private let keys: TLSKeys
@@ -116,7 +116,7 @@ final class TLSConnection {
     }
 
     private func accepts(_ chain: OpaquePointer) -> Bool {
-        let leaf = ShownCertificate(owning: aviary_chain_leaf(chain))
+        let leaf = X509Certificate(owning: aviary_chain_leaf(chain))
         var reason: String?
         switch role {
         case .accepting(let fromServers): reason = files.value.refusal(ofChain: chain, isOfServer: fromServers)
@@ -138,7 +138,7 @@ final class TLSConnection {
         case .failed: throw refusal ?? failure
         case .done: break
         }
-        peer = aviary_connection_peer(pointer).map { ShownCertificate(owning: $0) }
+        peer = aviary_connection_peer(pointer).map { X509Certificate(owning: $0) }
         guard let peer else { return true }
         // The certificate of a resumed session was validated long ago, and that of a slow handshake some seconds ago.
         if peer.expirySeconds < WallClock.now.rawValue / 1_000 { throw Failure(reason: "certificate has expired") }

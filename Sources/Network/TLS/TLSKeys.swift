@@ -11,7 +11,7 @@ internal import PosixIO
 package final class TLSKeys: Sendable {
     package let settings: TLSSettings
     let contexts: TLSContexts
-    private let own: ShownCertificate?
+    private let own: X509Certificate?
     private let trust = Trust()
     private let authorityExpirySeconds: Int64?
 
@@ -38,8 +38,8 @@ package final class TLSKeys: Sendable {
         if let path = settings.revocationPath { try trust.revoke(files[path] ?? [], of: path) }
         let keys = try settings.keys.map { try read($0, wantsKey: true) }
         contexts = try TLSContexts(settings, keys)
-        own = keys?.certificates.first.flatMap { ShownCertificate(der: $0) }
-        let authorities = (trusted + (keys?.certificates.dropFirst() ?? [])).compactMap { ShownCertificate(der: $0) }
+        own = keys?.certificates.first.flatMap { X509Certificate(der: $0) }
+        let authorities = (trusted + (keys?.certificates.dropFirst() ?? [])).compactMap { X509Certificate(der: $0) }
         authorityExpirySeconds =
             Dictionary(authorities.map { ($0.subjectAndKey, $0.expirySeconds) }, uniquingKeysWith: max).values.min()
     }
@@ -56,13 +56,13 @@ package final class TLSKeys: Sendable {
         aviary_trust_refusal(trust.pointer, chain, isOfServer).map { String(cString: $0) }
     }
 
-    package func hasRevoked(_ certificate: ShownCertificate) -> Bool {
+    package func hasRevoked(_ certificate: X509Certificate) -> Bool {
         aviary_trust_has_revoked(trust.pointer, certificate.pointer)
     }
 
     /// Whether a certificate is valid for a host name or an address. No DNS lookup is made, so name servers cannot
     /// influence the result.
-    package func finds(host: String, in certificate: ShownCertificate) -> Bool {
+    package func finds(host: String, in certificate: X509Certificate) -> Bool {
         let name = host.hasSuffix(".") ? String(host.dropLast()) : host
         return aviary_trust_finds_host(trust.pointer, certificate.pointer, name)
     }
@@ -88,7 +88,7 @@ extension WatchedFiles<TLSKeys> {
                 logger.warning("the certificate in \(keys.settings.keys?.path ?? "") \(when): replace the file")
             }
             state.value.seconds += 1
-            lookSoon(logger: logger)
+            scheduleReload(logger: logger)
         }
     }
 }

@@ -7,7 +7,7 @@ package enum TLSEvent: Sendable {
     case plain
     /// A handshake is about to start. Closing the channel now saves its CPU cost.
     case beginning
-    case established(ShownCertificate?)
+    case established(X509Certificate?)
     /// The handshake failed, and the channel is closing.
     case refused(reason: String, holder: String?)
 }

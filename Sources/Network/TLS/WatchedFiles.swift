@@ -40,7 +40,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
     package var warnings: [String] { findWarnings(value) }
 
     /// Checks the files for changes on another thread, because their file system may be slow.
-    package func lookSoon(logger: Logger) {
+    package func scheduleReload(logger: Logger) {
         guard !isLooking.exchange(true, ordering: .acquiring) else { return }
         NIOThreadPool.singleton.submit { [self] _ in
             look(logger: logger)

@@ -71,7 +71,7 @@ package final class RunningServer: Sendable {
         var listeners: [any Channel] = []
         do {
             let opened = try await eventLoop.submit { opening.value.open() }.get()
-            if try await eventLoop.submit({ opening.value.isForming }).get() {
+            if try await eventLoop.submit({ opening.value.isBootstrapping }).get() {
                 listeners = try await listen(opening, configuration: configuration, on: eventLoop)
             }
             let server = try await withTaskCancellationHandler {
@@ -118,7 +118,7 @@ package final class RunningServer: Sendable {
         _ opening: NIOLoopBound<ServerOpening>, configuration: ServerConfiguration, on eventLoop: any EventLoop
     ) async throws -> [any Channel] {
         var listeners: [any Channel] = []
-        for place in configuration.clientPlaces {
+        for place in configuration.clientEndpoints {
             do {
                 listeners.append(try await listen(opening, at: place, configuration, on: eventLoop))
             } catch {
@@ -133,7 +133,7 @@ package final class RunningServer: Sendable {
     }
 
     private static func listen(
-        _ opening: NIOLoopBound<ServerOpening>, at place: ServerConfiguration.ClientPlace,
+        _ opening: NIOLoopBound<ServerOpening>, at place: ServerConfiguration.ClientEndpoint,
         _ configuration: ServerConfiguration,
         on eventLoop: any EventLoop
     ) async throws -> any Channel {

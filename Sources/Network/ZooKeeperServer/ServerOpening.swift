@@ -61,14 +61,14 @@ final class ServerOpening {
     }
 
     /// Whether the replica cannot open until the other servers have been contacted.
-    var isForming: Bool { peers?.isForming ?? false }
+    var isBootstrapping: Bool { peers?.isBootstrapping ?? false }
 
     private func serve(_ engine: ReplicaEngine) -> NIOLoopBound<ZooKeeperServer> {
         let server = ZooKeeperServer(
             engine: engine, configuration: configuration, protection: protection, eventLoop: eventLoop, logger: logger)
         server.clientLoops = clientLoops
         waker.connect(to: server)
-        peers?.connect { [unowned server] in server.peersSpoke() }
+        peers?.connect { [unowned server] in server.peerMessagesReceived() }
         self.server = server
         return NIOLoopBound(server, eventLoop: eventLoop)
     }
@@ -102,8 +102,8 @@ final class ServerOpening {
     private func accept(_ channel: any Channel) throws {
         guard let server else {
             // Before the server exists, nothing else checks the TLS files for changes.
-            protection.clientKeys?.lookSoon(logger: logger)
-            guard earlyCount < configuration.security.strangersPerAddressMax else {
+            protection.clientKeys?.scheduleReload(logger: logger)
+            guard earlyCount < configuration.security.unauthenticatedPerAddressMax else {
                 throw ChannelError.operationUnsupported
             }
             earlyCount += 1

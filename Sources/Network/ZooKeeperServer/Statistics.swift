@@ -65,7 +65,7 @@ struct LatencySummary {
     var maxMilliseconds: Int64 { maxNanoseconds / 1_000_000 }
     var sumMilliseconds: Int64 { Int64(sumNanoseconds / 1_000_000) }
 
-    var wholeMeanMilliseconds: Int64 { count == 0 ? 0 : sumMilliseconds / Int64(count) }
+    var integerMeanMilliseconds: Int64 { count == 0 ? 0 : sumMilliseconds / Int64(count) }
 
     /// The mean with up to four decimal places, as ZooKeeper prints a double.
     var meanMilliseconds: String {

@@ -50,7 +50,7 @@ extension ZooKeeperServer {
     }
 
     /// Connects the held clients whose zxid is now applied, and disconnects those that have waited too long.
-    func judgeHeld() {
+    func retryHeldClients() {
         guard !held.isEmpty else { return }
         let clients = held
         held.removeAll()
@@ -59,7 +59,7 @@ extension ZooKeeperServer {
             if seen <= appliedZxid {
                 client.connection.connect(client.request)
             } else if now - client.heldAt > Self.holdNanoseconds {
-                sendAway(
+                disconnectForRetry(
                     client.connection,
                     "the client has seen zxid \(seen), but this server has only applied \(appliedZxid)")
             } else {
@@ -68,7 +68,7 @@ extension ZooKeeperServer {
         }
     }
 
-    func sendAway(_ connection: ClientConnection, _ reason: String) {
+    func disconnectForRetry(_ connection: ClientConnection, _ reason: String) {
         statistics.droppedConnections += 1
         endings.note("client disconnected so that it tries another server", reason, client: connection.endpoint)
         connection.closeChannel()

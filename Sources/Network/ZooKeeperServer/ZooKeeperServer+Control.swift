@@ -7,13 +7,13 @@ import ReplicaEngine
 /// Requests from `aviaryctl` over the control socket; the article *ControlSocket* lists the commands.
 extension ZooKeeperServer {
     /// Executes a request. The future completes with the response when the work is done.
-    func answer(to question: ControlMessage) -> EventLoopFuture<ControlMessage> {
-        switch question["command"] {
-        case "snapshot": return takeSnapshot(to: question["path"])
+    func answer(to request: ControlMessage) -> EventLoopFuture<ControlMessage> {
+        switch request["command"] {
+        case "snapshot": return takeSnapshot(to: request["path"])
         case "status": return eventLoop.makeSucceededFuture(status())
         case "cluster": return eventLoop.makeSucceededFuture(describeCluster())
-        case "change-cluster": return changeCluster(question)
-        case "move-lead": return moveLead(to: question["to"])
+        case "change-cluster": return changeCluster(request)
+        case "move-lead": return moveLead(to: request["to"])
         case let command:
             return eventLoop.makeSucceededFuture(
                 .failure(
@@ -48,7 +48,7 @@ extension ZooKeeperServer {
                     "server \(replica) cannot lead, because it is no voter; choose one of \(engine.listed(engine.voters))"
                 ))
         }
-        return handOver(to: target ?? .none, knowsNext: true).assumeIsolated().map { [self] in
+        return transferLeadership(to: target ?? .none, knowsNext: true).assumeIsolated().map { [self] in
             guard engine.mode != .leader else {
                 return .failure(
                     """

@@ -18,12 +18,12 @@ extension ZooKeeperServer: ClientGateway {
         connection(of: event.attachment)?.sessionEvent(event)
     }
 
-    package func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {
+    package func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {
         for watcher in watchers {
             guard let connection = connection(of: watcher) else { continue }
             // A client that may not read the znode gets no event for it (ZooKeeper's CVE-2024-23944).
-            guard AccessCheck.allows(.read, accessList, connection.identities.encoded.bytes) else { continue }
-            connection.tell(event.type, path: path, zxid: event.zxid.wireValue)
+            guard AccessCheck.allows(.read, acl, connection.identities.encoded.bytes) else { continue }
+            connection.sendEvent(event.type, path: path, zxid: event.zxid.wireValue)
         }
     }
 
@@ -57,7 +57,7 @@ extension ZooKeeperServer: ClientGateway {
 
     package func batchEnded() {
         noteCongestion()
-        judgeHeld()
+        retryHeldClients()
         readOnlyMode?.reviewSessions(self)
         writeOutput()
     }

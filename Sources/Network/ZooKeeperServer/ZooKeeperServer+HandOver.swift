@@ -7,23 +7,23 @@ import ReplicaEngine
 extension ZooKeeperServer {
     /// Transfers leadership before shutdown, so that the other servers need not wait for a timeout. Logs the outcome.
     func resign() -> EventLoopFuture<Void> {
-        guard canHandOver else { return eventLoop.makeSucceededVoidFuture() }
-        return handOver().assumeIsolated().map { [self] in
+        guard canTransferLeadership else { return eventLoop.makeSucceededVoidFuture() }
+        return transferLeadership().assumeIsolated().map { [self] in
             logger.notice(
                 engine.mode == .leader ? "leadership transfer timed out" : "leadership transferred")
         }.nonisolated()
     }
 
-    private var canHandOver: Bool { engine.mode == .leader && engine.voters.count > 1 }
+    private var canTransferLeadership: Bool { engine.mode == .leader && engine.voters.count > 1 }
 
     /// Transfers leadership to another replica.
     ///
     /// - Parameter knowsNext: whether to wait until this replica knows the new leader.
     /// - Returns: a future that completes when this replica has stepped down, or when the transfer times out.
-    func handOver(to replica: ReplicaID = .none, knowsNext: Bool = false) -> EventLoopFuture<Void> {
-        guard canHandOver else { return eventLoop.makeSucceededVoidFuture() }
+    func transferLeadership(to replica: ReplicaID = .none, knowsNext: Bool = false) -> EventLoopFuture<Void> {
+        guard canTransferLeadership else { return eventLoop.makeSucceededVoidFuture() }
         asOneTurn { engine.transferLeadership(to: replica) }
-        return wait(nanoseconds: Self.handOverNanoseconds) { [engine] in
+        return wait(nanoseconds: Self.leadershipTransferNanoseconds) { [engine] in
             engine.mode != .leader && !(knowsNext && engine.mode == .electing)
         }
     }
@@ -55,5 +55,5 @@ extension ZooKeeperServer {
     /// How long a removed server waits until the remaining servers no longer need it.
     private static let releaseNanoseconds: Int64 = 10_000_000_000
     /// The timeout of a leadership transfer.
-    private static let handOverNanoseconds: Int64 = 1_000_000_000
+    private static let leadershipTransferNanoseconds: Int64 = 1_000_000_000
 }

@@ -19,7 +19,7 @@ extension ZooKeeperServer {
         summary.storeByteCount = status.storeByteCount
         summary.logByteCount = Int(status.logByteCount)
         summary.more = status.figures
-        if let left = doorkeeper.protection.authoritySecondsLeft {
+        if let left = admissionControl.protection.authoritySecondsLeft {
             summary.more.append(("ca_certificate_seconds_left", "\(left)"))
         }
         return summary

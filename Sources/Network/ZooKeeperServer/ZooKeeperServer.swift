@@ -25,7 +25,7 @@ package final class ZooKeeperServer {
     /// The event loops that own the client sockets; nil if the sockets are on `eventLoop`.
     var clientLoops: ClientLoops?
     let authenticator: Authenticator
-    let doorkeeper: Doorkeeper
+    let admissionControl: AdmissionControl
     /// Nil on a standalone server, and without `readonlymode.enabled`.
     let readOnlyMode: ReadOnlyMode?
     /// Non-nil while `aviary.closedRoot` is set and has not taken effect yet.
@@ -61,7 +61,7 @@ package final class ZooKeeperServer {
     /// The connections to flush or close at the end of the turn.
     @exclusivity(unchecked) private var marked: [ClientConnection] = []
     /// In a cluster: the connections that have received input in this turn.
-    private var speaking: [ClientConnection] = []
+    private var connectionsWithInput: [ClientConnection] = []
     /// The connections with requests that waited for a result in the slot that is being delivered.
     var resuming: [ClientConnection] = [] {
         didSet { engine.isSlotEndAwaited = !resuming.isEmpty }
@@ -85,12 +85,12 @@ package final class ZooKeeperServer {
     private var drained: EventLoopPromise<Void>?
 
     private(set) var audit: AuditLog?
-    var foreignNote = RateLimitedNote()
-    private var rejectNote = RateLimitedNote()
+    var foreignNote = LogRateLimiter()
+    private var rejectNote = LogRateLimiter()
     var endings = ConnectionEndings()
-    var diskFullNote = RateLimitedNote()
-    var faultNote = RateLimitedNote()
-    var reconfigNote = RateLimitedNote()
+    var diskFullNote = LogRateLimiter()
+    var faultNote = LogRateLimiter()
+    var reconfigNote = LogRateLimiter()
     private var readiness = ReadinessLog()
     private var aclStatusLog = ACLStatusLog()
     /// The version of the server list, and when this server first saw it.
@@ -111,8 +111,8 @@ package final class ZooKeeperServer {
         startedAt = now
         end = eventLoop.makePromise()
         readOnlyMode = configuration.allowsReadOnlyMode && engine.isClustered ? ReadOnlyMode(engine) : nil
-        doorkeeper = Doorkeeper(configuration.security, protection, eventLoop: eventLoop)
-        doorkeeper.start(self)
+        admissionControl = AdmissionControl(configuration.security, protection, eventLoop: eventLoop)
+        admissionControl.start(self)
         engine.register(self)
         if configuration.security.closesRoot {
             rootClosing = RootClosing(engine, configuration.security.digest, logger: logger)
@@ -149,19 +149,19 @@ package final class ZooKeeperServer {
     func noteInput(of connection: ClientConnection) {
         guard !connection.hasInput else { return }
         connection.hasInput = true
-        speaking.append(connection)
+        connectionsWithInput.append(connection)
         noteInput()
     }
 
     private func takeInput() {
-        guard !speaking.isEmpty else { return }
+        guard !connectionsWithInput.isEmpty else { return }
         engine.catchUpForReads()
         // The list does not grow during this loop, because channels are only read before and after it.
-        for connection in speaking {
+        for connection in connectionsWithInput {
             connection.hasInput = false
             connection.consumeUnread()
         }
-        speaking.removeAll(keepingCapacity: true)
+        connectionsWithInput.removeAll(keepingCapacity: true)
     }
 
     /// Schedules a connection to be flushed or closed at the end of the turn.
@@ -191,7 +191,7 @@ package final class ZooKeeperServer {
     }
 
     /// Called after messages from peers were received.
-    func peersSpoke() {
+    func peerMessagesReceived() {
         noteTime()
         noteInput()
     }
@@ -267,7 +267,7 @@ package final class ZooKeeperServer {
             guard now >= connectionCheckAt else { return }
             connectionCheckAt = now + Self.connectionCheckNanoseconds
             activity.note(statistics, at: now)
-            doorkeeper.passTime(self)
+            admissionControl.passTime(self)
             closeRoot()
             endLateConnections()
             readOnlyMode?.reviewSessions(self)
@@ -290,14 +290,14 @@ package final class ZooKeeperServer {
     /// Closes connections that have not opened a session in time or cannot get one. Also closes a connection when this
     /// server's data is so stale that the cluster may soon expire its session.
     private func endLateConnections() {
-        judgeHeld()
-        sendAllAwayIfLeftOut()
+        retryHeldClients()
+        disconnectClientsIfRemoved()
         let unconfirmed = engine.unconfirmedMilliseconds ?? 0
         let refusal = sessionRefusal
         for connection in connections.all where !connection.machine.isReadOnly {
             if connection.machine.session == .none {
                 if let refusal, connection.machine.phase == .connecting {
-                    sendAway(connection, refusal)
+                    disconnectForRetry(connection, refusal)
                 } else if now - connection.acceptedAt >= Int64(configuration.connectTimeoutMilliseconds) * 1_000_000 {
                     connection.cutOff(
                         "no session was established within \(configuration.connectTimeoutMilliseconds) ms")
@@ -320,7 +320,7 @@ package final class ZooKeeperServer {
         writeOutput()
         isTurnEndScheduled = isScheduled
         // Flushing can make a paused connection writable again, which queues its waiting requests.
-        if !speaking.isEmpty { noteInput() }
+        if !connectionsWithInput.isEmpty { noteInput() }
     }
 
     // MARK: Congestion
@@ -363,7 +363,7 @@ package final class ZooKeeperServer {
     /// Whether the server accepts sessions now. If not, closes the connection.
     private func serves(_ connection: ClientConnection) -> Bool {
         guard let refusal = sessionRefusal else { return true }
-        sendAway(connection, refusal)
+        disconnectForRetry(connection, refusal)
         return false
     }
 
@@ -476,7 +476,7 @@ package final class ZooKeeperServer {
     /// Closes the engine. Nothing may be called afterwards.
     func close() throws {
         endWait(nil)
-        doorkeeper.stop()
+        admissionControl.stop()
         wideWrite.end()
         writeNotices(isLast: true)
         try engine.close()

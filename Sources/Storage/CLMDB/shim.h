@@ -44,7 +44,7 @@ static inline void aviary_lmdb_close(MDB_env *environment) {
 /// is new. This function therefore opens the data file through a symbolic link in a directory under /dev/shm, so that
 /// LMDB puts the lock file there. It removes both names immediately. If that directory cannot be set up, the lock file
 /// is next to the data file, which is LMDB's default. Returns the result of `mdb_env_open`.
-static inline int aviary_lmdb_open_alone(MDB_env *environment, const char *path, unsigned int flags, mdb_mode_t mode) {
+static inline int aviary_lmdb_open_exclusive(MDB_env *environment, const char *path, unsigned int flags, mdb_mode_t mode) {
 #ifdef __linux__
     char folder[] = "/dev/shm/aviary-XXXXXX", data[64], lock[64], target[2 * PATH_MAX] = "";
     if (path[0] != '/' && !getcwd(target, PATH_MAX)) return errno;

@@ -310,7 +310,7 @@ int aviary_thread_leave_idle_class(int number) {
 
 // Tests the privilege by raising the niceness by one and lowering it again. The kernel requires the same privilege for
 // leaving the idle class. Without the privilege, the calling thread's niceness stays one higher.
-int aviary_thread_may_rise(void) {
+int aviary_thread_can_raise_priority(void) {
     int number = aviary_thread_number();
     int niceness = getpriority(PRIO_PROCESS, (id_t)number);
     if (niceness == 19) return 0;

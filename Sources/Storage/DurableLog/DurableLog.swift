@@ -29,7 +29,7 @@ package final class DurableLog: @unchecked Sendable {
     private let archiver: SegmentArchiver?
     private let archiverThread: DedicatedThread?
 
-    private static let archiverPatienceNanoseconds: UInt64 = 3_000_000_000
+    private static let archiverTimeoutNanoseconds: UInt64 = 3_000_000_000
     /// Archiver threads that were still blocked on the archive when their log closed.
     private static let stranded = Mutex<[DedicatedThread]>([])
 
@@ -336,7 +336,7 @@ package final class DurableLog: @unchecked Sendable {
         preparerThread?.join()
         shared.archiverWake.signal()
         guard let archiver, let archiverThread else { return }
-        if archiver.ended.wait(nanoseconds: Self.archiverPatienceNanoseconds) {
+        if archiver.ended.wait(nanoseconds: Self.archiverTimeoutNanoseconds) {
             archiverThread.join()
         } else {
             // The archive's file system hangs. The log itself is durable, so do not wait for the archiver.

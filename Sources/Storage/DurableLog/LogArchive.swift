@@ -24,18 +24,18 @@ package struct LogArchive: Sendable {
     /// undone: either an old copy of the data directory was put back, or corruption made the log continue in a segment
     /// that had been full.
     ///
-    /// - Parameter goesOn: polled often; returning false cancels the copy.
+    /// - Parameter shouldContinue: polled often; returning false cancels the copy.
     /// - Returns: false if the copy was cancelled.
-    package func keep(_ source: FilePath, while goesOn: () -> Bool = { true }) throws(FileError) -> Bool {
+    package func keep(_ source: FilePath, while shouldContinue: () -> Bool = { true }) throws(FileError) -> Bool {
         guard let name = source.lastComponent?.string else { return true }
         let target = folder.appending(name)
         if try fileSystem.exists(target) {
-            switch try isSame(source, target, while: goesOn) {
+            switch try isSame(source, target, while: shouldContinue) {
             case nil: return false
             case true?: return true
             case false?:
                 // If the copy was cancelled meanwhile, the source may have been recycled.
-                guard goesOn() else { return false }
+                guard shouldContinue() else { return false }
                 try fileSystem.rename(target, to: try formerName(name))
             }
         }
@@ -44,7 +44,7 @@ package struct LogArchive: Sendable {
         if try fileSystem.exists(unfinished) { try fileSystem.remove(unfinished) }
         do throws(FileError) {
             let copy = try fileSystem.open(unfinished, [.write, .create])
-            guard try fill(copy, from: try fileSystem.open(source, []), while: goesOn) else {
+            guard try fill(copy, from: try fileSystem.open(source, []), while: shouldContinue) else {
                 try fileSystem.remove(unfinished)
                 return false
             }
@@ -69,14 +69,15 @@ package struct LogArchive: Sendable {
     }
 
     /// Compares two files, or returns nil if cancelled. A read error in `other` counts as a difference.
-    private func isSame(_ one: FilePath, _ other: FilePath, while goesOn: () -> Bool) throws(FileError) -> Bool? {
+    private func isSame(_ one: FilePath, _ other: FilePath, while shouldContinue: () -> Bool) throws(FileError) -> Bool?
+    {
         let file = try fileSystem.open(one, [])
         guard let copy = try? fileSystem.open(other, []), try file.byteCount() == (try? copy.byteCount()) else {
             return false
         }
         let buffers = (AlignedBuffer(byteCount: Self.pieceByteCount), AlignedBuffer(byteCount: Self.pieceByteCount))
         var offset: UInt64 = 0
-        while goesOn() {
+        while shouldContinue() {
             var span = buffers.0.mutableBytes(0..<Self.pieceByteCount)
             let count = try file.read(into: &span, at: offset)
             guard count > 0 else { return true }
@@ -89,15 +90,17 @@ package struct LogArchive: Sendable {
         return nil
     }
 
-    private func fill(_ target: any File, from source: any File, while goesOn: () -> Bool) throws(FileError) -> Bool {
+    private func fill(_ target: any File, from source: any File, while shouldContinue: () -> Bool) throws(FileError)
+        -> Bool
+    {
         let buffer = AlignedBuffer(byteCount: Self.pieceByteCount)
         var offset: UInt64 = 0
-        while goesOn() {
+        while shouldContinue() {
             var span = buffer.mutableBytes(0..<Self.pieceByteCount)
             let count = try source.read(into: &span, at: offset)
             guard count > 0 else {
                 try target.syncAll()
-                return goesOn()
+                return shouldContinue()
             }
             try target.write(buffer.bytes(0..<count), at: offset)
             try target.sync()

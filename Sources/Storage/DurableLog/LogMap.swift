@@ -23,7 +23,7 @@ package struct LogMap: Sendable {
         package var table: Range<UInt64>
         /// Whether this is the first group of its segment.
         package var isFirst: Bool
-        package var isTableWhole: Bool
+        package var isTableIntact: Bool
         /// The slot range and the highest ballot of the group's proposals; `none` if it has no proposals.
         package var lowestSlot: Slot
         package var highestSlot: Slot
@@ -36,7 +36,7 @@ package struct LogMap: Sendable {
         package var path: FilePath
         package var byteCount: UInt64
         /// Whether both copies of the segment header are intact.
-        package var isHeaderWhole: Bool
+        package var isHeaderIntact: Bool
     }
 
     /// The segments, in log order.
@@ -50,7 +50,7 @@ package struct LogMap: Sendable {
             segments.append(
                 Segment(
                     path: segment.path, byteCount: segment.header.segmentByteCount,
-                    isHeaderWhole: segment.damagedHeaderOffset == nil))
+                    isHeaderIntact: segment.damagedHeaderOffset == nil))
             var scan = SegmentScan(segment.file, segment.path, segment.header)
             try LogError.mapping { () throws(FileError) in try scan.scan() }
             if let first = scan.groups.first { groups.removeAll { $0.ordinal >= first.header.ordinal } }
@@ -69,7 +69,7 @@ extension LogMap.Group {
         self.header = header.offset..<(header.offset + UInt64(Layout.groupHeaderByteCount))
         table = tableOffset..<(tableOffset + UInt64(header.recordCount) * UInt64(Layout.recordEntryByteCount))
         isFirst = header.flags.contains(.first)
-        isTableWhole = group.isTableWhole
+        isTableIntact = group.isTableIntact
         lowestSlot = header.summary.lowestSlot
         highestSlot = header.summary.highestSlot
         ballot = header.summary.ballot

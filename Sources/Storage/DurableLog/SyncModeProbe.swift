@@ -31,7 +31,7 @@ package enum SyncModeProbe {
             try fileSystem.remove(path)
             return results
         } catch {
-            guard error.isPassing else { throw error }
+            guard error.isTransient else { throw error }
             if try fileSystem.exists(path) { try fileSystem.remove(path) }
             return []
         }

@@ -104,7 +104,7 @@ internal import Synchronization
             unsafe mdb_env_set_mapsize(pointer, AddressSpace.fitting(options.mapByteCount)), "reserve the map", path)
         try check(unsafe mdb_env_set_maxdbs(pointer, UInt32(options.databaseCountMax)), "reserve databases", path)
         try check(unsafe mdb_env_set_maxreaders(pointer, UInt32(options.readerCountMax)), "reserve readers", path)
-        try check(unsafe aviary_lmdb_open_alone(pointer, path, flags, 0o600), "open", path)
+        try check(unsafe aviary_lmdb_open_exclusive(pointer, path, flags, 0o600), "open", path)
         unsafe aviary_lmdb_explain_assertions(pointer, path)
     }
 }

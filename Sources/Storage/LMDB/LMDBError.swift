@@ -66,7 +66,7 @@ extension LMDBError.Kind {
 
     /// Whether the error shows that the file's pages are inconsistent. If so, the file must be verified before further
     /// reads.
-    package var meansDamage: Bool {
+    package var indicatesCorruption: Bool {
         switch self {
         case .corrupted, .pageNotFound, .notAnEnvironment, .cursorFull, .pageFull: true
         default: false

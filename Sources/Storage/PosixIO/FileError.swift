@@ -21,7 +21,7 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
     }
 
     /// Whether the error is a transient lack of disk space, file descriptors or memory. All other errors are permanent.
-    package var isPassing: Bool {
+    package var isTransient: Bool {
         isOutOfSpace || errno == .tooManyOpenFiles || errno == .tooManyOpenFilesInSystem || errno == .noMemory
     }
 

@@ -33,7 +33,7 @@ package enum IdleClass {
     package static func enter() -> Bool {
         // Test the privilege without entering the class. On a busy machine, entering would be slow and possibly
         // irreversible.
-        aviary_thread_may_rise() == 1 && aviary_thread_enter_idle_class() == 0
+        aviary_thread_can_raise_priority() == 1 && aviary_thread_enter_idle_class() == 0
     }
 
     /// Moves a running thread back to the normal class, unless it is already there. Any thread may call this.

@@ -17,15 +17,15 @@ package struct ResidentMemory: Equatable, Sendable {
 
     /// Parses the text of `/proc/self/status`. A missing line counts as 0.
     package init(status: String) {
-        func figure(_ name: String) -> UInt64 {
+        func field(_ name: String) -> UInt64 {
             for line in status.split(separator: "\n") where line.hasPrefix(name + ":") {
                 let digits = line.drop { !$0.isNumber }.prefix { $0.isNumber }
                 return (UInt64(digits) ?? 0) * 1024
             }
             return 0
         }
-        byteCount = figure("VmRSS")
-        anonymousByteCount = figure("RssAnon")
-        fileByteCount = figure("RssFile")
+        byteCount = field("VmRSS")
+        anonymousByteCount = field("RssAnon")
+        fileByteCount = field("RssFile")
     }
 }

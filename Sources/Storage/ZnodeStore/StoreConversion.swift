@@ -24,10 +24,10 @@ final class StoreConversion {
         do throws(StoreError) {
             try StoreConversion(StoreFiles.temporary(in: directory)).copy(source)
         } catch {
-            try? StoreMaker.removeTemporary(in: directory)
+            try? StoreBuilder.removeTemporary(in: directory)
             throw error
         }
-        try StoreMaker.putInPlace(in: directory)
+        try StoreBuilder.renameIntoPlace(in: directory)
     }
 
     private init(_ target: FilePath) throws(StoreError) {

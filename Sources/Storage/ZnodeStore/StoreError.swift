@@ -53,7 +53,7 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
     package var isOutOfSpace: Bool { kind == .outOfSpace }
 
     /// Whether the error proves that the store is corrupt, rather than merely inaccessible.
-    package var provesDamage: Bool { kind == .damaged || kind == .notAStore }
+    package var provesCorruption: Bool { kind == .damaged || kind == .notAStore }
 
     package var description: String { "\(path): \(what); \(remedy)" }
 
@@ -91,7 +91,7 @@ extension StoreError {
         case .notAnEnvironment: kind = .notAStore
         case .system(let code) where StoreError.spaceCodes.contains(code): kind = .outOfSpace
         case .system(let code) where StoreError.unreadableCodes.contains(code): kind = .ioError
-        default: kind = error.kind.meansDamage ? .damaged : .failed
+        default: kind = error.kind.indicatesCorruption ? .damaged : .failed
         }
         self.init(kind, error.path, "\(error.operation): \(error.kind.text)")
     }

@@ -31,7 +31,7 @@ extension ZnodeStore {
             _ = consume pause
             try walkPages(file, meta, pace, into: &report)
         } catch {
-            guard error.provesDamage else { throw error }
+            guard error.provesCorruption else { throw error }
             report.findings.append(error)
         }
         // Never let LMDB read a file with corrupt pages.
@@ -106,7 +106,7 @@ extension ZnodeStore {
             options.pagesCheckedByteCountMax = .max
             return try ZnodeStore.open(directory, options: options).meta()?.slot
         } catch {
-            if error.provesDamage { return nil }
+            if error.provesCorruption { return nil }
             throw error
         }
     }

@@ -53,9 +53,9 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         let data = StoreFiles.data(in: directory)
         let foreign = try foreignFormat(in: directory, options.fileSystem)
         if !options.isReadOnly {
-            try StoreMaker.removeTemporary(in: directory)
+            try StoreBuilder.removeTemporary(in: directory)
             let isThere = try StoreError.ofFiles { () throws(FileError) in try RealFileSystem().exists(data) }
-            if !isThere { try StoreMaker.makeEmpty(in: directory) }
+            if !isThere { try StoreBuilder.makeEmpty(in: directory) }
             if foreign != nil { try StoreConversion.run(in: directory, options.fileSystem) }
         }
         try checkPages(in: directory, byteCountMax: options.pagesCheckedByteCountMax, options.fileSystem)

@@ -15,10 +15,10 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     /// The reader's number in the store's `ReaderRegistry`.
     private let number: Int
     /// The number of reads until the next residency check.
-    @exclusivity(unchecked) private var readsLeft = ZnodeStoreReader.readsPerLook
+    @exclusivity(unchecked) private var readsLeft = ZnodeStoreReader.readsPerResidencyCheck
 
     /// A check costs about 1 µs, or 4 ns per read. Each read maps at most 64 KiB, so at most 16 MiB between checks.
-    private static let readsPerLook = 256
+    private static let readsPerResidencyCheck = 256
 
     init(_ store: ZnodeStore, _ view: consuming StoreView) {
         self.store = store
@@ -67,8 +67,8 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     }
 
     private func look() {
-        unsafe store.residency.noteReads(ZnodeStoreReader.readsPerLook - readsLeft)
-        unsafe readsLeft = ZnodeStoreReader.readsPerLook
+        unsafe store.residency.noteReads(ZnodeStoreReader.readsPerResidencyCheck - readsLeft)
+        unsafe readsLeft = ZnodeStoreReader.readsPerResidencyCheck
     }
 }
 

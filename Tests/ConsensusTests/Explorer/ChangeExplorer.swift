@@ -21,7 +21,7 @@ struct ChangeExplorer {
         var node: Node
         var mayCampaign: Bool
         var proposals: [ValueDescriptor]
-        var questionCount: UInt64
+        var requestCount: UInt64
         /// Every value that the replica has ever accepted. It stays empty in scopes with leases.
         var votes: Set<AcceptRecord> = []
     }
@@ -59,7 +59,7 @@ struct ChangeExplorer {
     private var seen: Set<Int> = []
     /// The hash of the votes of each replica state. Many states share the same votes, which are checked only once.
     private var voteHashes: [Int] = []
-    private var judged: Set<Int> = []
+    private var checkedVotes: Set<Int> = []
 
     init(_ scope: ChangeScope) { self.scope = scope }
 
@@ -73,7 +73,7 @@ struct ChangeExplorer {
             return self.number(
                 of: Local(
                     node: node, mayCampaign: scope.rivals.contains(number), proposals: scope.proposals[number] ?? [],
-                    questionCount: number == scope.holder ? scope.questionCount : 0))
+                    requestCount: number == scope.holder ? scope.requestCount : 0))
         }
         visit(State(locals: first, deliveries: first.map { _ in [] }))
     }
@@ -81,7 +81,7 @@ struct ChangeExplorer {
     private mutating func visit(_ state: State) {
         guard seen.insert(state.hashValue).inserted else { return }
         stateCount += 1
-        violation = judge(state)
+        violation = checkSafety(state)
         guard violation == nil else { return }
         for index in state.locals.indices {
             var possible = state.deliveries[index] + ownSteps[state.period]
@@ -155,13 +155,13 @@ struct ChangeExplorer {
             guard let value = local.proposals.first, local.node.step(.propose(value)) != nil else { return }
             local.proposals.removeFirst()
         case .ask:
-            guard local.questionCount > 0, local.node.core?.isLeaseDue == true else { return }
-            local.node.step(.renewLease(ReadToken(rawValue: local.questionCount)))
-            local.questionCount -= 1
+            guard local.requestCount > 0, local.node.core?.isLeaseDue == true else { return }
+            local.node.step(.renewLease(ReadToken(rawValue: local.requestCount)))
+            local.requestCount -= 1
         case .tick(let period):
             // Time matters only to leaders and lease holders. Skipping the others also gives a new leader the oldest
             // possible tick.
-            guard local.node.core?.isLeader == true || local.questionCount > 0 else { return }
+            guard local.node.core?.isLeader == true || local.requestCount > 0 else { return }
             local.node.step(.tick(scope.clock(of: local.node.replica, period: period)))
         case .learn(let values, let sender):
             for value in values.dropFirst(local.node.applied.count) {
@@ -191,7 +191,7 @@ struct ChangeExplorer {
 
     // MARK: Checking
 
-    private mutating func judge(_ state: State) -> String? {
+    private mutating func checkSafety(_ state: State) -> String? {
         var history: [ValueDescriptor] = []
         for local in state.locals {
             if let text = locals.values[local].node.violation { return text }
@@ -199,7 +199,7 @@ struct ChangeExplorer {
             if zip(applied, history).contains(where: { $0 != $1 }) { return "a slot was applied with two values" }
             if applied.count > history.count { history = applied }
         }
-        guard let holder = scope.holder else { return judgeVotes(state, history) }
+        guard let holder = scope.holder else { return checkVotes(state, history) }
         let node = locals.values[state.locals[Int(holder) - 1]].node
         let tick = scope.clock(of: node.replica, period: state.period)
         if node.core?.leasedSlot(at: tick) != nil { leasedCount += 1 }
@@ -208,8 +208,8 @@ struct ChangeExplorer {
 
     /// Checks the votes. A value is chosen when a quorum of its slot's voters has accepted it under one ballot, even if
     /// no replica knows that.
-    private mutating func judgeVotes(_ state: State, _ history: [ValueDescriptor]) -> String? {
-        guard judged.insert((state.locals.map { voteHashes[$0] } + [history.hashValue]).hashValue).inserted else {
+    private mutating func checkVotes(_ state: State, _ history: [ValueDescriptor]) -> String? {
+        guard checkedVotes.insert((state.locals.map { voteHashes[$0] } + [history.hashValue]).hashValue).inserted else {
             return nil
         }
         let first = ScheduledMembership(firstSlot: 1, membership: .of(scope.voters))

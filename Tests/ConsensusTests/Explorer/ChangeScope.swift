@@ -15,7 +15,7 @@ struct ChangeScope {
     var learners: [UInt8] = []
     /// The replica that requests leases, and the number of its requests. It has the slow clock.
     var holder: UInt8?
-    var questionCount: UInt64 = 1
+    var requestCount: UInt64 = 1
     /// The number of times that the clocks may advance by one period.
     var periodCount = 0
     var mutant: Mutant?

@@ -103,7 +103,7 @@ struct Explorer {
             stepCount += 1
             guard seen.insert(state.fingerprint).inserted else { continue }
             stateCount += 1
-            if let text = judge(state) {
+            if let text = checkSafety(state) {
                 violation = text
                 trace = stack.compactMap(\.step).map { "\($0)" } + ["\(step)"]
                 return
@@ -126,7 +126,7 @@ struct Explorer {
                 take(step, in: &state)
                 walked.append(step)
                 stepCount += 1
-                if let text = judge(state) {
+                if let text = checkSafety(state) {
                     violation = text
                     trace = walked.map { "\($0)" }
                     return
@@ -250,7 +250,7 @@ struct Explorer {
 
     // MARK: Checking
 
-    private mutating func judge(_ state: State) -> String? {
+    private mutating func checkSafety(_ state: State) -> String? {
         if let text = state.nodes.lazy.compactMap(\.violation).first { return text }
         var decided: [Slot: Decision] = [:]
         for (place, count) in durable(state) where count * 2 > scope.replicaCount {

@@ -32,7 +32,7 @@ struct Node: Hashable {
     var inheritedCount = 0
     var repairCount = 0
     /// The number of process starts.
-    var lives = 0
+    var startCount = 0
     /// The transcript lines of each step, or nil if they are not recorded.
     var recorded: [String]?
     /// The consensus state after each step since the last lease check, or nil if it is not recorded.
@@ -57,7 +57,7 @@ struct Node: Hashable {
         let recovered = disk.recover(
             windowSlotCount: 4 * configuration.membershipDelaySlotCount, mutant: mutant)
         core = ConsensusReplica(configuration: configuration, recovered: recovered)
-        lives += 1
+        startCount += 1
         latest = disk.bestRecords(mutant)
         // Consensus itself handles uncertain slots above the chosen prefix.
         for slot in latest.keys where slot > recovered.chosenThrough { latest[slot]?.isCertain = true }
@@ -276,7 +276,7 @@ struct Node: Hashable {
         snapshotNeed = nil
         role = nil
         inheritedCount = 0
-        lives = 0
+        startCount = 0
     }
 
     private mutating func fail(_ text: String) {

@@ -84,7 +84,9 @@ struct Checker {
     }
 
     private mutating func noteLeader(_ ballot: Ballot, node: Node, core: ConsensusReplica, isServing: Bool) {
-        let life = [Int(node.replica.rawValue), Int(node.configuration.identity.incarnation.value.low), node.lives]
+        let life = [
+            Int(node.replica.rawValue), Int(node.configuration.identity.incarnation.value.low), node.startCount,
+        ]
         if leaders[ballot] == nil { leaders[ballot] = life }
         if leaders[ballot] != life { fail("ballot \(ballot.round) is led twice") }
         guard isServing, servingBallots.insert(ballot).inserted else { return }

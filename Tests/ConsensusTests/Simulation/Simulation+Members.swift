@@ -15,11 +15,11 @@ extension Simulation {
     }
 
     /// Sends each replica's progress report to all the others once a second, as the engine does.
-    mutating func tellStanding() {
+    mutating func sendProgressReports() {
         let index = Int(now.rawValue % 1_000 / 100)
         guard now.rawValue % 100 == 0, index < nodes.count, let core = nodes[index].core else { return }
         for peer in nodes.indices where peer != index && !isBlocked[index][peer] {
-            nodes[peer].step(.heardOfChosen(through: core.appliedThrough, from: nodes[index].replica))
+            nodes[peer].step(.peerReportedChosen(through: core.appliedThrough, from: nodes[index].replica))
             collect(peer)
         }
     }

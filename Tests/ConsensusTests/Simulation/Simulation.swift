@@ -53,7 +53,7 @@ struct Simulation {
         genesis = first.map { [ScheduledMembership(firstSlot: 1, membership: $0)] } ?? []
         wantedVoters = voters.map(\.identity.replica)
         nodes = []
-        for number in 1...min(7, members.count + options.strangerCount) {
+        for number in 1...min(7, members.count + options.nonMemberCount) {
             let configuration = Self.configuration(identity(UInt8(number)), seed)
             nodes.append(Node(configuration, memberships: genesis, mutant: mutant))
         }
@@ -71,7 +71,7 @@ struct Simulation {
         var configuration = Configuration(identity: identity, seed: seed)
         configuration.membershipDelaySlotCount = delaySlotCount
         configuration.windowSlotCountMax = delaySlotCount
-        configuration.mayHaveCompany = true
+        configuration.mayGainPeers = true
         configuration.windowByteCountMax = 60
         configuration.peerSlotCountMax = 5
         configuration.peerByteCountMax = 40
@@ -141,7 +141,7 @@ struct Simulation {
     private mutating func turn() {
         now = now.adding(milliseconds: 1)
         moveClocks()
-        if options.isChanging { tellStanding() }
+        if options.isChanging { sendProgressReports() }
         for index in restartDeadlines.removeValue(forKey: now.rawValue) ?? [] where !nodes[index].isUp {
             start(index)
         }
@@ -321,9 +321,9 @@ struct Simulation {
         let old = nodes[index].configuration.identity
         let life = old.incarnation.value.low + (mutant == .wipedKeepsIdentity ? 0 : 1)
         let fresh = identity(old.replica.rawValue, life: life)
-        let lives = nodes[index].lives
+        let startCount = nodes[index].startCount
         nodes[index] = Node(Self.configuration(fresh, seed), memberships: genesis, mutant: mutant)
-        nodes[index].lives = lives
+        nodes[index].startCount = startCount
         checker.restarted(nodes[index])
         counts.wipes += 1
     }

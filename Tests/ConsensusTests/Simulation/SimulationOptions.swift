@@ -39,7 +39,7 @@ struct SimulationOptions {
     /// replica rejoins.
     var changePeriod: UInt64 = 0
     /// The number of replicas that start as non-members.
-    var strangerCount = 0
+    var nonMemberCount = 0
     /// Whether leaders change the voters without waiting for them to catch up, or for the last change to become active.
     var isHasty = false
     /// The mean milliseconds between faults during a membership change.
@@ -75,7 +75,7 @@ struct SimulationOptions {
         campaignPeriod = period(40, 120)
         guard kind != .fixed else { return }
         changePeriod = period(100, 600)
-        strangerCount = Int(draw(3))
+        nonMemberCount = Int(draw(3))
         isHasty = draw(3) == 0
         strikePeriod = period(60, 25)
         guard kind == .leasing else { return }

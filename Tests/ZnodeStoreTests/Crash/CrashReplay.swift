@@ -53,7 +53,7 @@ final class CrashReplay {
             directories.remove(descriptor)
         case .seek(let descriptor, let offset): offsets[descriptor] = offset
         case .write(let descriptor, let offset, let bytes):
-            if descriptor == 1 { history.hear(String(decoding: bytes, as: UTF8.self)) }
+            if descriptor == 1 { history.parseProgress(String(decoding: bytes, as: UTF8.self)) }
             let start = offset ?? offsets[descriptor] ?? 0
             try files[descriptor]?.write(bytes.span.bytes, at: start)
             if offset == nil { offsets[descriptor] = start + UInt64(bytes.count) }
@@ -109,7 +109,7 @@ final class History: Sendable {
     }
 
     /// Parses a progress line that the process printed.
-    func hear(_ line: String) {
+    func parseProgress(_ line: String) {
         let words = line.split(whereSeparator: \.isWhitespace)
         let slot = words.last.flatMap { UInt64($0) } ?? 0
         state.withLock { state in

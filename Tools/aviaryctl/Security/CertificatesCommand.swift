@@ -45,7 +45,7 @@ struct CertificatesCommand: ParsableCommand {
         }
     }
 
-    private func holders() throws -> [Authority.Holder] {
+    private func holders() throws -> [ClusterCA.Holder] {
         func isName(_ text: String, signs: String) -> Bool {
             !text.isEmpty && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || signs.contains($0)) }
         }
@@ -59,7 +59,7 @@ struct CertificatesCommand: ParsableCommand {
                 throw ValidationError(
                     "--server \(text): expected a server ID and hosts without ports, such as 1=zk1,10.0.0.1")
             }
-            return Authority.Holder.server(number, hosts: hosts)
+            return ClusterCA.Holder.server(number, hosts: hosts)
         }
         if let name = clients.first(where: { $0.count > 64 || !isName($0, signs: "._-@") }) {
             throw ValidationError(
@@ -82,7 +82,7 @@ struct CertificatesCommand: ParsableCommand {
             }
             if !revoked.contains(issued) { revoked += issued }
         }
-        let authority = try Authority(file("authority.pem"), mayBeNew: try file("ca.pem").read() == nil)
+        let authority = try ClusterCA(file("authority.pem"), mayBeNew: try file("ca.pem").read() == nil)
         // During a CA rotation, ca.pem may contain a second CA.
         let trusted = try file("ca.pem").read() ?? authority.certificateText
         try file("ca.pem").write(trusted)

@@ -8,7 +8,7 @@ enum LengthRule {
     ) -> [Finding] {
         var findings: [Finding] = []
         var used: Set<Int> = []
-        func judge(_ path: String, _ function: String?, line: Int, count: Int, max: Int) {
+        func checkLength(_ path: String, _ function: String?, line: Int, count: Int, max: Int) {
             let index = exceptions.firstIndex { $0.path == path && $0.function == function }
             let what = function.map { "function \($0)" } ?? "file"
             if let index {
@@ -26,18 +26,18 @@ enum LengthRule {
             findings.append(Finding(path: path, line: line, rule: rule, advice: advice))
         }
         for file in files where file.isSwift || file.isPython || file.isC {
-            judge(file.path, nil, line: 1, count: file.lineCount, max: fileLineCountMax)
+            checkLength(file.path, nil, line: 1, count: file.lineCount, max: fileLineCountMax)
         }
         for source in sources {
             for function in Function.all(in: source) {
-                judge(
+                checkLength(
                     source.file.path, function.name, line: function.line, count: function.lineCount,
                     max: functionLineCountMax)
             }
         }
         for file in files where file.isPython {
             for function in Function.all(inPython: file) {
-                judge(
+                checkLength(
                     file.path, function.name, line: function.line, count: function.lineCount, max: functionLineCountMax)
             }
         }

@@ -15,6 +15,6 @@ uint32_t aviary_crc32c_table(uint32_t crc, const void *bytes, size_t count);
 uint64_t aviary_hash64(uint64_t seed, const void *bytes, size_t count);
 
 /// Prefetches the cache line at `address` without waiting. Any address is safe, because a prefetch never faults.
-static inline void aviary_approach(const void *address) { __builtin_prefetch(address); }
+static inline void aviary_prefetch(const void *address) { __builtin_prefetch(address); }
 
 #endif

@@ -17,7 +17,7 @@ package enum AccessCheck {
         if list.byteCount == 0 { return true }
         if isSuper(identities) { return true }
         do {
-            var reader = try AccessListReader(list)
+            var reader = try ACLReader(list)
             while let entry = try reader.next() {
                 guard !entry.permissions.isDisjoint(with: permission) else { continue }
                 if try matches(entry.scheme, entry.id, identities) { return true }
@@ -36,7 +36,7 @@ package enum AccessCheck {
         guard list.byteCount > 0 else { return false }
         var granted: Permissions = []
         do {
-            var reader = try AccessListReader(list)
+            var reader = try ACLReader(list)
             while let entry = try reader.next() {
                 guard !entry.scheme.equals("world"), !entry.scheme.equals("ip"),
                     try matches(entry.scheme, entry.id, identities)

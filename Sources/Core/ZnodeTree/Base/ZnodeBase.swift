@@ -48,7 +48,7 @@ package protocol ZnodeBaseReader: AnyObject {
 }
 
 /// The reader of a closed tree. Every operation throws a fault.
-final class EndedReader: ZnodeBaseReader {
+final class ClosedReader: ZnodeBaseReader {
     private var fault: StorageFault {
         StorageFault("the store is closed", at: "this process", remedy: "open it again")
     }

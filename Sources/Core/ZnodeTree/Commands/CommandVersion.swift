@@ -33,7 +33,7 @@ package enum CommandVersion {
         let operation = OpCode(rawValue: kind)
         // setData is the most frequent write, so decode it only if it may target a quota. Its path follows a four-byte
         // length.
-        if operation == .setData, !body.extracting(droppingFirst: 4).isOfQuota { return 1 }
+        if operation == .setData, !body.extracting(droppingFirst: 4).isQuotaPath { return 1 }
         guard operation == .multi else { return needed(by: operation, &reader) ?? 1 }
         var highest: UInt16 = 1
         while let header = try? MultiHeader(from: &reader), !header.isDone,
@@ -51,13 +51,13 @@ package enum CommandVersion {
             switch operation {
             case .create, .create2, .createContainer, .createTTL:
                 let request = try CreateRequest(from: &reader, hasTTL: operation == .createTTL)
-                return try namesLogin(request.accessList) ? fourth : request.path.isOfQuota ? second : 1
+                return try usesVersion4Scheme(request.acl) ? fourth : request.path.isQuotaPath ? second : 1
             case .createIfNotExists:
                 let request = try CreateRequest(from: &reader, hasTTL: false)
-                return try namesLogin(request.accessList) ? fourth : second
+                return try usesVersion4Scheme(request.acl) ? fourth : second
             case .setACL:
                 let request = try SetACLRequest(from: &reader)
-                return try namesLogin(request.accessList) ? fourth : 1
+                return try usesVersion4Scheme(request.acl) ? fourth : 1
             case .tryRemove, .removeRecursive, .checkNotExists:
                 _ = try DeleteRequest(from: &reader)
                 return second
@@ -65,7 +65,7 @@ package enum CommandVersion {
                 _ = try CheckStatRequest(from: &reader)
                 return second
             case .delete, .check: _ = try DeleteRequest(from: &reader)
-            case .setData: return try SetDataRequest(from: &reader).path.isOfQuota ? second : 1
+            case .setData: return try SetDataRequest(from: &reader).path.isQuotaPath ? second : 1
             case .reconfig: return third
             default: break
             }
@@ -75,8 +75,8 @@ package enum CommandVersion {
         }
     }
 
-    private static func namesLogin(_ list: RawSpan) throws(JuteError) -> Bool {
-        var reader = try AccessListReader(list)
+    private static func usesVersion4Scheme(_ list: RawSpan) throws(JuteError) -> Bool {
+        var reader = try ACLReader(list)
         while let entry = try reader.next() {
             if entry.scheme.equals("x509") || entry.scheme.equals("sasl") || entry.scheme.equals("user") { return true }
         }
@@ -85,5 +85,5 @@ package enum CommandVersion {
 }
 
 extension RawSpan {
-    fileprivate var isOfQuota: Bool { byteCount > 17 && extracting(first: 17).equals("/zookeeper/quota/") }
+    fileprivate var isQuotaPath: Bool { byteCount > 17 && extracting(first: 17).equals("/zookeeper/quota/") }
 }

@@ -35,7 +35,7 @@ package final class Delta: @unchecked Sendable {
         var scratch = RowScratch()
         let order = sortedIndexes()
         for (position, index) in order.enumerated() {
-            approach(order, position)
+            prefetch(order, position)
             let entry = table[index]
             key.removeAll()
             ZnodeKey.append(parent: entry.parent, keyName: bytes(entry.keyName), to: key)
@@ -50,7 +50,7 @@ package final class Delta: @unchecked Sendable {
             let isLarge = ZnodeRow.isLarge(dataByteCount: Int(entry.node.dataByteCount))
             let checksum = ZnodeRow.encode(
                 key: key.bytes, node: entry.node, longName: bytes(entry.longName),
-                accessList: bytes(entry.accessList), data: bytes(isLarge ? .empty : entry.data),
+                acl: bytes(entry.acl), data: bytes(isLarge ? .empty : entry.data),
                 dataHash: entry.dataHash, into: &scratch)
             invariant(
                 checksum == entry.checksum, "the row of node \(entry.node.id.rawValue) is not the one in the digest")
@@ -80,10 +80,10 @@ package final class Delta: @unchecked Sendable {
 
     /// Prefetches upcoming entries, because key order visits memory randomly.
     @inline(__always)
-    private func approach(_ order: [DeltaIndex], _ position: Int) {
+    private func prefetch(_ order: [DeltaIndex], _ position: Int) {
         let (far, near) = (position + 16, position + 8)
-        if far < order.count { table.approach(order[far]) }
-        if near < order.count { table.approachBytes(of: order[near]) }
+        if far < order.count { table.prefetch(order[far]) }
+        if near < order.count { table.prefetchBytes(of: order[near]) }
     }
 
     /// An entry's sort key: its parent, then the first 16 bytes of its name, which distinguish most names.

@@ -40,7 +40,7 @@ struct DeltaEntry {
     /// The size of the name in its key form.
     var keyNameByteCount: UInt16
     var flags: Flags
-    var accessList: ByteRun
+    var acl: ByteRun
     /// The data, unless it is null or only in a lower layer. The allocation has `dataCapacity` bytes.
     var data: ByteRun
     var dataCapacity: Int

@@ -81,22 +81,22 @@ struct DeltaTable: ~Copyable {
 
     /// Prefetches an entry into the CPU cache.
     @inline(__always)
-    func approach(_ index: DeltaIndex) {
+    func prefetch(_ index: DeltaIndex) {
         let start = unsafe UnsafeRawPointer(pointer(index))
         for offset in stride(from: 0, to: MemoryLayout<DeltaEntry>.size, by: Self.lineByteCount) {
-            unsafe aviary_approach(start + offset)
+            unsafe aviary_prefetch(start + offset)
         }
     }
 
     /// Prefetches the first bytes of an entry's name and data into the CPU cache.
     @inline(__always)
-    func approachBytes(of index: DeltaIndex) {
+    func prefetchBytes(of index: DeltaIndex) {
         let entry = unsafe pointer(index)
-        unsafe aviary_approach(entry.pointee.name.start)
+        unsafe aviary_prefetch(entry.pointee.name.start)
         let data = unsafe entry.pointee.data
         guard let start = unsafe data.start else { return }
-        unsafe aviary_approach(start)
-        if data.count > Self.lineByteCount { unsafe aviary_approach(start + Self.lineByteCount) }
+        unsafe aviary_prefetch(start)
+        if data.count > Self.lineByteCount { unsafe aviary_prefetch(start + Self.lineByteCount) }
     }
 
     private static let lineByteCount = 64
@@ -143,7 +143,7 @@ struct DeltaTable: ~Copyable {
         unsafe pointer(index).initialize(
             to: DeltaEntry(
                 node: node, parent: parent, hash: hash, nameHash: nameHash, checksum: 0, dataHash: 0, name: name,
-                keyNameByteCount: UInt16(truncatingIfNeeded: keyName.byteCount), flags: flags, accessList: .empty,
+                keyNameByteCount: UInt16(truncatingIfNeeded: keyName.byteCount), flags: flags, acl: .empty,
                 data: .empty, dataCapacity: 0, next: list.first, previous: .none))
         if !list.first.isNone { self[list.first].previous = index }
         parents.update(parent, first: index, adding: 1)
@@ -293,7 +293,7 @@ struct DeltaTable: ~Copyable {
     func bytes(_ run: ByteRun) -> RawSpan { unsafe _overrideLifetime(RawSpan(run), borrowing: self) }
 
     /// Replaces the ACL of an entry.
-    mutating func setAccessList(_ index: DeltaIndex, _ list: RawSpan) { self[index].accessList = arena.copy(list) }
+    mutating func setACL(_ index: DeltaIndex, _ list: RawSpan) { self[index].acl = arena.copy(list) }
 
     /// Replaces the data of an entry. The caller must update the data size in `node`.
     ///

@@ -10,7 +10,7 @@ package final class ZnodeBuffer {
         var dataHash: UInt64 = 0
         var isDataLeftOut = false
         var longNameRange = 0..<0
-        var accessListRange = 0..<0
+        var aclRange = 0..<0
         var dataRange = 0..<0
     }
 
@@ -50,9 +50,9 @@ package final class ZnodeBuffer {
     }
 
     /// The encoded `vector<ACL>`, or empty for the open ACL.
-    package var accessList: RawSpan {
+    package var acl: RawSpan {
         @_lifetime(borrow self)
-        get { bytes.bytes(fields.accessListRange, ownedBy: self) }
+        get { bytes.bytes(fields.aclRange, ownedBy: self) }
     }
 
     /// The data. It is also empty if it is null (`node.dataByteCount` is -1) or was not read.
@@ -69,7 +69,7 @@ package final class ZnodeBuffer {
 
     package func setLongName(_ name: RawSpan) { fields.longNameRange = copy(name) }
 
-    package func setAccessList(_ list: RawSpan) { fields.accessListRange = copy(list) }
+    package func setACL(_ list: RawSpan) { fields.aclRange = copy(list) }
 
     /// Sets the complete data and clears `isDataLeftOut`.
     package func setData(_ data: RawSpan) {

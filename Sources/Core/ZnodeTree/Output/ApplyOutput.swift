@@ -59,9 +59,9 @@ package final class ApplyOutput {
 
     /// The znode's ACL at the time of an event.
     @_lifetime(borrow self)
-    package func accessList(of event: TreeEvent) -> RawSpan {
-        let offset = event.accessListOffset
-        return bytes.bytes(offset..<(offset + Int(event.accessListByteCount)), ownedBy: self)
+    package func acl(of event: TreeEvent) -> RawSpan {
+        let offset = event.aclOffset
+        return bytes.bytes(offset..<(offset + Int(event.aclByteCount)), ownedBy: self)
     }
 
     /// Deduplicates the copies of long ACLs. The key is the ACL's address in the delta, which is stable while a slot is
@@ -75,10 +75,10 @@ package final class ApplyOutput {
     }
 
     /// - Returns: the offset of the copy in `bytes`.
-    private func copy(_ accessList: RawSpan) -> Int {
-        let (byteCount, offset) = (accessList.byteCount, bytes.count)
+    private func copy(_ acl: RawSpan) -> Int {
+        let (byteCount, offset) = (acl.byteCount, bytes.count)
         if byteCount >= Self.longListByteCount {
-            let address = unsafe accessList.withUnsafeBytes { UInt(bitPattern: $0.baseAddress) }
+            let address = unsafe acl.withUnsafeBytes { UInt(bitPattern: $0.baseAddress) }
             let hash = mixedBits(UInt64(address))
             if let known = longLists.value(hash: hash, matches: { $0 == address }), known.byteCount == byteCount {
                 return known.offset
@@ -86,7 +86,7 @@ package final class ApplyOutput {
             longLists.remove(hash: hash, matches: { $0 == address })
             longLists.insert(hash: hash, key: address, value: LongList(byteCount: byteCount, offset: offset))
         }
-        if byteCount > 0 { bytes.append(accessList) }
+        if byteCount > 0 { bytes.append(acl) }
         return offset
     }
 
@@ -97,15 +97,15 @@ package final class ApplyOutput {
     }
 
     /// Adds an event, copying its path and ACL.
-    func addEvent(_ type: WatchEventType, path: RawSpan, accessList: RawSpan, zxid: Zxid, commandIndex: Int32) {
+    func addEvent(_ type: WatchEventType, path: RawSpan, acl: RawSpan, zxid: Zxid, commandIndex: Int32) {
         let offset = bytes.count
         bytes.append(path)
-        let accessListOffset = copy(accessList)
+        let aclOffset = copy(acl)
         events.append(
             TreeEvent(
                 commandIndex: commandIndex, type: type, zxid: zxid, pathOffset: offset,
-                pathByteCount: Int32(path.byteCount), accessListOffset: accessListOffset,
-                accessListByteCount: Int32(accessList.byteCount)))
+                pathByteCount: Int32(path.byteCount), aclOffset: aclOffset,
+                aclByteCount: Int32(acl.byteCount)))
     }
 
     /// Marks the start of the current command's reply body.
@@ -140,21 +140,21 @@ package struct TreeEvent: Sendable {
     package var pathOffset: Int
     package var pathByteCount: Int32
     /// The offset of the znode's ACL as of the change. Several events may share one copy.
-    package var accessListOffset: Int
+    package var aclOffset: Int
     /// 0 for the open ACL.
-    package var accessListByteCount: Int32
+    package var aclByteCount: Int32
 
     package init(
         commandIndex: Int32, type: WatchEventType, zxid: Zxid, pathOffset: Int, pathByteCount: Int32,
-        accessListOffset: Int, accessListByteCount: Int32
+        aclOffset: Int, aclByteCount: Int32
     ) {
         self.commandIndex = commandIndex
         self.type = type
         self.zxid = zxid
         self.pathOffset = pathOffset
         self.pathByteCount = pathByteCount
-        self.accessListOffset = accessListOffset
-        self.accessListByteCount = accessListByteCount
+        self.aclOffset = aclOffset
+        self.aclByteCount = aclByteCount
     }
 }
 

@@ -13,7 +13,7 @@ package enum ZnodeRow {
         /// The key has the hashed form, and the full name follows.
         static var longName: Flags { Flags(rawValue: 1 << 0) }
         /// An ACL follows. Without this flag, the znode has the open ACL.
-        static var accessList: Flags { Flags(rawValue: 1 << 1) }
+        static var acl: Flags { Flags(rawValue: 1 << 1) }
         /// The data is null.
         static var nullData: Flags { Flags(rawValue: 1 << 2) }
         /// The data is stored outside the row. The row holds only its size and hash.
@@ -58,12 +58,12 @@ package enum ZnodeRow {
     /// - Returns: the checksum.
     @discardableResult
     static func encode(
-        key: RawSpan, node: Znode, longName: RawSpan, accessList: RawSpan, data: RawSpan, dataHash: UInt64,
+        key: RawSpan, node: Znode, longName: RawSpan, acl: RawSpan, data: RawSpan, dataHash: UInt64,
         into scratch: inout RowScratch
     ) -> UInt64 {
-        let flags = flags(of: node, longName: longName, accessList: accessList)
+        let flags = flags(of: node, longName: longName, acl: acl)
         scratch.begin(
-            byteCountMax: fieldsByteCountMax + longName.byteCount + accessList.byteCount + data.byteCount)
+            byteCountMax: fieldsByteCountMax + longName.byteCount + acl.byteCount + data.byteCount)
         scratch.put(fixed: 0)
         scratch.put(byte: layout)
         scratch.put(byte: flags.rawValue)
@@ -72,9 +72,9 @@ package enum ZnodeRow {
             scratch.put(varint: UInt64(longName.byteCount))
             scratch.put(longName)
         }
-        if flags.contains(.accessList) {
-            scratch.put(varint: UInt64(accessList.byteCount))
-            scratch.put(accessList)
+        if flags.contains(.acl) {
+            scratch.put(varint: UInt64(acl.byteCount))
+            scratch.put(acl)
         }
         if flags.contains(.largeData) {
             scratch.put(varint: UInt64(node.dataByteCount))
@@ -92,10 +92,10 @@ package enum ZnodeRow {
         return checksum(key: key, valueAfterChecksum: value.extracting(8..<value.byteCount))
     }
 
-    private static func flags(of node: Znode, longName: RawSpan, accessList: RawSpan) -> Flags {
+    private static func flags(of node: Znode, longName: RawSpan, acl: RawSpan) -> Flags {
         var flags: Flags = []
         if longName.byteCount > 0 { flags.insert(.longName) }
-        if accessList.byteCount > 0 { flags.insert(.accessList) }
+        if acl.byteCount > 0 { flags.insert(.acl) }
         if node.dataByteCount < 0 { flags.insert(.nullData) }
         if isLarge(dataByteCount: Int(node.dataByteCount)) { flags.insert(.largeData) }
         if node.owner != .none { flags.insert(.owner) }
@@ -153,10 +153,10 @@ extension ZnodeRow {
             let count = try reader.count("name", max: Limits.pathByteCountMax)
             buffer.setLongName(try reader.bytes(count))
         }
-        if flags.contains(.accessList) {
+        if flags.contains(.acl) {
             let count = try reader.count("ACL", max: Int(Int32.max))
             if count == 0 { throw RowError(.field(.init("ACL"))) }
-            buffer.setAccessList(try reader.bytes(count))
+            buffer.setACL(try reader.bytes(count))
         }
         if flags.contains(.nullData) {
             buffer.node.dataByteCount = -1
@@ -184,7 +184,7 @@ extension ZnodeRow {
         let flags = try decodeFields(from: &reader, into: &node)
         guard flags.contains(.largeData) else { return (node.id, nil) }
         if flags.contains(.longName) { _ = try reader.bytes(reader.count("name", max: Limits.pathByteCountMax)) }
-        if flags.contains(.accessList) { _ = try reader.bytes(reader.count("ACL", max: Int(Int32.max))) }
+        if flags.contains(.acl) { _ = try reader.bytes(reader.count("ACL", max: Int(Int32.max))) }
         let count = try reader.count("data", max: Int(Int32.max))
         return (node.id, LargeData(byteCount: count, hash: try reader.fixed()))
     }

@@ -24,6 +24,6 @@ extension ZnodeTree {
     /// Throws `NOAUTH` unless the ACL lets these identities read the znode, even while ACL checks are skipped for clients.
     package mutating func requireReadPermission(_ path: RawSpan, identities: RawSpan) throws(TreeFailure) {
         guard let found = try find(path) else { throw .refused(.noNode) }
-        guard unsafe AccessCheck.allows(.read, RawSpan(found.accessList), identities) else { throw .refused(.noAuth) }
+        guard unsafe AccessCheck.allows(.read, RawSpan(found.acl), identities) else { throw .refused(.noAuth) }
     }
 }

@@ -86,7 +86,7 @@ extension ZnodeTree {
         guard session.attachment == header.attachment else { return skip(.moved, .sessionMoved) }
         if header.sequence < session.nextSequence { return skip(.repeated, .ok) }
         if header.sequence > session.nextSequence {
-            guard forgivesGaps else { return skip(.gap, .connectionLoss) }
+            guard allowsSequenceGaps else { return skip(.gap, .connectionLoss) }
             sessions[index].session.nextSequence = header.sequence
         }
         if header.kind == OpCode.closeSession.rawValue {

@@ -20,11 +20,11 @@ extension ZnodeTree {
     ///
     /// - Returns: the znode's entry.
     mutating func add(
-        _ node: Znode, _ name: borrowing NameKey, to parent: DeltaIndex, accessList: RawSpan, data: RawSpan,
+        _ node: Znode, _ name: borrowing NameKey, to parent: DeltaIndex, acl: RawSpan, data: RawSpan,
         path: RawSpan
     ) -> DeltaIndex {
         let index = place(node, name, parent: active[parent].node.id)
-        active.setAccessList(index, accessList)
+        active.setACL(index, acl)
         active.setData(index, data, isInPlaceAllowed: false)
         willChange(parent)
         active[parent].node.createCount &+= 1

@@ -125,7 +125,7 @@ extension ZnodeTree {
     ) throws(StorageFault) {
         var isDone = false
         /// Passes the deltas' entries to `body`: those before `keyName` if `isBounded`, otherwise all of them.
-        func handOverEntries(_ overlay: inout Overlay, before keyName: RawSpan, isBounded: Bool) {
+        func emitEntries(_ overlay: inout Overlay, before keyName: RawSpan, isBounded: Bool) {
             while !isDone, let entry = overlay.current {
                 if isBounded, unsafe !RawSpan(entry.keyName).precedes(keyName) { return }
                 if !entry.isRemoved {
@@ -138,7 +138,7 @@ extension ZnodeTree {
             }
         }
         try scanBase(parent, behind: start) { keyName in
-            handOverEntries(&overlay, before: keyName, isBounded: true)
+            emitEntries(&overlay, before: keyName, isBounded: true)
             if isDone { return .last }
             if let entry = overlay.current, unsafe RawSpan(entry.keyName).equals(keyName) { return .passed }
             overlay.first = overlay.first ?? [UInt8](copying: keyName)
@@ -147,7 +147,7 @@ extension ZnodeTree {
             isDone = !body(child)
             return !isDone
         }
-        handOverEntries(&overlay, before: RawSpan(), isBounded: false)
+        emitEntries(&overlay, before: RawSpan(), isBounded: false)
     }
 
     // MARK: The base

@@ -12,8 +12,8 @@ extension ZnodeTree {
         guard let mode = CreateMode(rawValue: request.flags) else { throw .refused(.badArguments) }
         let owner = try owner(mode, request.ttlMilliseconds, kind: kind, session: context.session)
         guard let parts = PathParts(request.path), !request.path.containsZero else { throw .refused(.badArguments) }
-        let accessList = try AccessListFixing.fixed(
-            request.accessList, identities: context.identities, version: meta.commandVersion)
+        let acl = try ACLFixup.fixed(
+            request.acl, identities: context.identities, version: meta.commandVersion)
         guard let parent = try existing(parts.parent) else { throw .refused(.noNode) }
         try check(.create, parent, context)
         let data: RawSpan
@@ -27,17 +27,17 @@ extension ZnodeTree {
             path.removeAll()
             path.append(request.path)
             SequenceSuffix.append(active[parent].node.createCount, to: path)
-            try place(node, at: path.bytes, nameOffset, parent, accessList, data, context, output)
+            try place(node, at: path.bytes, nameOffset, parent, acl, data, context, output)
             reply(path.bytes, node, kind: kind, output)
         } else {
-            try place(node, at: request.path, nameOffset, parent, accessList, data, context, output)
+            try place(node, at: request.path, nameOffset, parent, acl, data, context, output)
             reply(request.path, node, kind: kind, output)
         }
     }
 
     /// Runs the checks that need the final path, then adds the znode.
     private mutating func place(
-        _ node: Znode, at path: RawSpan, _ nameOffset: Int, _ parent: DeltaIndex, _ accessList: [UInt8],
+        _ node: Znode, at path: RawSpan, _ nameOffset: Int, _ parent: DeltaIndex, _ acl: [UInt8],
         _ data: RawSpan, _ context: borrowing CommandContext, _ output: ApplyOutput
     ) throws(TreeFailure) {
         try checkPath(path)
@@ -50,7 +50,7 @@ extension ZnodeTree {
         let newQuota = try quota(completedBy: path, in: parent, output)
         // Build the key only now: every lookup overwrites the buffer that holds the key form of a long name.
         let name = nameKey(path.extracting(nameOffset..<path.byteCount))
-        let index = unsafe add(node, name, to: parent, accessList: accessList.span.bytes, data: data, path: path)
+        let index = unsafe add(node, name, to: parent, acl: acl.span.bytes, data: data, path: path)
         count(change, for: quotas)
         if let newQuota { begin(newQuota, with: index) }
         meta.nextNodeID = NodeID(rawValue: meta.nextNodeID.rawValue + 1)

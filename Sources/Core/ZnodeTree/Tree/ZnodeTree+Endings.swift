@@ -1,8 +1,8 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// The resume position of `lookUpEndings`, which prefetches the ephemerals of ending sessions.
-package struct EndingPlace: Sendable {
+/// The resume position of `prefetchEphemerals`, which prefetches the ephemerals of ending sessions.
+package struct EphemeralPrefetchPosition: Sendable {
     /// The offset of the first command that is not yet processed.
     fileprivate var command = ProposalHeader.encodedByteCount
     fileprivate var commandCount: UInt32?
@@ -19,7 +19,9 @@ extension ZnodeTree {
     ///
     /// - Parameter count: the maximum number of ephemerals to look up.
     /// - Returns: whether all ephemerals have been looked up.
-    package mutating func lookUpEndings(of proposal: RawSpan, from place: inout EndingPlace, count: Int) -> Bool {
+    package mutating func prefetchEphemerals(
+        of proposal: RawSpan, from place: inout EphemeralPrefetchPosition, count: Int
+    ) -> Bool {
         let commandCount = place.commandCount ?? (try? ProposalHeader(proposal))?.commandCount ?? 0
         var leftCount = count
         guard var reader = try? CommandReader(proposal, from: place.command, count: commandCount) else { return true }

@@ -129,13 +129,13 @@ extension ZnodeTree {
         }
         let name = unsafe buffer.longName.byteCount > 0 ? ByteRun(buffer.longName) : ByteRun(keyName)
         return unsafe FoundNode(
-            node: buffer.node, accessList: ByteRun(buffer.accessList), data: data, isDataBelow: buffer.isDataLeftOut,
+            node: buffer.node, acl: ByteRun(buffer.acl), data: data, isDataBelow: buffer.isDataLeftOut,
             keyName: ByteRun(keyName), name: name)
     }
 
     static func found(_ entry: DeltaEntry) -> FoundNode {
         FoundNode(
-            node: entry.node, accessList: entry.accessList, data: entry.data,
+            node: entry.node, acl: entry.acl, data: entry.data,
             isDataBelow: entry.flags.contains(.dataBelow), keyName: entry.keyName, name: entry.fullName)
     }
 }
@@ -153,7 +153,7 @@ extension ByteRun {
 /// the next change or lookup in the tree.
 struct FoundNode {
     var node: Znode
-    var accessList: ByteRun
+    var acl: ByteRun
     var data: ByteRun
     /// The data is large and is stored in a lower layer than the rest of the znode.
     var isDataBelow: Bool
@@ -308,7 +308,7 @@ extension ZnodeTree {
         let index = unsafe active.insert(
             entry.node, parent: entry.parent, keyName: RawSpan(entry.keyName), nameHash: entry.nameHash,
             longName: RawSpan(entry.longName), flags: [.existsBelow])
-        unsafe active.setAccessList(index, RawSpan(entry.accessList))
+        unsafe active.setACL(index, RawSpan(entry.acl))
         if ZnodeRow.isLarge(dataByteCount: Int(entry.node.dataByteCount)) {
             active[index].flags.insert(.dataBelow)
         } else {
@@ -324,7 +324,7 @@ extension ZnodeTree {
         let index = active.insert(
             buffer.node, parent: parent, keyName: keyName, nameHash: nameHash, longName: buffer.longName,
             flags: [.existsBelow])
-        active.setAccessList(index, buffer.accessList)
+        active.setACL(index, buffer.acl)
         active.setData(index, buffer.data, isInPlaceAllowed: false)
         if buffer.isDataLeftOut { active[index].flags.insert(.dataBelow) }
         active[index].checksum = buffer.rowChecksum

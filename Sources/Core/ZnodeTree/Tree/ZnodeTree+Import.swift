@@ -40,7 +40,7 @@ extension ZnodeTree {
     ///   - data: nil for null data.
     /// - Returns: false if the parent does not exist or the path is invalid.
     package mutating func importZnode(
-        _ path: RawSpan, _ stat: ImportedStat, accessList: RawSpan, data: [UInt8]?
+        _ path: RawSpan, _ stat: ImportedStat, acl: RawSpan, data: [UInt8]?
     ) throws(TreeFailure) -> Bool {
         if !path.isRootPath, (try? PathRules.validate(path)) == nil { return false }
         var index = try node(at: path)
@@ -57,7 +57,7 @@ extension ZnodeTree {
                 id: meta.nextNodeID, zxid: stat.czxid, time: stat.ctime, owner: stat.owner, dataByteCount: byteCount)
             let (createCount, pzxid) = (active[parent].node.createCount, active[parent].node.pzxid)
             index = unsafe add(
-                node, nameKey(parts.name), to: parent, accessList: accessList, data: bytes.span.bytes, path: path)
+                node, nameKey(parts.name), to: parent, acl: acl, data: bytes.span.bytes, path: path)
             // Restore these fields, because the parent's own imported record determines them.
             active[parent].node.createCount = createCount
             active[parent].node.pzxid = pzxid
@@ -68,7 +68,7 @@ extension ZnodeTree {
             meta.approximateByteCount &-= UInt64(max(active[index].node.dataByteCount, 0))
             meta.approximateByteCount &+= UInt64(bytes.count)
             unsafe active.setData(index, bytes.span.bytes, isInPlaceAllowed: false)
-            active.setAccessList(index, accessList)
+            active.setACL(index, acl)
             active[index].node.dataByteCount = byteCount
         }
         active[index].node.czxid = stat.czxid
@@ -154,9 +154,9 @@ extension ZnodeTree {
     /// Opens a session whose open command was in a lost part of the log. Its ID must be higher than all that its
     /// replica has opened.
     ///
-    /// - Returns: the index of the session's record. Always nil unless `forgivesGaps` is set.
+    /// - Returns: the index of the session's record. Always nil unless `allowsSequenceGaps` is set.
     mutating func adopt(_ header: CommandHeader) -> Int? {
-        guard forgivesGaps, ZnodeOwner.allows(header.session), meta.highestSessions.allows(header.session) else {
+        guard allowsSequenceGaps, ZnodeOwner.allows(header.session), meta.highestSessions.allows(header.session) else {
             return nil
         }
         let session = Session(

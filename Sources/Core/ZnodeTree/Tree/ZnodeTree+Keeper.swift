@@ -138,7 +138,7 @@ extension ZnodeTree {
     ) throws(TreeFailure) {
         try checkPath(path)
         guard let found = try find(path) else { return }
-        guard unsafe allows(.read, RawSpan(found.accessList), identities) else { throw .refused(.noAuth) }
+        guard unsafe allows(.read, RawSpan(found.acl), identities) else { throw .refused(.noAuth) }
         if version == -1 || version == found.node.version { throw .refused(.nodeExists) }
     }
 
@@ -222,7 +222,7 @@ extension ZnodeTree {
                     let child = parent + [UInt8(ascii: "/")] + name
                     seenCount += 1
                     guard let found = unsafe try find(child.span.bytes),
-                        unsafe allows(.read, RawSpan(found.accessList), identities)
+                        unsafe allows(.read, RawSpan(found.acl), identities)
                     else { continue }
                     paths.append(child)
                     byteCount += child.count + 4

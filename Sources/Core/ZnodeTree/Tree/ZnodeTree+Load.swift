@@ -15,8 +15,8 @@ extension ZnodeTree {
         countFreshChildren(of: system, "quota", "config")
         active[config].node.aversion = -1
         let readable = ByteBuilder()
-        AccessList([AccessEntry(permissions: .read, scheme: "world", id: "anyone")]).encode(into: readable)
-        active.setAccessList(config, readable.bytes)
+        ACL([ACLEntry(permissions: .read, scheme: "world", id: "anyone")]).encode(into: readable)
+        active.setACL(config, readable.bytes)
         meta.nodeCount = 4
         meta.approximateByteCount = UInt64("/".utf8.count + "/zookeeper".utf8.count * 3 + "/quota/config".utf8.count)
     }
@@ -86,7 +86,7 @@ extension ZnodeTree {
     /// sessions afterwards with ordinary commands, so that the resulting changes get new zxids.
     ///
     /// - Returns: false, without changing anything, if the zxid would exceed its maximum.
-    package mutating func beginAnew(skippingZxids count: UInt64) -> Bool {
+    package mutating func resetForNewCluster(skippingZxids count: UInt64) -> Bool {
         let (zxid, isOver) = meta.lastZxid.rawValue.addingReportingOverflow(count)
         guard !isOver, zxid <= ZnodeTree.zxidMax else { return false }
         meta.lastZxid = Zxid(rawValue: zxid)

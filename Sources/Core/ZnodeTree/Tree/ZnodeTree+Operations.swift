@@ -27,7 +27,7 @@ extension ZnodeTree {
         try checkPath(request.path)
         guard let index = try existing(request.path) else { throw .refused(.noNode) }
         try check(.write, index, context)
-        if isOfServers(request.path) { throw .refused(.badArguments) }
+        if isServerListPath(request.path) { throw .refused(.badArguments) }
         let data: RawSpan
         if let given = request.data { data = given } else { data = RawSpan() }
         let isNull = request.data == nil
@@ -53,13 +53,13 @@ extension ZnodeTree {
         _ request: borrowing SetACLRequest, context: borrowing CommandContext, output: ApplyOutput
     ) throws(TreeFailure) {
         try checkPath(request.path)
-        let accessList = try AccessListFixing.fixed(
-            request.accessList, identities: context.identities, version: meta.commandVersion)
+        let acl = try ACLFixup.fixed(
+            request.acl, identities: context.identities, version: meta.commandVersion)
         guard let index = try existing(request.path) else { throw .refused(.noNode) }
         try check(.admin, index, context)
         try checkVersion(request.version, active[index].node.aversion)
         willChange(index)
-        unsafe active.setAccessList(index, accessList.span.bytes)
+        unsafe active.setACL(index, acl.span.bytes)
         active[index].node.aversion = ZnodeTree.nextVersion(active[index].node.aversion)
         output.beginBody()
         active[index].node.stat.encode(into: output.bytes)
@@ -86,7 +86,7 @@ extension ZnodeTree {
     func check(
         _ permission: Permissions, _ index: DeltaIndex, _ context: borrowing CommandContext
     ) throws(TreeFailure) {
-        let list = active[index].accessList
+        let list = active[index].acl
         guard list.count > 0 else { return }
         guard unsafe allows(permission, RawSpan(list), context.identities) else { throw .refused(.noAuth) }
     }
@@ -107,7 +107,7 @@ extension ZnodeTree {
     ) {
         guard output.keepsEvents else { return }
         unsafe output.addEvent(
-            type, path: path, accessList: RawSpan(active[index].accessList), zxid: zxid, commandIndex: commandIndex)
+            type, path: path, acl: RawSpan(active[index].acl), zxid: zxid, commandIndex: commandIndex)
     }
 
     /// Records the watch events of a deletion. Call this before deleting the znode.

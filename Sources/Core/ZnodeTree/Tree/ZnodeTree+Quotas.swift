@@ -29,7 +29,7 @@ extension ZnodeTree {
 
     /// The quotas that cover a change at `path`, outermost first.
     mutating func quotas(over path: RawSpan) throws(TreeFailure) -> [Quota] {
-        guard mayHaveQuotas, meta.commandVersion >= CommandVersion.second, !path.isOfSystem else { return [] }
+        guard mayHaveQuotas, meta.commandVersion >= CommandVersion.second, !path.isSystemPath else { return [] }
         guard try hasQuotas() else {
             mayHaveQuotas = false
             return []
@@ -68,18 +68,18 @@ extension ZnodeTree {
         _ output: ApplyOutput
     ) throws(TreeFailure) {
         for quota in quotas {
-            let limits = QuotaFigures(bytes(quota.limits))
-            let figures = QuotaFigures(bytes(quota.stats))
-            let nodeCount = max(figures.nodeCount, 0) &+ change.nodeCount
-            let byteCount = max(figures.byteCount, 0) &+ change.byteCount
+            let limits = QuotaValues(bytes(quota.limits))
+            let values = QuotaValues(bytes(quota.stats))
+            let nodeCount = max(values.nodeCount, 0) &+ change.nodeCount
+            let byteCount = max(values.byteCount, 0) &+ change.byteCount
             func isBeyond(_ nodeCountMax: Int64, _ byteCountMax: Int64) -> Bool {
                 change.nodeCount > 0 && nodeCountMax >= 0 && nodeCount > nodeCountMax
                     || change.byteCount > 0 && byteCountMax >= 0 && byteCount > byteCountMax
             }
             let isRefused =
                 context.enforcesQuotas && isBeyond(limits.nodeCountHardMax, limits.byteCountHardMax)
-            let isWorthTelling = output.exceededQuota?.isRefused != true
-            if isRefused || isWorthTelling && isBeyond(limits.nodeCount, limits.byteCount) {
+            let shouldReport = output.exceededQuota?.isRefused != true
+            if isRefused || shouldReport && isBeyond(limits.nodeCount, limits.byteCount) {
                 output.exceededQuota = QuotaExcess(
                     path: [UInt8](copying: path.extracting(first: quota.pathByteCount)), nodeCount: nodeCount,
                     byteCount: byteCount, limits: [UInt8](copying: bytes(quota.limits)), isRefused: isRefused)
@@ -91,11 +91,11 @@ extension ZnodeTree {
     /// Adds a completed change to each quota's usage. Skips a quota that was deleted earlier by the same session end.
     mutating func count(_ change: QuotaUsage, for quotas: [Quota]) {
         for quota in quotas where !active[quota.stats].isRemoved {
-            let figures = QuotaFigures(bytes(quota.stats))
+            let values = QuotaValues(bytes(quota.stats))
             setUsage(
                 QuotaUsage(
-                    nodeCount: max(figures.nodeCount, 0) &+ change.nodeCount,
-                    byteCount: max(figures.byteCount, 0) &+ change.byteCount), in: quota.stats)
+                    nodeCount: max(values.nodeCount, 0) &+ change.nodeCount,
+                    byteCount: max(values.byteCount, 0) &+ change.byteCount), in: quota.stats)
         }
     }
 
@@ -138,7 +138,7 @@ extension ZnodeTree {
         guard isStats || parts.name.equals(QuotaName.limits.bytes) else { return nil }
         let sibling = try child((isStats ? QuotaName.limits : QuotaName.stats).bytes, of: active[parent].node.id)
         let subject = parts.parent.extracting((QuotaName.root.bytes.byteCount - 1)...)
-        guard !sibling.isNone, !subject.isOfSystem else { return nil }
+        guard !sibling.isNone, !subject.isSystemPath else { return nil }
         return NewQuota(stats: isStats ? nil : sibling, usage: try usage(at: subject, output))
     }
 
@@ -178,7 +178,7 @@ extension ZnodeTree {
 
     private mutating func countAll(_ output: ApplyOutput) throws(TreeFailure) {
         for place in try quotaPlaces(countMax: .max) {
-            guard unsafe !place.path.span.bytes.isOfSystem, let quota = try quota(in: place.node, pathByteCount: 0)
+            guard unsafe !place.path.span.bytes.isSystemPath, let quota = try quota(in: place.node, pathByteCount: 0)
             else {
                 continue
             }
@@ -219,8 +219,8 @@ extension ZnodeTree {
         guard mayHaveQuotas else { return [] }
         var found: [QuotaStatus] = []
         for place in try quotaPlaces(countMax: countMax) {
-            guard let limits = try figures(QuotaName.limits, in: place.path),
-                let stats = try figures(QuotaName.stats, in: place.path)
+            guard let limits = try values(QuotaName.limits, in: place.path),
+                let stats = try values(QuotaName.stats, in: place.path)
             else { continue }
             found.append(
                 QuotaStatus(
@@ -232,9 +232,9 @@ extension ZnodeTree {
         return found
     }
 
-    private mutating func figures(_ name: QuotaName, in path: [UInt8]) throws(TreeFailure) -> QuotaFigures? {
+    private mutating func values(_ name: QuotaName, in path: [UInt8]) throws(TreeFailure) -> QuotaValues? {
         let path = Array("/zookeeper/quota".utf8) + path + [UInt8(ascii: "/")] + [UInt8](copying: name.bytes)
-        return unsafe try find(path.span.bytes, wantsData: true).map { unsafe QuotaFigures(RawSpan($0.data)) }
+        return unsafe try find(path.span.bytes, wantsData: true).map { unsafe QuotaValues(RawSpan($0.data)) }
     }
 }
 
@@ -287,7 +287,7 @@ private struct QuotaName {
 
 /// The parsed data of a quota znode, such as `count=10,bytes=-1=;byteHardLimit=100;countHardLimit=20`. A missing or
 /// non-numeric field is -1, which means no limit.
-private struct QuotaFigures {
+private struct QuotaValues {
     var nodeCount: Int64 = -1
     var byteCount: Int64 = -1
     var nodeCountHardMax: Int64 = -1
@@ -340,7 +340,7 @@ extension ZnodeTree.QuotaUsage {
 
 extension RawSpan {
     /// Whether the path is `/zookeeper` or one of its descendants. Such znodes count towards no quota.
-    fileprivate var isOfSystem: Bool {
+    fileprivate var isSystemPath: Bool {
         equals("/zookeeper") || byteCount > 11 && extracting(first: 11).equals("/zookeeper/")
     }
 }

@@ -23,7 +23,7 @@ extension ZnodeTree {
             let index = active.find(parent: parent, keyName: parts.name, nameHash: nameHash)
             if !index.isNone, active[index].flags.isDisjoint(with: [.removed, .dataBelow]) {
                 return try answer(
-                    active[index].node, active[index].accessList, active[index].data, identities, into: bytes)
+                    active[index].node, active[index].acl, active[index].data, identities, into: bytes)
             }
             do throws(StorageFault) {
                 found = try look(from: index, parent, keyName: parts.name, nameHash: nameHash, true)
@@ -34,14 +34,14 @@ extension ZnodeTree {
             found = try find(path, wantsData: true)
         }
         guard let found else { throw .refused(.noNode) }
-        return try answer(found.node, found.accessList, found.data, identities, into: bytes)
+        return try answer(found.node, found.acl, found.data, identities, into: bytes)
     }
 
     @inline(__always)
     private func answer(
-        _ node: Znode, _ accessList: ByteRun, _ data: ByteRun, _ identities: RawSpan, into bytes: ByteBuilder
+        _ node: Znode, _ acl: ByteRun, _ data: ByteRun, _ identities: RawSpan, into bytes: ByteBuilder
     ) throws(TreeFailure) -> Int {
-        guard unsafe accessList.count == 0 || allows(.read, RawSpan(accessList), identities) else {
+        guard unsafe acl.count == 0 || allows(.read, RawSpan(acl), identities) else {
             throw .refused(.noAuth)
         }
         if node.dataByteCount < 0 { bytes.appendJuteNull() } else { unsafe bytes.append(juteBuffer: RawSpan(data)) }
@@ -69,7 +69,7 @@ extension ZnodeTree {
     /// The Stat that decides whether a restored watch fires. Returns nil if the znode does not exist.
     package mutating func statForWatch(_ path: RawSpan, identities: RawSpan) throws(TreeFailure) -> Stat? {
         guard let found = try find(path) else { return nil }
-        guard unsafe allows(.read, RawSpan(found.accessList), identities) else { throw .refused(.noAuth) }
+        guard unsafe allows(.read, RawSpan(found.acl), identities) else { throw .refused(.noAuth) }
         return found.node.stat
     }
 
@@ -79,7 +79,7 @@ extension ZnodeTree {
         for end in stride(from: 1, through: path.byteCount, by: 1)
         where end == 1 || end == path.byteCount || path.byte(at: end) == UInt8(ascii: "/") {
             guard let found = try find(path.extracting(0..<end)) else { break }
-            guard unsafe AccessCheck.allows(.read, RawSpan(found.accessList), identities) else { return false }
+            guard unsafe AccessCheck.allows(.read, RawSpan(found.acl), identities) else { return false }
         }
         return true
     }
@@ -87,9 +87,9 @@ extension ZnodeTree {
     /// Appends `{acl, stat}`. As in ZooKeeper 3.9, password digests are masked unless the client has admin permission.
     package mutating func getACL(_ path: RawSpan, identities: RawSpan, into bytes: ByteBuilder) throws(TreeFailure) {
         guard let found = try find(path) else { throw .refused(.noNode) }
-        let list = found.accessList
+        let list = found.acl
         guard list.count > 0 else {
-            AccessList.worldAnyoneAll.encode(into: bytes)
+            ACL.worldAnyoneAll.encode(into: bytes)
             found.node.stat.encode(into: bytes)
             return
         }
@@ -145,7 +145,7 @@ extension ZnodeTree {
         guard let found = try find(unsafe RawSpan(_unsafeStart: UnsafeRawPointer(root.utf8Start), byteCount: 1)) else {
             return false
         }
-        return unsafe AccessCheck.isOwner(RawSpan(found.accessList), identities)
+        return unsafe AccessCheck.isOwner(RawSpan(found.acl), identities)
     }
 
     // MARK: Parts
@@ -155,18 +155,18 @@ extension ZnodeTree {
         -> FoundNode
     {
         guard let found = try find(path, wantsData: wantsData) else { throw .refused(.noNode) }
-        guard unsafe allows(.read, RawSpan(found.accessList), identities) else { throw .refused(.noAuth) }
+        guard unsafe allows(.read, RawSpan(found.acl), identities) else { throw .refused(.noAuth) }
         return found
     }
 
     private func appendMasked(_ list: RawSpan, to bytes: ByteBuilder) throws(TreeFailure) {
         var reader = JuteReader(list)
-        guard var entries = try? AccessList(from: &reader).entries else { throw .refused(.systemError) }
+        guard var entries = try? ACL(from: &reader).entries else { throw .refused(.systemError) }
         for index in entries.indices where entries[index].scheme == Array("digest".utf8) {
             let user = entries[index].id.prefix { $0 != UInt8(ascii: ":") }
             entries[index].id = Array(user) + Array(":x".utf8)
         }
-        AccessList(entries).encode(into: bytes)
+        ACL(entries).encode(into: bytes)
     }
 
     /// Calls `body` with all children of a znode in unspecified order. Afterwards, throws a fault if any child was

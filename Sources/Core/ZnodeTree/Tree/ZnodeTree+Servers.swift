@@ -88,5 +88,5 @@ extension ZnodeTree {
     }
 
     /// Whether `path` holds the server list, which only `reconfig` may write.
-    func isOfServers(_ path: RawSpan) -> Bool { hasServerList && path.equals("/zookeeper/config") }
+    func isServerListPath(_ path: RawSpan) -> Bool { hasServerList && path.equals("/zookeeper/config") }
 }

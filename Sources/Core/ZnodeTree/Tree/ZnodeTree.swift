@@ -54,7 +54,7 @@ package struct ZnodeTree: ~Copyable {
     var rowScratch = RowScratch()
     /// If true, a command executes even if its predecessor is lost. Tools that salvage a corrupt log set this. A
     /// replica never does, because its clients resend missing commands.
-    package var forgivesGaps = false
+    package var allowsSequenceGaps = false
     /// The undo log of the multi in progress, or nil outside a multi.
     var undo: UndoLog?
     /// The owner changes of the current command. They take effect when the command succeeds.
@@ -136,7 +136,7 @@ package struct ZnodeTree: ~Copyable {
     package var frozenDelta: Delta? { frozen }
 
     /// Releases the base's reader. Afterwards, only znodes in the deltas can be read.
-    package mutating func close() { reader = EndedReader() }
+    package mutating func close() { reader = ClosedReader() }
 
     /// Freezes the active delta for a checkpoint and starts a new, empty one.
     ///
@@ -235,7 +235,7 @@ package struct ZnodeTree: ~Copyable {
         let isLarge = ZnodeRow.isLarge(dataByteCount: Int(entry.node.dataByteCount))
         if isLarge && entry.dataHash == 0 { active[index].dataHash = unsafe hash64(RawSpan(entry.data)) }
         return unsafe ZnodeRow.encode(
-            key: key.bytes, node: entry.node, longName: RawSpan(entry.longName), accessList: RawSpan(entry.accessList),
+            key: key.bytes, node: entry.node, longName: RawSpan(entry.longName), acl: RawSpan(entry.acl),
             data: RawSpan(isLarge ? .empty : entry.data), dataHash: active[index].dataHash, into: &rowScratch)
     }
 

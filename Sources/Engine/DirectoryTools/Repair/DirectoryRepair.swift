@@ -28,7 +28,7 @@ package struct DirectoryRepair {
         case copySlots
         case rebuildStore
         /// Recreates the directory from a snapshot of the recoverable data, which planning has already written.
-        case beginAnew(PastSnapshot.Written)
+        case resetForNewCluster(PointInTimeSnapshot.Written)
         /// Finishes an interrupted repair.
         case finish
     }
@@ -76,7 +76,8 @@ package struct DirectoryRepair {
     package func plan() throws(EngineError) -> Plan {
         var plan = Plan()
         // Hold the lock, because another repair may be running.
-        let isUnderWay = try withExtendedLifetime(try open()) { () throws(EngineError) in try isReplacementUnderWay() }
+        let isUnderWay = try withExtendedLifetime(try open()) { () throws(EngineError) in try isReplacementInProgress()
+        }
         if isUnderWay {
             plan.steps = [.finish]
             return plan
@@ -85,7 +86,7 @@ package struct DirectoryRepair {
         let damaged = findings.filter { !$0.isWhole }
         guard !damaged.isEmpty else { return plan }
         let directory = try open()
-        if directory.directory.identityDamage() != nil { plan.steps.append(.restoreIdentity) }
+        if directory.directory.identityCorruption() != nil { plan.steps.append(.restoreIdentity) }
         guard directory.hasLog else {
             plan.obstacles = damaged.filter { $0.part != "identity" || plan.steps.isEmpty }.map(\.text)
             return plan
@@ -114,10 +115,10 @@ package struct DirectoryRepair {
             if !directory.state.isSoleVoter {
                 planForMember(directory, &plan)
             } else {
-                try planAlone(directory, isStoreDamaged: isStoreDamaged, &plan)
+                try planForSoleVoter(directory, isStoreDamaged: isStoreDamaged, &plan)
             }
         }
-        if case .beginAnew? = plan.steps.last { return plan }
+        if case .resetForNewCluster? = plan.steps.last { return plan }
         if isStoreDamaged, plan.obstacles.isEmpty { try planStore(directory, &plan) }
         // Truncate last, because the store determines which slots the log must have.
         if let place = plan.steps.firstIndex(where: { if case .cutLog = $0 { true } else { false } }) {
@@ -128,7 +129,7 @@ package struct DirectoryRepair {
 
     /// Whether an earlier repair was interrupted while swapping in the new directory. If that repair had not started
     /// the swap, its new directory is stale and is removed.
-    private func isReplacementUnderWay() throws(EngineError) -> Bool {
+    private func isReplacementInProgress() throws(EngineError) -> Bool {
         guard case .restored(let new, .some)? = try DataDirectory.state(in: made, fileSystem) else { return false }
         if case .restored(let own, nil)? = try DataDirectory.state(in: FilePath(path), fileSystem),
             own.incarnation == new.incarnation
@@ -187,7 +188,7 @@ package struct DirectoryRepair {
     }
 
     /// Plans the log repair of a sole voter. Any record that a start needs is either intact or lost.
-    private func planAlone(
+    private func planForSoleVoter(
         _ directory: StoppedDirectory, isStoreDamaged: Bool, _ plan: inout Plan
     ) throws(EngineError) {
         let checkpoint = (try? ZnodeStore.checkpointSlot(in: directory.directory.storePath)) ?? .none
@@ -226,7 +227,7 @@ package struct DirectoryRepair {
             }
         } catch {
             // This server is the only voter, but other members may have the missing records.
-            if case .founded(let identity) = directory.state, identity.foundingMembers != nil,
+            if case .founded(let identity) = directory.state, identity.initialMembers != nil,
                 directory.directory.newestMembership()?.members.count != 1,
                 (try? directory.openLog(firstSlotNeeded: checkpoint.next)) != nil
             {
@@ -285,9 +286,9 @@ package struct DirectoryRepair {
                     + "--lossy --dry-run lists them first")
             return
         }
-        let past = PastSnapshot(
+        let past = PointInTimeSnapshot(
             of: directory, at: .end, from: nil, to: snapshotLeft, isLossy: true, usesStore: !isStoreDamaged)
-        plan.steps.append(.beginAnew(try past.run(onStep: onStep)))
+        plan.steps.append(.resetForNewCluster(try past.run(onStep: onStep)))
     }
 
     /// Removes the snapshot written for a plan that will not be executed.
@@ -301,7 +302,7 @@ package struct DirectoryRepair {
     package func run(_ step: Step) throws(EngineError) -> String {
         switch step {
         case .restoreIdentity:
-            _ = try open().directory.mendIdentity()
+            _ = try open().directory.repairIdentity()
             return "the identity file was restored from its copy"
         case .restoreHeaders:
             let directory = try open()
@@ -314,7 +315,7 @@ package struct DirectoryRepair {
         case .cutLog(let place): return try cutLog(place)
         case .copySlots: return try SlotRepair(try open(), from: others).run()
         case .rebuildStore: return try StoreRebuild.run(path, logDirectory: logPath)
-        case .beginAnew, .finish: return try beginAnew()
+        case .resetForNewCluster, .finish: return try resetForNewCluster()
         }
     }
 
@@ -379,9 +380,9 @@ package struct DirectoryRepair {
         return "\(files.count) corrupt or obsolete files were moved to \(folder)"
     }
 
-    private func beginAnew() throws(EngineError) -> String {
+    private func resetForNewCluster() throws(EngineError) -> String {
         let directory = try open()
-        let isUnderWay = try isReplacementUnderWay()
+        let isUnderWay = try isReplacementInProgress()
         if !isUnderWay {
             let restore = DirectoryRestore(snapshot: snapshotLeft.string, to: made.string) { _ in }
             _ = try restore.run(try restore.check())

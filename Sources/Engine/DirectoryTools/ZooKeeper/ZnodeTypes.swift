@@ -42,7 +42,7 @@ package struct ZnodeTypes {
         defer { extendLifetime(unpacked) }
         guard (try? RealFileSystem().list(FilePath(source))) != nil else {
             let path = FilePath(source)
-            try add(ZooKeeperSnapshot(path: try PackedSnapshot(path: path).unpack(into: unpacked) ?? path))
+            try add(ZooKeeperSnapshot(path: try CompressedSnapshot(path: path).unpack(into: unpacked) ?? path))
             return
         }
         let files = try ZooKeeperImport(from: source, logSource: logSource, scratch: scratch)

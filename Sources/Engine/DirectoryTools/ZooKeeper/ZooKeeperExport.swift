@@ -26,7 +26,7 @@ package struct ZooKeeperExport {
         let directory = FilePath(target).appending("version-2")
         let name = "snapshot." + String(tree.tree.lastZxid.rawValue, radix: 16)
         let (path, temporary) = (directory.appending(name), directory.appending("new." + name))
-        let lists = try accessLists()
+        let lists = try acls()
         do {
             try fileSystem.createDirectories(directory)
             if let found = try fileSystem.list(directory).first(where: {
@@ -76,11 +76,11 @@ package struct ZooKeeperExport {
         while let place = try walk.next() {
             if place.node.owner.isEphemeral, !kept.contains(place.node.owner.session) { continue }
             if place.node.owner.isTTL { expiringCount += 1 }
-            let list = try AccessList(tree.accessList(of: place.path)).stored
+            let list = try ACL(tree.acl(of: place.path)).stored
             var data = try tree.contents(of: place.path).data
             // Clear the data, because it lists the Aviary servers.
             if data != nil, place.path.elementsEqual("/zookeeper/config".utf8) { data = [] }
-            write(place, data, accessList: lists[list] ?? -1, to: output)
+            write(place, data, acl: lists[list] ?? -1, to: output)
             count += 1
             onZnode(count)
             try output.writeIfLarge()
@@ -90,11 +90,11 @@ package struct ZooKeeperExport {
         return (count, expiringCount)
     }
 
-    private func write(_ place: ZnodeWalk.Place, _ data: [UInt8]?, accessList: Int64, to output: ZooKeeperOutput) {
+    private func write(_ place: ZnodeWalk.Place, _ data: [UInt8]?, acl: Int64, to output: ZooKeeperOutput) {
         let (bytes, node) = (output.bytes, place.node)
         bytes.append(juteBytes: place.path.count == 1 ? [] : place.path)
         bytes.append(juteBytes: data)
-        bytes.append(bigEndian: accessList)
+        bytes.append(bigEndian: acl)
         bytes.append(bigEndian: node.czxid.rawValue)
         bytes.append(bigEndian: node.mzxid.rawValue)
         bytes.append(bigEndian: node.ctime.rawValue)
@@ -107,11 +107,11 @@ package struct ZooKeeperExport {
     }
 
     /// Returns the distinct ACLs, each with a unique ID.
-    private func accessLists() throws(EngineError) -> [[UInt8]: Int64] {
+    private func acls() throws(EngineError) -> [[UInt8]: Int64] {
         var lists: [[UInt8]: Int64] = [:]
         var walk = try ZnodeWalk(tree, from: [UInt8(ascii: "/")])
         while let place = try walk.next() {
-            let list = AccessList(try tree.accessList(of: place.path)).stored
+            let list = ACL(try tree.acl(of: place.path)).stored
             if !list.isEmpty, lists[list] == nil { lists[list] = Int64(lists.count + 1) }
         }
         return lists

@@ -177,7 +177,7 @@ package struct ZooKeeperImport {
         for file in found.reversed() {
             onStep("checking \(file.path)")
             do throws(EngineError) {
-                let path = try PackedSnapshot(path: file.path).unpack(into: scratch) ?? file.path
+                let path = try CompressedSnapshot(path: file.path).unpack(into: scratch) ?? file.path
                 _ = try ZooKeeperSnapshot(path: path).read(onSession: { _, _ in }, onNode: { _ in })
                 return File(name: file.path, path: path, zxid: file.zxid)
             } catch {

@@ -21,10 +21,10 @@ struct ZooKeeperLog {
         /// `paths` lists the session's ephemeral znodes, if the record includes them.
         case closeSession(paths: [[UInt8]])
         /// `parentCount` is the number of children created under the parent so far. It is nil in old files.
-        case create(path: [UInt8], data: [UInt8]?, accessList: [UInt8], owner: ZnodeOwner, parentCount: Int32?)
+        case create(path: [UInt8], data: [UInt8]?, acl: [UInt8], owner: ZnodeOwner, parentCount: Int32?)
         case delete(path: [UInt8])
         case setData(path: [UInt8], data: [UInt8]?, version: Int32)
-        case setAccess(path: [UInt8], accessList: [UInt8], version: Int32)
+        case setAccess(path: [UInt8], acl: [UInt8], version: Int32)
     }
 
     private static let magic: Int32 = 0x5A4B_4C47
@@ -75,7 +75,7 @@ struct ZooKeeperLog {
     /// that of every unreadable record. But an intact record never follows a torn one, so finding one proves
     /// corruption.
     private func end(_ stream: ZooKeeperStream, _ start: UInt64) throws(EngineError) -> [UInt8]? {
-        let rest = try stream.look(from: start, byteCountMax: 1 << 26)
+        let rest = try stream.peek(from: start, byteCountMax: 1 << 26)
         // Search for an end-of-record marker followed by the four zero bytes that start the next checksum.
         for place in rest.indices where rest[place] == Self.endOfRecord {
             let next = place + 1
@@ -137,8 +137,8 @@ struct ZooKeeperLog {
             return [.setData(path: path, data: data, version: try reader.int32())]
         case .setACL:
             let path = [UInt8](copying: try reader.string())
-            let list = try AccessList(from: &reader).stored
-            return [.setAccess(path: path, accessList: list, version: try reader.int32())]
+            let list = try ACL(from: &reader).stored
+            return [.setAccess(path: path, acl: list, version: try reader.int32())]
         case .check:
             _ = try reader.string()
             _ = try reader.int32()
@@ -171,7 +171,7 @@ struct ZooKeeperLog {
     private static func create(_ type: Int32, _ reader: inout JuteReader, _ session: SessionID) throws -> Change {
         let path = [UInt8](copying: try reader.string())
         let data = try bytes(&reader)
-        let list = try AccessList(from: &reader).stored
+        let list = try ACL(from: &reader).stored
         var owner = ZnodeOwner.none
         if OpCode(rawValue: type) == .createContainer { owner = .container }
         if OpCode(rawValue: type) == .create || OpCode(rawValue: type) == .create2, try reader.boolean() {
@@ -181,7 +181,7 @@ struct ZooKeeperLog {
         let parentCount = reader.remaining >= 4 ? try reader.int32() : -1
         if OpCode(rawValue: type) == .createTTL { owner = ZnodeOwner(ttlMilliseconds: try reader.int64()) ?? .none }
         return .create(
-            path: path, data: data, accessList: list, owner: owner, parentCount: parentCount == -1 ? nil : parentCount)
+            path: path, data: data, acl: list, owner: owner, parentCount: parentCount == -1 ? nil : parentCount)
     }
 
     @_lifetime(reader: copy reader)

@@ -14,7 +14,7 @@ struct ZooKeeperSnapshot {
         var data: [UInt8]?
         /// The encoded ACL, which is empty for the open ACL. Nil if the snapshot lacks the ACL, because it was added
         /// while the snapshot was being written.
-        var accessList: [UInt8]?
+        var acl: [UInt8]?
         var stat: ImportedStat
     }
 
@@ -47,16 +47,16 @@ struct ZooKeeperSnapshot {
             let id = SessionID(wireValue: try stream.int64())
             try onSession(id, UInt32(clamping: try stream.int32()))
         }
-        let accessLists = try readAccessLists(stream)
+        let acls = try readACLs(stream)
         while true {
             guard let path = try stream.field() else { throw stream.damaged("a znode without a path") }
             if path == [UInt8(ascii: "/")] { break }
             let data = try stream.field()
             let list = try stream.int64()
-            let accessList = list == -1 ? [] : accessLists[list]
+            let acl = list == -1 ? [] : acls[list]
             let stat = try Self.stat(stream)
             try onNode(
-                Node(path: path.isEmpty ? [UInt8(ascii: "/")] : path, data: data, accessList: accessList, stat: stat))
+                Node(path: path.isEmpty ? [UInt8(ascii: "/")] : path, data: data, acl: acl, stat: stat))
         }
         try checkSeal(stream)
         return try digest(stream)
@@ -68,17 +68,17 @@ struct ZooKeeperSnapshot {
         return count
     }
 
-    private func readAccessLists(_ stream: ZooKeeperStream) throws(EngineError) -> [Int64: [UInt8]] {
+    private func readACLs(_ stream: ZooKeeperStream) throws(EngineError) -> [Int64: [UInt8]] {
         var lists: [Int64: [UInt8]] = [:]
         for _ in 0..<(try count(stream)) {
             let id = try stream.int64()
-            var entries: [AccessEntry] = []
+            var entries: [ACLEntry] = []
             for _ in 0..<max(try stream.int32(), 0) {
                 let permissions = Permissions(rawValue: try stream.int32())
                 let (scheme, identity) = (try stream.field() ?? [], try stream.field() ?? [])
-                entries.append(AccessEntry(permissions: permissions, scheme: scheme, id: identity))
+                entries.append(ACLEntry(permissions: permissions, scheme: scheme, id: identity))
             }
-            lists[id] = AccessList(entries).stored
+            lists[id] = ACL(entries).stored
         }
         return lists
     }
@@ -112,10 +112,10 @@ struct ZooKeeperSnapshot {
     }
 }
 
-extension AccessList {
+extension ACL {
     /// The form in which a znode stores the ACL. The open ACL is stored as no bytes.
     var stored: [UInt8] {
-        if entries.isEmpty || entries == AccessList.worldAnyoneAll.entries { return [] }
+        if entries.isEmpty || entries == ACL.worldAnyoneAll.entries { return [] }
         let bytes = ByteBuilder()
         encode(into: bytes)
         return [UInt8](copying: bytes.bytes)

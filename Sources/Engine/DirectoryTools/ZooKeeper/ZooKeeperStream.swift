@@ -67,7 +67,7 @@ final class ZooKeeperStream {
     }
 
     /// Reads bytes at an offset without moving the read position.
-    func look(from offset: UInt64, byteCountMax: Int) throws(EngineError) -> [UInt8] {
+    func peek(from offset: UInt64, byteCountMax: Int) throws(EngineError) -> [UInt8] {
         let count = Int(min(UInt64(byteCountMax), byteCount - min(offset, byteCount)))
         let buffer = AlignedBuffer(byteCount: max(count, 1))
         do throws(FileError) {

@@ -44,8 +44,8 @@ struct ZooKeeperTreeBuilder {
                 found.lastZxid = min(max(found.lastZxid, node.stat.mzxid, node.stat.pzxid), ZooKeeperImport.zxidMax)
             }
             if node.stat.owner.isEphemeral { found.expect(node.stat.owner.session) }
-            try found.put(node.path, node.stat, node.accessList ?? [], node.data)
-            if node.accessList == nil { found.unknownAccess.insert(node.path) }
+            try found.put(node.path, node.stat, node.acl ?? [], node.data)
+            if node.acl == nil { found.unknownAccess.insert(node.path) }
         }
         self = found
         if let digest, digest.zxid == zxid, zxid > .zero { self.digest = digest.value }
@@ -84,23 +84,23 @@ struct ZooKeeperTreeBuilder {
             try close(by.session, by.zxid)
             // The snapshot may have a later znode at such a path, which the log has just overwritten and will create again.
             for path in paths { try delete(path, by.zxid) }
-        case .create(let path, let data, let accessList, let owner, let parentCount):
-            try create(path, data, accessList, owner, parentCount, by)
+        case .create(let path, let data, let acl, let owner, let parentCount):
+            try create(path, data, acl, owner, parentCount, by)
         case .delete(let path):
             try delete(path, by.zxid)
         case .setData(let path, let data, let version):
-            try set(path, data: .some(data), accessList: nil) { stat in
+            try set(path, data: .some(data), acl: nil) { stat in
                 stat.version = version
                 stat.mzxid = by.zxid
                 stat.mtime = by.time
             }
-        case .setAccess(let path, let accessList, let version):
-            try set(path, data: nil, accessList: accessList) { $0.aversion = version }
+        case .setAccess(let path, let acl, let version):
+            try set(path, data: nil, acl: acl) { $0.aversion = version }
         }
     }
 
     private mutating func create(
-        _ path: [UInt8], _ data: [UInt8]?, _ accessList: [UInt8], _ owner: ZnodeOwner, _ parentCount: Int32?,
+        _ path: [UInt8], _ data: [UInt8]?, _ acl: [UInt8], _ owner: ZnodeOwner, _ parentCount: Int32?,
         _ by: ZooKeeperLog.Transaction
     ) throws(EngineError) {
         let parent = Self.parent(of: path)
@@ -111,10 +111,10 @@ struct ZooKeeperTreeBuilder {
             let stat = ImportedStat(
                 czxid: by.zxid, mzxid: by.zxid, pzxid: by.zxid, ctime: by.time, mtime: by.time, version: 0,
                 createCount: 0, aversion: 0, owner: owner)
-            try put(path, stat, accessList, data)
+            try put(path, stat, acl, data)
         } else {
             // The snapshot may have lacked this znode's ACL.
-            try set(path, data: nil, accessList: accessList) { _ in }
+            try set(path, data: nil, acl: acl) { _ in }
         }
         try change(parent) { stat in
             let count = parentCount ?? stat.createCount &+ 1
@@ -146,19 +146,19 @@ struct ZooKeeperTreeBuilder {
     ///
     /// - Parameter data: the new data, or nil to keep the current data.
     private mutating func set(
-        _ path: [UInt8], data: [UInt8]??, accessList: [UInt8]?, _ change: (inout ImportedStat) -> Void
+        _ path: [UInt8], data: [UInt8]??, acl: [UInt8]?, _ change: (inout ImportedStat) -> Void
     ) throws(EngineError) {
         guard path != Self.config, let node = try tree.znode(at: path) else { return }
         var stat = ImportedStat(
             czxid: node.czxid, mzxid: node.mzxid, pzxid: node.pzxid, ctime: node.ctime, mtime: node.mtime,
             version: node.version, createCount: node.createCount, aversion: node.aversion, owner: node.owner)
         change(&stat)
-        let (former, list) = (try tree.contents(of: path).data, try tree.accessList(of: path))
-        try put(path, stat, accessList ?? AccessList(list).stored, data ?? former)
+        let (former, list) = (try tree.contents(of: path).data, try tree.acl(of: path))
+        try put(path, stat, acl ?? ACL(list).stored, data ?? former)
     }
 
     private mutating func put(
-        _ path: [UInt8], _ stat: ImportedStat, _ accessList: [UInt8], _ data: [UInt8]?
+        _ path: [UInt8], _ stat: ImportedStat, _ acl: [UInt8], _ data: [UInt8]?
     ) throws(EngineError) {
         // Skip this znode, because it lists the old servers.
         if path == Self.config { return }
@@ -174,7 +174,7 @@ struct ZooKeeperTreeBuilder {
                     + "TTLs; close that server's sessions first")
         }
         let isPut = try tree.changing { () throws(TreeFailure) in
-            unsafe try tree.tree.importZnode(path.span.bytes, stat, accessList: accessList.span.bytes, data: data)
+            unsafe try tree.tree.importZnode(path.span.bytes, stat, acl: acl.span.bytes, data: data)
         }
         guard isPut else {
             throw EngineError(

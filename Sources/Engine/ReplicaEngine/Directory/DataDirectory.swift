@@ -28,7 +28,7 @@ package final class DataDirectory: Sendable {
     package var storePath: FilePath { path.appending("store") }
     package var snapshotPath: FilePath { path.appending("snapshots") }
     var snapshots: SnapshotDirectory { SnapshotDirectory(snapshotPath, fileSystem: fileSystem) }
-    private var lifePath: FilePath { path.appending("life") }
+    private var runNumberPath: FilePath { path.appending("life") }
     private var identityPath: FilePath { path.appending("identity") }
     package var identityCopyPath: FilePath { path.appending(Self.identityCopyName) }
     /// An archive also holds a file of this name. It identifies the archive's source without making the archive look
@@ -90,7 +90,7 @@ package final class DataDirectory: Sendable {
         switch try readState() {
         case nil: return nil
         case .founded(let identity): return identity
-        case .unfounded(let identity):
+        case .awaitingBootstrap(let identity):
             throw EngineError(
                 .directoryNotUsable,
                 "\(path): the directory was prepared for server \(identity.replica.rawValue) of a cluster that is not "
@@ -144,7 +144,7 @@ package final class DataDirectory: Sendable {
     }
 
     /// Describes the corruption of the identity file if its copy is intact; nil otherwise.
-    package func identityDamage() -> String? {
+    package func identityCorruption() -> String? {
         do throws(EngineError) {
             _ = try Self.state(from: identityPath, fileSystem)
             return nil
@@ -157,9 +157,9 @@ package final class DataDirectory: Sendable {
     /// copy wrote the directory.
     ///
     /// - Returns: a description of the identity file's corruption, if any.
-    package func mendIdentity() throws(EngineError) -> String? {
+    package func repairIdentity() throws(EngineError) -> String? {
         guard let state = try readState() else { return nil }
-        let damage = identityDamage()
+        let damage = identityCorruption()
         if damage != nil {
             do throws(EngineError) {
                 try replace(identityPath, with: state)
@@ -204,22 +204,22 @@ package final class DataDirectory: Sendable {
     /// If the file `life` is missing, counting starts at `least`, which is above the numbers used by versions without
     /// that file. A corrupt file does not prevent the start. The number is then random, and unlikely to match a run
     /// whose sessions are still open.
-    func takeLifeNumber(atLeast least: UInt64) throws(EngineError) -> UInt64 {
+    func takeRunNumber(atLeast least: UInt64) throws(EngineError) -> UInt64 {
         do throws(FileError) {
             var number = least
-            if try fileSystem.exists(lifePath) {
-                let bytes = try fileSystem.readFile(lifePath, byteCountMax: DirectoryState.byteCountMax)
-                let former = LifeNumber(String(decoding: bytes, as: UTF8.self))?.rawValue
-                number = former.map { max(least, $0 + 1) } ?? drawnLifeNumber(atLeast: least)
+            if try fileSystem.exists(runNumberPath) {
+                let bytes = try fileSystem.readFile(runNumberPath, byteCountMax: DirectoryState.byteCountMax)
+                let former = RunNumber(String(decoding: bytes, as: UTF8.self))?.rawValue
+                number = former.map { max(least, $0 + 1) } ?? randomRunNumber(atLeast: least)
             }
-            let bytes = Array(LifeNumber(rawValue: number).text.utf8)
+            let bytes = Array(RunNumber(rawValue: number).text.utf8)
             do throws(FileError) {
-                try unsafe fileSystem.replaceFile(lifePath, with: bytes.span.bytes)
+                try unsafe fileSystem.replaceFile(runNumberPath, with: bytes.span.bytes)
             } catch {
                 // Overwrite in place, so that a server can start and serve reads on a full disk. If a crash corrupts
                 // the file, the next start picks a random number.
-                guard error.isOutOfSpace, try fileSystem.exists(lifePath) else { throw error }
-                try unsafe fileSystem.overwriteFile(lifePath, with: bytes.span.bytes)
+                guard error.isOutOfSpace, try fileSystem.exists(runNumberPath) else { throw error }
+                try unsafe fileSystem.overwriteFile(runNumberPath, with: bytes.span.bytes)
             }
             return number
         } catch {
@@ -227,7 +227,7 @@ package final class DataDirectory: Sendable {
         }
     }
 
-    private func drawnLifeNumber(atLeast least: UInt64) -> UInt64 {
+    private func randomRunNumber(atLeast least: UInt64) -> UInt64 {
         var generator = SystemRandomNumberGenerator()
         return UInt64.random(in: least...max(least, 1 << 20), using: &generator)
     }
@@ -258,7 +258,7 @@ package final class DataDirectory: Sendable {
         }
         try firstStart(of: nil).refuseUsedLog(in: logPath)
         let incarnation = Incarnation(Identifier128(using: &generator))
-        let state = DirectoryState.unfounded(ReplicaIdentity(replica: replica, incarnation: incarnation))
+        let state = DirectoryState.awaitingBootstrap(ReplicaIdentity(replica: replica, incarnation: incarnation))
         try write(state)
         return state
     }
@@ -289,12 +289,12 @@ package final class DataDirectory: Sendable {
     /// - Parameter founding: the result of the bootstrap. The first start creates the log from it, and then writes the
     ///   identity.
     /// - Throws: also if the directory's incarnation differs from the one that the bootstrap agreed on.
-    func readIdentity(of founding: ReplicationOptions.Founding) throws(EngineError) -> DirectoryIdentity? {
+    func readIdentity(of founding: ReplicationOptions.BootstrapResult) throws(EngineError) -> DirectoryIdentity? {
         switch try readState() {
         case .founded(let identity): return identity
-        case .unfounded(let identity) where identity.incarnation == founding.incarnation: break
+        case .awaitingBootstrap(let identity) where identity.incarnation == founding.incarnation: break
         case .restored(let identity, .some) where identity.incarnation == founding.incarnation: return nil
-        case .unfounded(let identity), .restored(let identity, _):
+        case .awaitingBootstrap(let identity), .restored(let identity, _):
             throw EngineError(
                 .damaged,
                 "\(path): the directory has incarnation \(identity.incarnation.value), but the cluster was bootstrapped "
@@ -332,7 +332,7 @@ package final class DataDirectory: Sendable {
     ///
     /// See `MembershipRecord.append` for when the log records a membership.
     private func isStillOnlyVoter(_ identity: DirectoryIdentity, findsLastVoter: Bool) -> Bool {
-        guard let founders = identity.foundingMembers,
+        guard let founders = identity.initialMembers,
             identity.isOnlyVoter(of: founders) || findsLastVoter && identity.mayHaveServers
         else { return false }
         return newestMembership().map(identity.isOnlyVoter) ?? false

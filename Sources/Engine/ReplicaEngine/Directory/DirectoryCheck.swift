@@ -53,7 +53,7 @@ package struct DirectoryCheck {
         check("identity", identity)
         // A directory that awaits its cluster's bootstrap holds nothing else, except for a restored store.
         switch try? directory.readState() {
-        case .unfounded, .restored(_, nil): return findings
+        case .awaitingBootstrap, .restored(_, nil): return findings
         case .restored(_, .some):
             check("store") { store(onProgress) }
             return findings
@@ -105,19 +105,19 @@ package struct DirectoryCheck {
     }
 
     private func identity() -> (Bool, String) {
-        if let damage = directory.identityDamage() {
+        if let damage = directory.identityCorruption() {
             return (false, "\(damage); its copy is intact, so the next start or aviaryctl repair will rewrite it")
         }
         do throws(EngineError) {
             switch try directory.readState() {
             case nil: return (false, "\(directory.path): no identity file")
-            case .unfounded(let identity):
+            case .awaitingBootstrap(let identity):
                 return (true, "replica \(identity.replica.rawValue), not bootstrapped yet")
             case .restored(_, nil):
                 return (false, "incomplete restore; run aviaryctl restore again")
             case .restored(_, let base?): return (true, "restored, not started yet, base \(base.text)")
             case .founded(let identity):
-                let members = identity.foundingMembers?.members.map { "\($0.identity.replica.rawValue)" } ?? []
+                let members = identity.initialMembers?.members.map { "\($0.identity.replica.rawValue)" } ?? []
                 let others = members.isEmpty ? ", standalone" : ", initial members \(members.joined(separator: ", "))"
                 return (true, "replica \(identity.replica.rawValue) of cluster \(identity.cluster.value)\(others)")
             }
@@ -191,7 +191,7 @@ extension DataDirectory {
             try ZnodeStore.checkLibrary(for: directory.storePath, fileSystem)
         } catch {
             // The offline tools must be able to open a corrupt store.
-            if error.provesDamage { return directory }
+            if error.provesCorruption { return directory }
             directory.release()
             throw EngineError(store: error)
         }

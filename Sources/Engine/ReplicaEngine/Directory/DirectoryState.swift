@@ -9,7 +9,7 @@ internal import ZnodeTree
 /// lines. The article *ReplicaEngine* lists the format versions.
 package enum DirectoryState: Equatable, Sendable {
     /// A future cluster member that awaits the bootstrap. It has an incarnation, and has never voted.
-    case unfounded(ReplicaIdentity)
+    case awaitingBootstrap(ReplicaIdentity)
     /// A standalone server, or a member of a bootstrapped cluster.
     case founded(DirectoryIdentity)
     /// Restored from a snapshot, and not yet part of a cluster. A nil base means that the restore is incomplete. The
@@ -19,7 +19,7 @@ package enum DirectoryState: Equatable, Sendable {
     /// The newest version of the directory's layout that this code writes and reads.
     package static let formatVersion = 5
     /// The format version for a standalone server.
-    private static let versionAlone = 1
+    private static let versionOfStandalone = 1
     /// The format version for a current or future cluster member.
     private static let versionOfMember = 2
     /// The format version for a restored directory, until it is part of a cluster.
@@ -33,7 +33,7 @@ package enum DirectoryState: Equatable, Sendable {
 
     package var identity: ReplicaIdentity {
         switch self {
-        case .unfounded(let identity), .restored(let identity, _): identity
+        case .awaitingBootstrap(let identity), .restored(let identity, _): identity
         case .founded(let identity): ReplicaIdentity(replica: identity.replica, incarnation: identity.incarnation)
         }
     }
@@ -48,7 +48,9 @@ package enum DirectoryState: Equatable, Sendable {
 
     /// Whether this replica is standalone or the sole voter. The offline tools then treat all values in its log as chosen, and
     /// expect no other replica to have them.
-    package var isSoleVoter: Bool { if case .founded(let identity) = self { identity.hasVotedAlone } else { false } }
+    package var isSoleVoter: Bool {
+        if case .founded(let identity) = self { identity.isStandaloneOrSoleVoter } else { false }
+    }
 
     /// The file's bytes.
     var text: String {
@@ -56,11 +58,11 @@ package enum DirectoryState: Equatable, Sendable {
         var cluster = "none"
         var more: [String] = []
         switch self {
-        case .unfounded: break
+        case .awaitingBootstrap: break
         case .founded(let identity):
             cluster = "\(identity.cluster.value)"
-            more = identity.foundingMembers?.members.map(DirectoryState.line) ?? []
-            if more.isEmpty { version = DirectoryState.versionAlone }
+            more = identity.initialMembers?.members.map(DirectoryState.line) ?? []
+            if more.isEmpty { version = DirectoryState.versionOfStandalone }
             if identity.commandVersion > 1 {
                 version = DirectoryState.versionOfCommands
                 more.append("commands \(identity.commandVersion)")
@@ -134,7 +136,7 @@ package enum DirectoryState: Equatable, Sendable {
         }
         if version == DirectoryState.versionOfCommands {
             // The format is that of version 1 or 2, followed by a `commands` line.
-            let former = lines.count == 4 ? DirectoryState.versionAlone : DirectoryState.versionOfMember
+            let former = lines.count == 4 ? DirectoryState.versionOfStandalone : DirectoryState.versionOfMember
             guard let commands = lines.last.flatMap({ DirectoryState.value("commands", $0) }).flatMap({ UInt16($0) }),
                 commands > 1, case .founded(var identity)? = DirectoryState(former, lines.dropLast())
             else { return nil }
@@ -154,12 +156,12 @@ package enum DirectoryState: Equatable, Sendable {
         }
         if version == DirectoryState.versionOfMember, cluster == "none" {
             guard lines.count == 3 else { return nil }
-            self = .unfounded(own)
+            self = .awaitingBootstrap(own)
             return
         }
         guard let cluster = Identifier128(cluster) else { return nil }
         var members: Membership?
-        if version == DirectoryState.versionAlone {
+        if version == DirectoryState.versionOfStandalone {
             guard lines.count == 3 else { return nil }
         } else {
             let read = lines.dropFirst(3).compactMap(DirectoryState.member)
@@ -169,7 +171,7 @@ package enum DirectoryState: Equatable, Sendable {
         self = .founded(
             DirectoryIdentity(
                 cluster: ClusterID(cluster), incarnation: own.incarnation, replica: own.replica,
-                foundingMembers: members))
+                initialMembers: members))
     }
 
     /// The lines of version 2 or 4, then `server-ids` with this server's ID and the extended IDs of the initial members.
@@ -221,36 +223,36 @@ package struct DirectoryIdentity: Equatable, Sendable {
     package var replica: ReplicaID
     /// The ID that `replica` stands for.
     package var serverID: ServerID
-    /// The IDs of `foundingMembers`.
+    /// The IDs of `initialMembers`.
     package var initialServerIDs = ServerIDTable()
     /// The cluster's initial members; nil for a standalone server.
-    package var foundingMembers: Membership?
+    package var initialMembers: Membership?
     /// The highest command version that the log may hold. Only a binary that supports it can open the directory.
     package var commandVersion: UInt16 = 1
     /// Whether this replica is the sole voter. It is derived from the log, and not stored in the file.
     package var isStillOnlyVoter = false
 
     package init(
-        cluster: ClusterID, incarnation: Incarnation, replica: ReplicaID, foundingMembers: Membership? = nil
+        cluster: ClusterID, incarnation: Incarnation, replica: ReplicaID, initialMembers: Membership? = nil
     ) {
         self.cluster = cluster
         self.incarnation = incarnation
         self.replica = replica
         serverID = ServerID(replica)
-        self.foundingMembers = foundingMembers
+        self.initialMembers = initialMembers
     }
 
     fileprivate var hasExtendedIDs: Bool { serverID.isExtended || !initialServerIDs.extended.isEmpty }
 
     /// Whether this identity was written by a standalone server.
-    var beganAlone: Bool { foundingMembers == nil }
+    var isStandalone: Bool { initialMembers == nil }
 
     /// A member's log is never cut, even a sole voter's: its last group may hold a slot that earlier voters acknowledged.
     /// Consensus decides what becomes of a torn record.
-    var policy: RecoveryPolicy { beganAlone ? .alone : .cluster }
+    var policy: RecoveryPolicy { isStandalone ? .alone : .cluster }
 
     /// Whether no other replica votes on the last slots of the log. If so, every accepted value is chosen.
-    package var hasVotedAlone: Bool { foundingMembers == nil || isStillOnlyVoter }
+    package var isStandaloneOrSoleVoter: Bool { initialMembers == nil || isStillOnlyVoter }
 
     /// Whether the tree may hold a list of the cluster's servers.
     package var mayHaveServers: Bool { commandVersion >= CommandVersion.third }
@@ -259,15 +261,15 @@ package struct DirectoryIdentity: Equatable, Sendable {
     package var logIdentity: LogIdentity { LogIdentity(clusterID: cluster, incarnation: incarnation) }
 
     /// The bootstrap record; nil for a standalone server.
-    package var founding: FoundingRecord? {
-        foundingMembers.map { FoundingRecord(cluster: cluster, membership: $0, serverIDs: initialServerIDs) }
+    package var founding: BootstrapRecord? {
+        initialMembers.map { BootstrapRecord(cluster: cluster, membership: $0, serverIDs: initialServerIDs) }
     }
 }
 
 /// The number of times a directory has been started, as stored in the file `life`.
 ///
 /// The file is text: the line `life N`, followed by the CRC-32C of that line.
-struct LifeNumber: RawRepresentable, Equatable {
+struct RunNumber: RawRepresentable, Equatable {
     /// Always below 2^62, so incrementing cannot overflow.
     var rawValue: UInt64
 
@@ -285,7 +287,7 @@ struct LifeNumber: RawRepresentable, Equatable {
     /// Reads what `text` writes; nil for anything else.
     init?(_ text: String) {
         let digits = text.dropFirst("life ".count).prefix { $0 != "\n" }
-        guard let number = UInt64(digits), number < 1 << 62, LifeNumber(rawValue: number).text == text else {
+        guard let number = UInt64(digits), number < 1 << 62, RunNumber(rawValue: number).text == text else {
             return nil
         }
         rawValue = number

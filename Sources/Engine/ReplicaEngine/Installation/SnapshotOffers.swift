@@ -14,7 +14,7 @@ internal import ZooKeeperWire
 /// again when a peer that has received all of it starts over, or when a piece cannot be read.
 final class SnapshotOffers: Sendable {
     /// A peer's request for a piece of a snapshot.
-    struct Question: Equatable, Sendable {
+    struct PieceRequest: Equatable, Sendable {
         var receiver: ReplicaID
         var after: Slot
         var name: SnapshotName
@@ -64,7 +64,7 @@ final class SnapshotOffers: Sendable {
     }
 
     /// Reads the requested piece, or verifies the next portion of the file if it is not verified yet.
-    func answer(_ question: Question) -> Answer {
+    func answer(_ question: PieceRequest) -> Answer {
         state.withLock { state in
             do {
                 if question.name != .none {
@@ -104,7 +104,7 @@ final class SnapshotOffers: Sendable {
         return (reader, file)
     }
 
-    private func verify(_ state: inout State, for question: Question) throws -> Answer {
+    private func verify(_ state: inout State, for question: PieceRequest) throws -> Answer {
         guard let (reader, file) = state.underWay else { return .none }
         let before = reader.readByteCount
         if try reader.verifyNext(byteCount: pieceByteCount * Self.piecesPerPortion) {
@@ -121,7 +121,7 @@ final class SnapshotOffers: Sendable {
         return piece(of: &state.offers[state.offers.count - 1], for: question)
     }
 
-    private func piece(of offer: inout Offer, for question: Question) -> Answer {
+    private func piece(of offer: inout Offer, for question: PieceRequest) -> Answer {
         guard question.offset < offer.name.byteCount else { return .none }
         let leftByteCount = offer.name.byteCount - question.offset
         let count = Int(min(leftByteCount, UInt64(pieceByteCount)))

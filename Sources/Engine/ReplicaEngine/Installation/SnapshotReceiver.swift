@@ -68,7 +68,7 @@ final class SnapshotReceiver {
         let leader = engine.forwarder.leader
         guard canRepair(engine), let other = nextPeer(after: leader, engine) else { return engine.stop(reason) }
         guard !isRepairing else { return }
-        engine.counters.maintenanceTrouble = "\(reason); replacing the store with a peer's snapshot"
+        engine.counters.lastMaintenanceError = "\(reason); replacing the store with a peer's snapshot"
         engine.counters.storeRepairs += 1
         begin(from: leader == .none || engine.isLeading ? other : leader, repairReason: reason, engine)
     }
@@ -183,7 +183,7 @@ final class SnapshotReceiver {
 
     private func fail(_ installation: Installation, _ reason: String, _ engine: ReplicaEngine) {
         engine.counters.failedInstallations += 1
-        engine.counters.maintenanceTrouble = reason
+        engine.counters.lastMaintenanceError = reason
         restart(installation, after: Installation.retryMilliseconds, engine)
     }
 

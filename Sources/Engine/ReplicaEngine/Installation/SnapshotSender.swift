@@ -6,20 +6,20 @@ internal import SnapshotFile
 /// Sends this replica's snapshots to peers that are too far behind to catch up from the log.
 final class SnapshotSender {
     private let offers: SnapshotOffers
-    private var requests: SnapshotGiving
+    private var requests: SnapshotRequestQueue
 
     init(_ directory: DataDirectory, _ options: ReplicationOptions?) {
         offers = SnapshotOffers(
             directory.snapshots, directory.fileSystem,
             pieceByteCount: options?.snapshotPieceByteCount ?? Limits.snapshotPieceByteCountMax)
-        requests = SnapshotGiving(
+        requests = SnapshotRequestQueue(
             bytesPerSecond: options?.snapshotBytesPerSecond ?? ReplicationOptions.defaultSnapshotBytesPerSecond)
     }
 
     func status(now: Tick) -> TransferStatus { requests.status(now: now) }
 
     /// A peer requests a piece of a snapshot.
-    func receive(_ request: SnapshotOffers.Question, _ engine: ReplicaEngine) {
+    func receive(_ request: SnapshotOffers.PieceRequest, _ engine: ReplicaEngine) {
         // A request without a name must start at the beginning.
         guard request.name != .none || request.offset == 0 else { return }
         let now = engine.now
@@ -52,7 +52,7 @@ final class SnapshotSender {
     }
 
     /// The transfer thread has worked on a request.
-    func finished(_ answer: SnapshotOffers.Answer, _ request: SnapshotOffers.Question, _ engine: ReplicaEngine) {
+    func finished(_ answer: SnapshotOffers.Answer, _ request: SnapshotOffers.PieceRequest, _ engine: ReplicaEngine) {
         let now = engine.now
         var status = TransferStatus(step: .writing, peer: request.receiver)
         switch answer {

@@ -14,7 +14,7 @@ struct DigestComparison {
         /// A quorum agrees on a digest that differs from this replica's.
         case differs
         /// All voters have reported, and no quorum agrees.
-        case nobodyKnows
+        case noQuorumAgrees
     }
 
     private struct Row {
@@ -83,6 +83,6 @@ struct DigestComparison {
             return entry.digest == own ? .agreed : .differs
         }
         if voters(nil) & ~voters(own) & membership.voterMask != 0 { isDisputed = true }
-        return voters(nil) & membership.voterMask == membership.voterMask ? .nobodyKnows : .undecided
+        return voters(nil) & membership.voterMask == membership.voterMask ? .noQuorumAgrees : .undecided
     }
 }

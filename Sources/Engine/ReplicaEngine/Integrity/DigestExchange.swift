@@ -58,7 +58,7 @@ final class DigestExchange {
             let reason = "digest mismatch: the tree at slot \(slot.rawValue) differs from that of the other replicas"
             record(.outvoted, reason, engine)
             engine.storeFailed(reason)
-        case .nobodyKnows:
+        case .noQuorumAgrees:
             let reason =
                 "digest mismatch: the replicas' trees differ at slot \(slot.rawValue), and no quorum agrees on one"
             record(.disputed, reason, engine)

@@ -27,13 +27,13 @@ package struct CheckpointSchedule {
     /// When to retry after a failed checkpoint.
     var retryTick: Tick?
     /// The running checkpoint has idle priority: it runs only while no other thread needs the CPU.
-    private var isGivingWay = false
+    private var hasIdlePriority = false
     /// Until this time, no checkpoint uses idle priority, because the last one that did took too long.
-    private var givingWayTick = Tick(rawValue: 0)
+    private var idlePriorityTick = Tick(rawValue: 0)
 
     /// How long a checkpoint may run at idle priority. If it needs longer, the machine has no spare CPU time or its
     /// disk is slow.
-    private static let givingWayMilliseconds: UInt64 = 1_000
+    private static let idlePriorityMilliseconds: UInt64 = 1_000
     /// How long checkpoints avoid idle priority after one has exceeded that limit.
     private static let hurryingMilliseconds: UInt64 = 60_000
 
@@ -136,14 +136,14 @@ package struct CheckpointSchedule {
     ///
     /// - Parameter isAwaited: another operation is waiting for the checkpoint to finish.
     mutating func mustHurry(now: Tick, isAwaited: Bool = false, options: EngineOptions) -> Bool {
-        guard isRunning, isGivingWay else { return false }
-        let isLate = now >= checkpointTick.adding(milliseconds: Self.givingWayMilliseconds)
+        guard isRunning, hasIdlePriority else { return false }
+        let isLate = now >= checkpointTick.adding(milliseconds: Self.idlePriorityMilliseconds)
         let isPressing =
             isAwaited || isRequested || deltaByteCount >= options.deltaByteCountMax / 10 * 9
             || activeReplayNanoseconds >= options.replayMillisecondsWaiting * 900_000
         guard isLate || isPressing else { return false }
-        if isLate { givingWayTick = now.adding(milliseconds: Self.hurryingMilliseconds) }
-        isGivingWay = false
+        if isLate { idlePriorityTick = now.adding(milliseconds: Self.hurryingMilliseconds) }
+        hasIdlePriority = false
         return true
     }
 
@@ -158,7 +158,7 @@ package struct CheckpointSchedule {
     @discardableResult
     mutating func checkpointBegan(now: Tick, isNew: Bool) -> Bool {
         isRunning = true
-        isGivingWay = isNew && !isRequested && now >= givingWayTick
+        hasIdlePriority = isNew && !isRequested && now >= idlePriorityTick
         checkpointTick = now
         // A retried checkpoint lacks the changes made after its delta was frozen, so another one follows at once.
         isRequested = !isNew
@@ -167,7 +167,7 @@ package struct CheckpointSchedule {
             activeReplayNanoseconds = 0
             commandsSinceCheckpoint = 0
         }
-        return isGivingWay
+        return hasIdlePriority
     }
 
     mutating func checkpointFailed(retry: Tick) {
@@ -194,13 +194,13 @@ package struct CheckpointSchedule {
 
     /// Whether to write a snapshot of the last checkpoint now.
     ///
-    /// - Parameter isGiving: a peer is receiving the current snapshot, and will then need the log after it, which a new
+    /// - Parameter isSendingSnapshot: a peer is receiving the current snapshot, and will then need the log after it, which a new
     ///   snapshot would release. So a new snapshot waits until the log is twice as long.
     func isSnapshotDue(
-        now: Tick, isGiving: Bool = false, storeByteCount: @autoclosure () -> Int, options: EngineOptions
+        now: Tick, isSendingSnapshot: Bool = false, storeByteCount: @autoclosure () -> Int, options: EngineOptions
     ) -> Bool {
         guard !isSnapshotRunning, checkpointSlot > snapshotSlot else { return false }
-        let logByteCountSinceSnapshot = isGiving ? logByteCountSinceSnapshot / 2 : logByteCountSinceSnapshot
+        let logByteCountSinceSnapshot = isSendingSnapshot ? logByteCountSinceSnapshot / 2 : logByteCountSinceSnapshot
         // A snapshot of a large store costs more than the log it frees, so wait until the log is as large as the store.
         let isLogLong =
             logByteCountSinceSnapshot >= options.logByteCountPerSnapshot

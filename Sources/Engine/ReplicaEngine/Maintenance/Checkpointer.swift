@@ -28,7 +28,7 @@ final class Checkpointer {
         var delta: Delta
         var sequence: LogSequence
         /// Whether the checkpoint may run in the idle scheduling class.
-        var givesWay: Bool
+        var usesIdlePriority: Bool
     }
 
     @safe @exclusivity(unchecked) var schedule = CheckpointSchedule()
@@ -113,7 +113,7 @@ final class Checkpointer {
         startDueWork(engine)
         guard engine.now >= idleCheckTick.adding(milliseconds: Self.idleCheckMilliseconds) else { return }
         idleCheckTick = engine.now
-        engine.store.forgetReadsIfIdle()
+        engine.store.releaseCachedPagesIfIdle()
     }
 
     func startDueWork(_ engine: ReplicaEngine) {
@@ -135,7 +135,7 @@ final class Checkpointer {
         beginScrub(engine)
         let isSending = engine.snapshotSender.status(now: now).step != .none
         if schedule.isSnapshotDue(
-            now: now, isGiving: isSending, storeByteCount: engine.store.byteCount, options: engine.options)
+            now: now, isSendingSnapshot: isSending, storeByteCount: engine.store.byteCount, options: engine.options)
         {
             beginSnapshot(SnapshotRequest(slot: .none), engine)
         }
@@ -158,9 +158,9 @@ final class Checkpointer {
             if let frozen = tree.frozenDelta { return (frozen, false) }
             return (tree.freeze(), true)
         }
-        let givesWay = schedule.checkpointBegan(now: engine.now, isNew: isNew)
+        let usesIdlePriority = schedule.checkpointBegan(now: engine.now, isNew: isNew)
         invariant(delta.meta.appliedSlot <= engine.appliedSlot, "a checkpoint beyond the applied slot")
-        frozen = FrozenDelta(delta: delta, sequence: engine.appliedSequence, givesWay: givesWay)
+        frozen = FrozenDelta(delta: delta, sequence: engine.appliedSequence, usesIdlePriority: usesIdlePriority)
         writeFrozen(engine)
     }
 
@@ -184,7 +184,7 @@ final class Checkpointer {
             let milliseconds = (MonotonicClock.nanoseconds - start) / 1_000_000
             return .checkpoint(.success(CheckpointReport(slot: delta.meta.appliedSlot, milliseconds: milliseconds)))
         }
-        engine.maintenance.checkpoints.perform(givesWay: frozen.givesWay, job) {
+        engine.maintenance.checkpoints.perform(usesIdlePriority: frozen.usesIdlePriority, job) {
             .checkpoint(.failure(MaintenanceFailure("cancelled because the store was closed")))
         }
     }
@@ -219,7 +219,7 @@ final class Checkpointer {
         case .success(let report): checkpointSucceeded(report, engine)
         case .failure(let failure):
             engine.counters.failedCheckpoints += 1
-            engine.counters.maintenanceTrouble = failure.message
+            engine.counters.lastMaintenanceError = failure.message
             schedule.checkpointFailed(retry: engine.now.adding(milliseconds: Self.checkpointRetryMilliseconds))
             if failure.isPermanent { engine.storeFailed("a checkpoint failed: \(failure.message)") }
         }
@@ -241,7 +241,7 @@ final class Checkpointer {
         }
         engine.counters.checkpoints += 1
         engine.counters.lastCheckpointMilliseconds = report.milliseconds
-        engine.counters.maintenanceTrouble = ""
+        engine.counters.lastMaintenanceError = ""
         if requests.contains(where: { $0.slot > report.slot }) { schedule.isRequested = true }
         releaseLog(engine)
     }
@@ -261,7 +261,7 @@ final class Checkpointer {
             for request in satisfied { request.done(result) }
         case .failure(let failure):
             engine.counters.failedSnapshots += 1
-            engine.counters.maintenanceTrouble = failure.message
+            engine.counters.lastMaintenanceError = failure.message
             schedule.snapshotEnded(retry: isOwn ? engine.now.adding(milliseconds: Self.snapshotRetryMilliseconds) : nil)
             done(result)
         }
@@ -276,7 +276,7 @@ final class Checkpointer {
         engine.counters.scrubs += 1
         engine.counters.scrubFindings = findings.all
         if let obstacle = findings.obstacle {
-            engine.counters.maintenanceTrouble = obstacle
+            engine.counters.lastMaintenanceError = obstacle
             scrubbing.tick = min(scrubbing.tick, engine.now.adding(milliseconds: Self.scrubRetryMilliseconds))
         }
         if let finding = findings.ofStore.first, engine.receiver.canRepair(engine) { engine.storeFailed(finding) }

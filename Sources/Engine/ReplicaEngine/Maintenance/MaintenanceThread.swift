@@ -13,10 +13,11 @@ struct Maintenance: Sendable {
     let transfers: MaintenanceThread
 
     /// - Parameters:
-    ///  - givesWay: checkpoints may run at idle priority.
+    ///  - usesIdlePriority: checkpoints may run at idle priority.
     ///   - onOutcome: called on these threads after each job; wakes the driver.
-    init(givesWay: Bool, onOutcome: @escaping @Sendable () -> Void) {
-        checkpoints = MaintenanceThread(name: "aviary-maint", niceness: 5, givesWay: givesWay, onOutcome: onOutcome)
+    init(usesIdlePriority: Bool, onOutcome: @escaping @Sendable () -> Void) {
+        checkpoints = MaintenanceThread(
+            name: "aviary-maint", niceness: 5, usesIdlePriority: usesIdlePriority, onOutcome: onOutcome)
         snapshots = MaintenanceThread(name: "aviary-snapshot", niceness: 15, onOutcome: onOutcome)
         scrubs = MaintenanceThread(name: "aviary-scrub", niceness: 19, onOutcome: onOutcome)
         transfers = MaintenanceThread(name: "aviary-transfer", niceness: 5, onOutcome: onOutcome)
@@ -51,7 +52,7 @@ final class MaintenanceThread: Sendable {
         /// Produces the outcome if the job is cancelled before it runs.
         var cancel: @Sendable () -> MaintenanceOutcome
         /// Whether the job runs at idle priority until `hurry` is called.
-        var givesWay: Bool
+        var usesIdlePriority: Bool
     }
 
     private struct State {
@@ -76,18 +77,18 @@ final class MaintenanceThread: Sendable {
     private let name: String
     private let niceness: Int32
     /// Whether jobs may use idle priority. That requires permission to leave it again.
-    private let canGiveWay: Atomic<Bool>
+    private let canUseIdlePriority: Atomic<Bool>
     /// The running job must leave idle priority. It is atomic so that `hurry` never waits for a lock held by an
     /// idle-priority thread.
     private let isHurried = Atomic(false)
 
     /// - Parameters:
-    ///  - givesWay: jobs may request idle priority.
+    ///  - usesIdlePriority: jobs may request idle priority.
     ///   - onOutcome: called on this thread after each job; wakes the driver.
-    init(name: String, niceness: Int32, givesWay: Bool = false, onOutcome: @escaping @Sendable () -> Void) {
+    init(name: String, niceness: Int32, usesIdlePriority: Bool = false, onOutcome: @escaping @Sendable () -> Void) {
         self.name = name
         self.niceness = niceness
-        canGiveWay = Atomic(givesWay && IdleClass.isAllowed(niceness: niceness))
+        canUseIdlePriority = Atomic(usesIdlePriority && IdleClass.isAllowed(niceness: niceness))
         self.onOutcome = onOutcome
     }
 
@@ -100,16 +101,16 @@ final class MaintenanceThread: Sendable {
     /// Queues a job.
     ///
     /// - Parameters:
-    ///  - givesWay: runs the job at idle priority, if this thread supports that. The caller must monitor the job, and
+    ///  - usesIdlePriority: runs the job at idle priority, if this thread supports that. The caller must monitor the job, and
     ///    call `hurry` if it stalls.
     ///   - cancel: produces the outcome if the thread is stopped before the job starts.
     func perform(
-        givesWay: Bool = false, _ job: @escaping @Sendable () -> MaintenanceOutcome,
+        usesIdlePriority: Bool = false, _ job: @escaping @Sendable () -> MaintenanceOutcome,
         cancel: @escaping @Sendable () -> MaintenanceOutcome
     ) {
-        let givesWay = givesWay && canGiveWay.load(ordering: .relaxed)
+        let usesIdlePriority = usesIdlePriority && canUseIdlePriority.load(ordering: .relaxed)
         let isStranded = state.withLock { state in
-            state.jobs.append(Job(run: job, cancel: cancel, givesWay: givesWay))
+            state.jobs.append(Job(run: job, cancel: cancel, usesIdlePriority: usesIdlePriority))
             return state.isStranded
         }
         if isStranded { replaceThread() }
@@ -122,8 +123,8 @@ final class MaintenanceThread: Sendable {
     @discardableResult
     func hurry() -> Bool {
         let (idler, didWait) = state.withLock { state in
-            let didWait = state.jobs.contains(where: \.givesWay)
-            for index in state.jobs.indices { state.jobs[index].givesWay = false }
+            let didWait = state.jobs.contains(where: \.usesIdlePriority)
+            for index in state.jobs.indices { state.jobs[index].usesIdlePriority = false }
             defer { state.idler = nil }
             isHurried.store(true, ordering: .sequentiallyConsistent)
             return (state.idler, didWait)
@@ -183,9 +184,9 @@ final class MaintenanceThread: Sendable {
         guard let job = state.withLock({ takeJob(&$0) }) else { return false }
         // Change the scheduling class without holding the lock. An idle-priority thread could be descheduled while
         // holding it, and block all other threads.
-        if job.givesWay { giveWay() }
+        if job.usesIdlePriority { enterIdlePriority() }
         let outcome = job.run()
-        if job.givesWay { comeBack() }
+        if job.usesIdlePriority { leaveIdlePriority() }
         state.withLock { state in
             state.idler = nil
             add(outcome, to: &state)
@@ -197,22 +198,22 @@ final class MaintenanceThread: Sendable {
     private func takeJob(_ state: inout State) -> Job? {
         guard !state.jobs.isEmpty else { return nil }
         let job = state.jobs.removeFirst()
-        if job.givesWay {
+        if job.usesIdlePriority {
             state.idler = IdleClass.current
             isHurried.store(false, ordering: .sequentiallyConsistent)
         }
         return job
     }
 
-    private func giveWay() {
-        guard IdleClass.enter() else { return canGiveWay.store(false, ordering: .relaxed) }
+    private func enterIdlePriority() {
+        guard IdleClass.enter() else { return canUseIdlePriority.store(false, ordering: .relaxed) }
         // A `hurry` call just before the thread entered idle priority had no effect, so check for one.
-        if isHurried.load(ordering: .sequentiallyConsistent) { comeBack() }
+        if isHurried.load(ordering: .sequentiallyConsistent) { leaveIdlePriority() }
     }
 
-    private func comeBack() {
+    private func leaveIdlePriority() {
         if IdleClass.leave(IdleClass.current) { return }
-        canGiveWay.store(false, ordering: .relaxed)
+        canUseIdlePriority.store(false, ordering: .relaxed)
         state.withLock { $0.isStranded = true }
     }
 
@@ -241,7 +242,7 @@ enum MaintenanceOutcome: Sendable {
     /// A peer's snapshot is complete, and a store was built from it next to the current one.
     case prepared(PreparedStore)
     /// A requested piece was read, or a portion of the snapshot was verified.
-    case offered(SnapshotOffers.Answer, SnapshotOffers.Question)
+    case offered(SnapshotOffers.Answer, SnapshotOffers.PieceRequest)
     /// The job has no result.
     case done
 }

@@ -164,7 +164,7 @@ final class Admission {
         let own = engine.options.replica
         var members: [Member] = []
         for replica in wanted.voters + wanted.observers + (wanted.contains(own) ? [] : [own]) {
-            let unknown = ReplicaIdentity(replica: replica, incarnation: Formation.unknownIncarnation)
+            let unknown = ReplicaIdentity(replica: replica, incarnation: ClusterBootstrap.unknownIncarnation)
             var member =
                 present.index(of: replica).map { present.members[$0] } ?? Member(identity: unknown, isVoter: false)
             if !wanted.voters.contains(replica) {

@@ -31,7 +31,7 @@ package struct ClusterPolicy: Equatable, Sendable {
     }
 
     /// Applies a setting whose key satisfies `knows`. An empty value clears the setting.
-    package mutating func set(_ key: String, to value: String) throws(ServerEntryFlaw) {
+    package mutating func set(_ key: String, to value: String) throws(ServerEntryError) {
         let words = value.split { $0 == ":" || $0 == "," || $0.isWhitespace }.map(String.init)
         switch key {
         case Self.leadersKey: leaders = words
@@ -39,7 +39,7 @@ package struct ClusterPolicy: Equatable, Sendable {
         case Self.leaseKey:
             guard let number = UInt16(words.isEmpty ? "0" : value), number == 0 || Self.leaseRange.contains(number)
             else {
-                throw ServerEntryFlaw(
+                throw ServerEntryError(
                     """
                     \(key) must be from \(Self.leaseRange.lowerBound) to \(Self.leaseRange.upperBound), or 0 \
                     for no leases
@@ -49,12 +49,12 @@ package struct ClusterPolicy: Equatable, Sendable {
         default:
             let name = String(key.dropFirst(Self.groupPrefix.count))
             guard name.first?.isLetter == true, name.isMadeOfLettersDigits(and: "-_") else {
-                throw ServerEntryFlaw(
+                throw ServerEntryError(
                     "a group name must start with a letter, and contain only letters, digits, - and _")
             }
             let replicas = words.compactMap { ServerID($0) }
             guard replicas.count == words.count else {
-                throw ServerEntryFlaw("\(key) must list server IDs, such as 1:2:3")
+                throw ServerEntryError("\(key) must list server IDs, such as 1:2:3")
             }
             groups[name] = replicas.isEmpty ? nil : replicas
         }
@@ -68,29 +68,29 @@ package struct ClusterPolicy: Equatable, Sendable {
     }
 
     /// The servers that must never lead.
-    package var shunned: [ServerID] { neverLeading.flatMap(replicas) }
+    package var barredLeaders: [ServerID] { neverLeading.flatMap(replicas) }
 
     /// Every ID that the policy mentions.
     var serverIDs: [ServerID] { (groups.keys.sorted() + leaders + neverLeading).flatMap(replicas) }
 
     /// The server's rank as a leader. A lower rank is preferred.
     func rank(of replica: ServerID) -> Int {
-        if shunned.contains(replica) { return .max }
+        if barredLeaders.contains(replica) { return .max }
         return leaders.firstIndex { replicas($0).contains(replica) } ?? leaders.count
     }
 
     /// Validates the policy. IDs of unknown servers are allowed, because those servers may join later or may have left.
-    package func check(voters: [ServerID]) throws(ServerEntryFlaw) {
+    package func check(voters: [ServerID]) throws(ServerEntryError) {
         if let word = (leaders + neverLeading).first(where: { replicas($0).isEmpty }) {
-            throw ServerEntryFlaw(
+            throw ServerEntryError(
                 """
                 \(word.quoted) is neither a server ID nor a group; define a group with \
                 \(Self.groupPrefix)NAME=1:2
                 """)
         }
-        let never = voters.filter(shunned.contains)
+        let never = voters.filter(barredLeaders.contains)
         guard never.count <= voters.count / 2 else {
-            throw ServerEntryFlaw(
+            throw ServerEntryError(
                 "\(never.listed) would be a quorum in which no server may lead; list fewer in \(Self.neverLeadKey)")
         }
     }

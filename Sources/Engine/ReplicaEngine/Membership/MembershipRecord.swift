@@ -84,7 +84,7 @@ final class MembershipRecord {
         do {
             let found = try engine.shared.withLock { tree throws(StorageFault) in try tree.servers() }
             listed = try found.map { try ServerList($0.text, version: $0.version) }
-        } catch let flaw as ServerEntryFlaw {
+        } catch let flaw as ServerEntryError {
             return engine.stop("this version cannot read the cluster's server list: \(flaw.text)")
         } catch {
             return engine.storeFailed("reading the server list from the store failed: \(error)")
@@ -104,7 +104,9 @@ final class MembershipRecord {
     }
 
     private func report(_ newest: Membership, after previous: Membership, _ engine: ReplicaEngine) {
-        func fields(_ replica: ReplicaID) -> String { "server=\(engine.serverID(of: replica)) slot=\(firstSlot.rawValue)" }
+        func fields(_ replica: ReplicaID) -> String {
+            "server=\(engine.serverID(of: replica)) slot=\(firstSlot.rawValue)"
+        }
         for member in newest.members where member.isVoter && !previous.members.contains(member) {
             let replica = member.identity.replica
             guard previous.voters.contains(replica) else {

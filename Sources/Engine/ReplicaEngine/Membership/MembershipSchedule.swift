@@ -30,10 +30,10 @@ extension DirectoryIdentity {
     /// A directory that replaces a lost one may apply its predecessor's commands while it catches up, so it must not
     /// reuse the predecessor's attachment IDs. It therefore starts at a pseudo-random number in the upper half of the
     /// range. The initial members start at 1.
-    var firstLifeNumber: UInt64 {
+    var firstRunNumber: UInt64 {
         let own = ReplicaIdentity(replica: replica, incarnation: incarnation)
         if firstMembership.members.contains(where: { $0.identity == own }) { return 0 }
-        let half = LifeNumber.countInAttachments / 2
+        let half = RunNumber.countInAttachments / 2
         return half + (incarnation.value.high ^ incarnation.value.low) % half
     }
 
@@ -45,7 +45,7 @@ extension DirectoryIdentity {
 
     /// The initial membership: the one in the bootstrap record, or only this replica if it is standalone.
     package var firstMembership: Membership {
-        if let foundingMembers { return foundingMembers }
+        if let initialMembers { return initialMembers }
         let own = Member(identity: ReplicaIdentity(replica: replica, incarnation: incarnation), isVoter: true)
         guard let membership = Membership([own]) else {
             invariantBroken("replica \(replica.rawValue) cannot be a member", #fileID, #line)

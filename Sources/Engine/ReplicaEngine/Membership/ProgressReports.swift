@@ -78,6 +78,6 @@ final class ProgressReports {
         others[sender.replica] = Report(
             incarnation: sender.incarnation, durableThrough: slot, currentSince: isCurrent ? since : nil,
             received: engine.now)
-        engine.step { $0.heardOfChosen(through: slot, from: sender.replica, into: &$1) }
+        engine.step { $0.peerReportedChosen(through: slot, from: sender.replica, into: &$1) }
     }
 }

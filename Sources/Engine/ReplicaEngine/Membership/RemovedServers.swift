@@ -33,7 +33,7 @@ struct RemovedServers {
     mutating func follow(_ newest: Membership, after previous: Membership, firstWithheldSlot: Slot?, now: Tick) {
         entries = entries.filter { newest.index(of: $0.key) == nil }
         for identity in previous.members.map(\.identity) where newest.index(of: identity.replica) == nil {
-            let incarnation = identity.incarnation == Formation.unknownIncarnation ? nil : identity.incarnation
+            let incarnation = identity.incarnation == ClusterBootstrap.unknownIncarnation ? nil : identity.incarnation
             if let known = entries[identity.replica], incarnation == nil || known.incarnation == incarnation {
                 continue
             }

@@ -25,7 +25,7 @@ extension ReplicaEngine {
     /// a part in this.
     func assignedID(of replica: ReplicaID) -> ServerID? {
         if let listedServers { return listedServers[replica]?.member.id }
-        return identity.foundingMembers?.index(of: replica).map { _ in identity.initialServerIDs[replica] }
+        return identity.initialMembers?.index(of: replica).map { _ in identity.initialServerIDs[replica] }
     }
 
     /// Whether the cluster has given this ID's replica number to another ID.

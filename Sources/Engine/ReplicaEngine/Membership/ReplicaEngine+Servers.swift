@@ -69,7 +69,7 @@ extension ReplicaEngine {
                 "the server list has changed to version \(String(present.version, radix: 16)); read it again")
         }
         let next: ServerList
-        do throws(ServerEntryFlaw) {
+        do throws(ServerEntryError) {
             next = try present.changed(by: change)
         } catch {
             throw ServerChangeRefusal(.badArguments, error.text)
@@ -98,9 +98,9 @@ extension ReplicaEngine {
             throw ServerChangeRefusal(
                 .newConfigNoQuorum,
                 """
-                    the voters \(next.voterIDs.listed) would have no healthy quorum (\(states)); start them, and let \
-                    them catch up
-                    """
+                the voters \(next.voterIDs.listed) would have no healthy quorum (\(states)); start them, and let \
+                them catch up
+                """
             )
         }
         let command = SetServersBody(
@@ -142,9 +142,9 @@ extension ReplicaEngine {
             throw ServerChangeRefusal(
                 .unimplemented,
                 """
-                    all members must first run this version at the same time; start server \(listed(missing)) with \
-                    it, on an empty directory if necessary
-                    """
+                all members must first run this version at the same time; start server \(listed(missing)) with \
+                it, on an empty directory if necessary
+                """
             )
         }
         // The first list is built from one server's configuration, so a mistake there must not change the voters.

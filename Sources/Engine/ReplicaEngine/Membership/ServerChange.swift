@@ -56,9 +56,9 @@ package struct ServerChangePlan: Sendable {
         if present.voters.count == 1, voters.count > 1, voters.contains(present.voters[0]) {
             steps.append(
                 """
-                    afterwards, the configuration of server \(present.voterIDs.listed) must list the other servers; a \
-                    dynamicConfigFile is updated automatically
-                    """
+                afterwards, the configuration of server \(present.voterIDs.listed) must list the other servers; a \
+                dynamicConfigFile is updated automatically
+                """
             )
         }
         let spare = voters.count(where: healthy.contains) - quorumCount

@@ -30,16 +30,16 @@ package struct ServerEntry: Equatable, Sendable {
     /// Parses the server ID before the `=` and the addresses after it.
     ///
     /// - Throws: the problem and the expected form, without the file and line.
-    package init(number: String, value: String, file: String, line: Int) throws(ServerEntryFlaw) {
+    package init(number: String, value: String, file: String, line: Int) throws(ServerEntryError) {
         guard let id = ServerID(number) else {
-            throw ServerEntryFlaw("a server ID must be from 0 to \(Int.max), not \(number)")
+            throw ServerEntryError("a server ID must be from 0 to \(Int.max), not \(number)")
         }
         let sections = Self.fields(value[...], separator: ";")
         let addresses = try Self.fields((sections.first ?? "")[...], separator: "|").map(Self.peerAddress)
-        guard let first = addresses.first, sections.count <= 3 else { throw ServerEntryFlaw(Self.form) }
+        guard let first = addresses.first, sections.count <= 3 else { throw ServerEntryError(Self.form) }
         let roles = Set(addresses.compactMap(\.role))
         guard roles.count <= 1 else {
-            throw ServerEntryFlaw("the addresses of one server have different roles; give them all the same role")
+            throw ServerEntryError("the addresses of one server have different roles; give them all the same role")
         }
         member = ConfiguredServer(
             id: id, host: first.host, peerPort: first.port,
@@ -89,23 +89,23 @@ package struct ServerEntry: Equatable, Sendable {
 
     private typealias PeerAddress = (host: String, port: Int, electionPort: Int?, role: String?)
 
-    private static func peerAddress(_ text: String) throws(ServerEntryFlaw) -> PeerAddress {
+    private static func peerAddress(_ text: String) throws(ServerEntryError) -> PeerAddress {
         var parts = parts(text)
         let last = parts.last?.lowercased() ?? ""
         let role = last == "participant" || last == "observer" ? last : nil
         if role != nil { parts.removeLast() }
-        guard (2...3).contains(parts.count) else { throw ServerEntryFlaw(form) }
+        guard (2...3).contains(parts.count) else { throw ServerEntryError(form) }
         let electionPort = parts.count == 3 ? try port(parts[2], "election port") : nil
         return (host(parts[0]), try port(parts[1], "peer port"), electionPort, role)
     }
 
     private static func clientPlace(
         _ text: String?, _ name: String
-    ) throws(ServerEntryFlaw) -> (address: String?, port: Int?) {
+    ) throws(ServerEntryError) -> (address: String?, port: Int?) {
         guard let text, !text.isEmpty else { return (nil, nil) }
         let parts = parts(text)
         guard (1...2).contains(parts.count) else {
-            throw ServerEntryFlaw("\"\(text)\" is not a \(name): write port or address:port")
+            throw ServerEntryError("\"\(text)\" is not a \(name): write port or address:port")
         }
         return (parts.count == 2 ? host(parts[0]) : nil, try port(parts[parts.count - 1], name))
     }
@@ -135,16 +135,16 @@ package struct ServerEntry: Equatable, Sendable {
         return [address] + fields(rest.dropFirst(), separator: ":")
     }
 
-    private static func port(_ text: String, _ name: String) throws(ServerEntryFlaw) -> Int {
+    private static func port(_ text: String, _ name: String) throws(ServerEntryError) -> Int {
         guard let port = Int(text), (1...65_535).contains(port) else {
-            throw ServerEntryFlaw("\"\(text)\" is not a valid \(name) (1 to 65535); \(form)")
+            throw ServerEntryError("\"\(text)\" is not a valid \(name) (1 to 65535); \(form)")
         }
         return port
     }
 }
 
 /// An error in a server entry or policy setting. The text includes the expected form.
-package struct ServerEntryFlaw: Error, Equatable, Sendable {
+package struct ServerEntryError: Error, Equatable, Sendable {
     package var text: String
 
     init(_ text: String) { self.text = text }

@@ -17,7 +17,7 @@ package struct ServerList: Equatable, Sendable {
     }
 
     /// Parses the list as the tree stores it.
-    init(_ text: [UInt8], version: UInt64) throws(ServerEntryFlaw) {
+    init(_ text: [UInt8], version: UInt64) throws(ServerEntryError) {
         self.version = version
         for line in String(decoding: text, as: UTF8.self).split(separator: "\n") { try take(String(line)) }
     }
@@ -43,12 +43,12 @@ package struct ServerList: Equatable, Sendable {
 
     /// Returns the list with the whole change applied, or throws. A joining server replaces an existing one with the
     /// same ID.
-    package func changed(by change: ServerChange) throws(ServerEntryFlaw) -> ServerList {
+    package func changed(by change: ServerChange) throws(ServerEntryError) -> ServerList {
         var changed = self
         if change.replacesAll { changed.servers = [] }
         for number in change.leaving {
             guard let number = Int(number) else {
-                throw ServerEntryFlaw("\(number.quoted) is not a server ID; specify the servers to remove by ID")
+                throw ServerEntryError("\(number.quoted) is not a server ID; specify the servers to remove by ID")
             }
             changed.servers.removeAll { $0.member.id.rawValue == number }
         }
@@ -58,18 +58,18 @@ package struct ServerList: Equatable, Sendable {
     }
 
     /// Parses `server.N=…`, its short form `N=…`, or a policy setting.
-    private mutating func take(_ line: String, needsAllPorts: Bool = false) throws(ServerEntryFlaw) {
+    private mutating func take(_ line: String, needsAllPorts: Bool = false) throws(ServerEntryError) {
         let parts = line.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         // Restrict the characters, because accepted lines are written to files, logs and terminals.
         guard parts.count == 2, line.utf8.count <= 1_024, line.isMadeOfLettersDigits(and: "=.:;,-_[]%| ") else {
-            throw ServerEntryFlaw("\(line.quoted) is not a server entry; expected N=host:port[:observer][;clientPort]")
+            throw ServerEntryError("\(line.quoted) is not a server entry; expected N=host:port[:observer][;clientPort]")
         }
         if parts[0] == "version" { return }
         if ClusterPolicy.knows(parts[0]) { return try policy.set(parts[0], to: parts[1]) }
         let number = parts[0].hasPrefix("server.") ? String(parts[0].dropFirst("server.".count)) : parts[0]
         let entry = try ServerEntry(number: number, value: parts[1], file: "", line: 1)
         guard !needsAllPorts || entry.hasClientPort && entry.electionPort != nil else {
-            throw ServerEntryFlaw("\(entry.name) lacks a port; as in ZooKeeper, the form is host:port:port;clientPort")
+            throw ServerEntryError("\(entry.name) lacks a port; as in ZooKeeper, the form is host:port:port;clientPort")
         }
         put(entry)
     }
@@ -81,19 +81,19 @@ package struct ServerList: Equatable, Sendable {
         servers.insert(entry, at: servers.count { $0.member.id < entry.member.id })
     }
 
-    private func check() throws(ServerEntryFlaw) {
+    private func check() throws(ServerEntryError) {
         guard servers.count <= Membership.memberCountMax, text.count <= Limits.serverListByteCountMax else {
-            throw ServerEntryFlaw(
+            throw ServerEntryError(
                 """
                 a server list is limited to \(Membership.memberCountMax) servers and \
                 \(Limits.serverListByteCountMax) bytes
                 """)
         }
-        if let reason = ids.collision { throw ServerEntryFlaw(reason) }
+        if let reason = ids.collision { throw ServerEntryError(reason) }
         for (index, entry) in servers.enumerated() {
             let member = entry.member
             guard !member.isWildcard || member.onlyDials, member.host.isMadeOfLettersDigits(and: ".:-_%") else {
-                throw ServerEntryFlaw(
+                throw ServerEntryError(
                     "\(entry.name): \(member.host.quoted) is not an address that peers can connect to; add the server "
                         + "with a reachable address in the same change")
             }
@@ -101,13 +101,13 @@ package struct ServerList: Equatable, Sendable {
                 $0.member.host == member.host && $0.member.peerPort == member.peerPort
             }
             if let other, !member.onlyDials {
-                throw ServerEntryFlaw("\(entry.name) has the same host and peer port as \(other.name)")
+                throw ServerEntryError("\(entry.name) has the same host and peer port as \(other.name)")
             }
         }
         try policy.check(voters: voterIDs)
         // The list must survive a round trip, because every replica parses the stored text.
         guard try ServerList(text, version: 0).lines == lines else {
-            throw ServerEntryFlaw("an address in the list is malformed: write a host name or an IP address")
+            throw ServerEntryError("an address in the list is malformed: write a host name or an IP address")
         }
     }
 }

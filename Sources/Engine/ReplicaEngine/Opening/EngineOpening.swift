@@ -50,7 +50,7 @@ struct EngineOpening {
             path, logDirectory: options.logDirectory.map { FilePath($0) },
             incarnation: options.cluster?.founding.incarnation, fileSystem: fileSystem)
         do throws(EngineError) {
-            let damage = try directory.mendIdentity()
+            let damage = try directory.repairIdentity()
             let known = try identity(of: directory)
             if let known {
                 try refuse(commandVersion: known.commandVersion)
@@ -84,7 +84,7 @@ struct EngineOpening {
     /// not show. If the tree may hold a server list, the check is made after the tree is open instead.
     private func refuseOtherVoters(_ directory: DataDirectory, _ known: DirectoryIdentity) throws(EngineError) {
         guard known.commandVersion < CommandVersion.third, let configured = options.cluster?.voters,
-            !configured.isEmpty, known.foundingMembers?.voters.count == 1,
+            !configured.isEmpty, known.initialMembers?.voters.count == 1,
             let voters = directory.newestMembership()?.voters, !voters.allSatisfy(configured.contains)
         else { return }
         let ids = ServerIDTable((options.cluster?.servers?.ids ?? []) + known.initialServerIDs.extended)
@@ -169,11 +169,11 @@ struct EngineOpening {
             }
             if let base { recovered.beginAfter(base) }
             // A member's log may hold unchosen values, even if the member is now the sole voter.
-            let isShared = options.cluster != nil && !(known ?? identity).beganAlone
+            let isShared = options.cluster != nil && !(known ?? identity).isStandalone
             try replay(recovered, log, into: &tree, storeByteCount: store.byteCount, isShared: isShared, &report)
-            store.forgetReads()
-            let life = try directory.takeLifeNumber(
-                atLeast: max(recovered.promised.round + 1, identity.firstLifeNumber))
+            store.releaseCachedPages()
+            let life = try directory.takeRunNumber(
+                atLeast: max(recovered.promised.round + 1, identity.firstRunNumber))
             return try makeEngine(directory, identity, store, tree, log, recovered, report, life)
         } catch {
             log.close()
@@ -215,7 +215,7 @@ struct EngineOpening {
         } catch {
             if case .missing = error, let known {
                 let rest =
-                    known.hasVotedAlone
+                    known.isStandaloneOrSoleVoter
                     ? "restore a snapshot: aviaryctl restore SNAPSHOT DIRECTORY"
                     : "start with an empty data directory to copy the data from the other servers"
                 throw EngineError(
@@ -242,11 +242,11 @@ struct EngineOpening {
                     "\(path): the directory belongs to server \(known.serverID), but the configured server ID "
                         + "is \(options.serverID); use that server's own data directory")
             }
-            guard options.cluster != nil, known.foundingMembers == nil else { return known }
+            guard options.cluster != nil, known.initialMembers == nil else { return known }
         }
         var identity = DirectoryIdentity(
             cluster: recovered.identity.clusterID, incarnation: recovered.identity.incarnation,
-            replica: options.replica, foundingMembers: options.cluster?.founding.membership)
+            replica: options.replica, initialMembers: options.cluster?.founding.membership)
         identity.serverID = options.serverID
         identity.initialServerIDs = options.cluster?.founding.serverIDs ?? ServerIDTable()
         if let known {
@@ -365,7 +365,7 @@ struct EngineOpening {
     private func makeEngine(
         _ directory: DataDirectory, _ identity: DirectoryIdentity, _ store: any EngineStore,
         _ tree: consuming ZnodeTree,
-        _ log: DurableLog, _ recovered: RecoveredLog, _ report: ReplayReport, _ lifeNumber: UInt64
+        _ log: DurableLog, _ recovered: RecoveredLog, _ report: ReplayReport, _ runNumber: UInt64
     ) throws(EngineError) -> ReplicaEngine {
         let now = options.clock()
         let state = try AcceptorState(
@@ -378,14 +378,14 @@ struct EngineOpening {
             progress.signal()
             wake()
         }
-        let maintenance = Maintenance(givesWay: options.runsMaintenanceThreads, onOutcome: onOutcome)
+        let maintenance = Maintenance(usesIdlePriority: options.runsMaintenanceThreads, onOutcome: onOutcome)
         let (appliedSlot, appliedZxid, treeTime) = (tree.appliedSlot, tree.lastZxid, tree.lastTime)
         let time = max(treeTime, wallClock())
         let nextSessionNumber = firstSessionNumber(tree, time)
         var parts = EngineParts(
             options: options, directory: directory, identity: identity, shared: SharedTree(tree), store: store,
             log: log, maintenance: maintenance, consensus: consensus, progress: progress, wallClock: wallClock,
-            now: now, lifeNumber: lifeNumber, appliedSlot: appliedSlot, chosenSlot: state.chosenThrough,
+            now: now, runNumber: runNumber, appliedSlot: appliedSlot, chosenSlot: state.chosenThrough,
             appliedZxid: appliedZxid, lastStamp: options.cluster == nil ? time : treeTime,
             snapshotSlot: newestSnapshot(directory, through: appliedSlot),
             nextSessionNumber: nextSessionNumber, replay: report)
@@ -404,7 +404,7 @@ struct EngineOpening {
         var random = SystemRandomNumberGenerator()
         var configuration = Configuration(identity: own, seed: options.cluster?.seed ?? random.next())
         guard let cluster = options.cluster else { return configuration }
-        configuration.mayHaveCompany = true
+        configuration.mayGainPeers = true
         configuration.priority = cluster.priority
         configuration.electionTimeoutMilliseconds = cluster.electionTimeoutMilliseconds
         configuration.heartbeatMilliseconds = cluster.heartbeatMilliseconds

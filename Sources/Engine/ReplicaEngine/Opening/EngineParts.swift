@@ -16,7 +16,7 @@ struct EngineParts {
     var progress: WakeSignal
     var wallClock: @Sendable () -> WallClockTime
     var now: Tick
-    var lifeNumber: UInt64
+    var runNumber: UInt64
     var appliedSlot: Slot
     var chosenSlot: Slot
     var appliedZxid: Zxid

@@ -40,10 +40,10 @@ final class ConsensusSender {
     }
 
     /// Sends the heartbeats that are due, during work that cannot be split, such as closing a session with a million ephemerals.
-    func keepInTouch(_ engine: ReplicaEngine) {
+    func sendDueHeartbeats(_ engine: ReplicaEngine) {
         guard engine.isLeading else { return }
         var effects = Effects()
-        engine.consensus.keepInTouch(at: engine.options.clock(), into: &effects)
+        engine.consensus.sendDueHeartbeats(at: engine.options.clock(), into: &effects)
         guard !effects.send.isEmpty else { return }
         for envelope in effects.send { engine.links.send(.consensus(envelope.message), to: envelope.receiver) }
         engine.links.flush()

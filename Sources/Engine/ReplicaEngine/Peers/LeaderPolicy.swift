@@ -59,15 +59,15 @@ final class LeaderPolicy {
     func restrictElections(_ engine: ReplicaEngine) {
         let (policy, own, now) = (engine.policy, engine.options.replica, engine.now)
         engine.consensus.hasRoom = engine.hasRoomForValues && !engine.receiver.isRepairing
-        let shunned = policy.shunned.filter { engine.serverID(of: $0.replica) == $0 }.map(\.replica)
-        engine.consensus.shunned = shunned
-        guard shunned.contains(own) else { return lastLed = nil }
+        let barredLeaders = policy.barredLeaders.filter { engine.serverID(of: $0.replica) == $0 }.map(\.replica)
+        engine.consensus.barredLeaders = barredLeaders
+        guard barredLeaders.contains(own) else { return lastLed = nil }
         let voters = engine.voters
         let hasQuorum = voters.count { engine.health(of: $0) != .away } > voters.count / 2
         let led = engine.health(of: own) == .current || !hasQuorum ? now : lastLed ?? now
         lastLed = led
         if now >= led.adding(milliseconds: Self.leaderlessMillisecondsMax) {
-            engine.consensus.shunned.removeAll { $0 == own }
+            engine.consensus.barredLeaders.removeAll { $0 == own }
         }
     }
 

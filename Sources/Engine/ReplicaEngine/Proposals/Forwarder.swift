@@ -30,7 +30,7 @@ final class Forwarder {
     func peerConnected(_ replica: ReplicaID) { if replica == leader { outstanding.rewind() } }
 
     /// A batch that is still being transmitted is not resent.
-    func transferGotOn(to replica: ReplicaID, now: Tick) {
+    func transferProgressed(to replica: ReplicaID, now: Tick) {
         guard replica == leader, outstanding.mayBeInTransfer else { return }
         resendTick = max(resendTick, now.adding(milliseconds: resendMilliseconds))
     }

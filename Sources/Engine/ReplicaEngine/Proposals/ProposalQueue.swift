@@ -60,7 +60,7 @@ struct ProposalQueue {
     }
 
     /// Updates `isCongested`, and returns true if it changed.
-    mutating func judgeCongestion() -> Bool {
+    mutating func updateCongestion() -> Bool {
         let before = isCongested
         isCongested = byteCount > (before ? Self.congestionByteCount / 2 - 1 : Self.congestionByteCount)
         return isCongested != before

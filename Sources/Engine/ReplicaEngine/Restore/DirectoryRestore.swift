@@ -101,7 +101,7 @@ package struct DirectoryRestore {
     package func run(_ source: Source) throws(EngineError) -> RestoredBase {
         try directory.make { store throws(EngineError) in
             try load(source, into: store)
-            return try beginAnew(store)
+            return try resetForNewCluster(store)
         }
     }
 
@@ -130,10 +130,10 @@ package struct DirectoryRestore {
         }
     }
 
-    private func beginAnew(_ storePath: FilePath) throws(EngineError) -> RestoredBase {
+    private func resetForNewCluster(_ storePath: FilePath) throws(EngineError) -> RestoredBase {
         do {
             let store = try ZnodeStore.open(storePath)
-            var life = NewLife(store: store, tree: try ZnodeTree.open(store))
+            var life = RestoredStateReset(store: store, tree: try ZnodeTree.open(store))
             return try life.begin(skippingZxids: skippedZxidCount) { done, total in
                 onProgress(Progress(step: .endingSessions, done: UInt64(done), total: UInt64(total)))
             }

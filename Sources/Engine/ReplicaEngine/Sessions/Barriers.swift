@@ -30,7 +30,7 @@ final class Barriers {
     /// Some barriers got their slots from a lease of the current leader.
     private var hasUsedLease = false
 
-    init(lifeNumber: UInt64) { lastToken = lifeNumber &<< 32 }
+    init(runNumber: UInt64) { lastToken = runNumber &<< 32 }
 
     /// Adds a barrier whose slot the leader must name.
     func add(_ attachment: AttachmentID, token: UInt64, afterBatch number: UInt64, mayUseLease: Bool) {

@@ -20,10 +20,10 @@ package protocol ClientGateway: AnyObject {
     ///
     /// - Parameters:
     ///   - path: the path of the event; valid only during the call.
-    ///   - accessList: the znode's ACL at the time of the change, in the form that `AccessCheck` expects; valid only
+    ///   - acl: the znode's ACL at the time of the change, in the form that `AccessCheck` expects; valid only
     ///     during the call. Watchers without read permission must not be notified.
     ///   - watchers: this gateway's attachments that watch the path, without duplicates.
-    func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID])
+    func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID])
 
     /// All events and results of a slot have been delivered, and the next slot is not applied yet. The gateway may now
     /// execute the reads queued after those results, and set watches. Called only if `ReplicaEngine.isSlotEndAwaited`
@@ -71,11 +71,11 @@ struct Gateways {
     private let prefix: UInt64
     private var count: UInt64 = 0
 
-    private static let lifeShift: UInt64 = 36
+    private static let runShift: UInt64 = 36
     private static let countMask: UInt64 = (1 << 34) - 1
 
-    init(_ replica: ReplicaID, lifeNumber: UInt64) {
-        prefix = UInt64(replica.rawValue) << 56 | (lifeNumber % LifeNumber.countInAttachments) << Self.lifeShift
+    init(_ replica: ReplicaID, runNumber: UInt64) {
+        prefix = UInt64(replica.rawValue) << 56 | (runNumber % RunNumber.countInAttachments) << Self.runShift
     }
 
     mutating func append(_ gateway: any ClientGateway) {
@@ -94,7 +94,7 @@ struct Gateways {
     /// The gateway of an attachment from this run; nil for an attachment from an earlier run or another replica.
     subscript(attachment: AttachmentID) -> (any ClientGateway)? {
         let index = Int(attachment.rawValue & 3)
-        guard attachment.rawValue >> Self.lifeShift == prefix >> Self.lifeShift, index < all.count else { return nil }
+        guard attachment.rawValue >> Self.runShift == prefix >> Self.runShift, index < all.count else { return nil }
         return all[index]
     }
 }

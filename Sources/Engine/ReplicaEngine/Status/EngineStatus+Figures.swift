@@ -54,7 +54,7 @@ extension EngineStatus {
         if let failure = log.archiveFailure {
             return "cannot archive the transaction log, so it keeps growing: \(failure)"
         }
-        return counters.maintenanceTrouble.isEmpty ? acls.warning : counters.maintenanceTrouble
+        return counters.lastMaintenanceError.isEmpty ? acls.warning : counters.lastMaintenanceError
     }
 
     /// The metrics, most important first. Keys are lower case with underscores, and end with their unit.
@@ -125,6 +125,6 @@ extension EngineStatus {
             ("startup_replay_time_ms", "\(replay.replayNanoseconds / 1_000_000)"),
             ("dbinittime_ms", "\(replay.openNanoseconds / 1_000_000)"),
             ("maintenance_trouble", trouble ?? "none"),
-        ] + storeFigures
+        ] + storeMetrics
     }
 }

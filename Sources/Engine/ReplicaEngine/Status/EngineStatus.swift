@@ -22,7 +22,7 @@ package struct EngineStatus: Sendable {
     package var deltaByteCount: Int
     package var watchCount: Int
     package var storeByteCount: Int
-    package var storeFigures: [(key: String, value: String)]
+    package var storeMetrics: [(key: String, value: String)]
     /// The progress of receiving a snapshot (`taking`) and of sending one (`giving`).
     package var taking: TransferStatus
     package var giving: TransferStatus
@@ -53,7 +53,7 @@ extension ReplicaEngine {
                 checkpointSlot: checkpoints.checkpointSlot, snapshotSlot: checkpoints.snapshotSlot,
                 znodeCount: Int(tree.nodeCount), ephemeralCount: tree.ephemeralCount, sessionCount: tree.sessionCount,
                 approximateByteCount: Int(clamping: tree.approximateByteCount), deltaByteCount: tree.deltaByteCount,
-                watchCount: watches.count, storeByteCount: store.byteCount, storeFigures: store.figures,
+                watchCount: watches.count, storeByteCount: store.byteCount, storeMetrics: store.figures,
                 taking: receiver.status, giving: snapshotSender.status(now: now),
                 pendingByteCount: proposals.byteCount, isCongested: proposals.isCongested,
                 unconfirmedMilliseconds: unconfirmedMilliseconds ?? 0, isDiskBehind: records.isDiskBehind,
@@ -121,5 +121,5 @@ package struct EngineCounters: Sendable {
     /// How often input had to wait for a checkpoint or for the log.
     package var congestions: UInt64 = 0
     /// The last failure of a checkpoint or snapshot; empty if the last one succeeded.
-    package var maintenanceTrouble = ""
+    package var lastMaintenanceError = ""
 }

@@ -57,7 +57,7 @@ extension ReplicaEngine {
     }
 
     /// What the last reconfiguration is waiting for; nil if it is complete.
-    package var changeUnderWay: String? {
+    package var changeInProgress: String? {
         if let learner = learners.first {
             return "server \(serverID(of: learner)) is waiting for its vote, and is \(health(of: learner).rawValue)"
         }

@@ -13,7 +13,7 @@ package final class DiskStore: EngineStore {
     private let fileSystem: any FileSystem
     private let path: FilePath
     private let options: ZnodeStoreOptions
-    private let deaths: StoreDeaths
+    private let deaths: StoreCrashCounter
     /// Checkpoints in a row that failed with an I/O error.
     private let ioErrorCount = Atomic(0)
 
@@ -36,18 +36,18 @@ package final class DiskStore: EngineStore {
         fileSystem = directory.fileSystem
         path = directory.storePath
         self.options = options
-        deaths = StoreDeaths(in: path, fileSystem: fileSystem)
+        deaths = StoreCrashCounter(in: path, fileSystem: fileSystem)
         if deaths.takeIOError() { throw EngineError(.damagedStore, "\(path): a checkpoint failed with an I/O error") }
-        let isSuspect = deaths.areTooMany
+        let isSuspect = deaths.needsFullPageCheck
         if isSuspect { options.pagesCheckedByteCountMax = .max }
-        deaths.lifeBegins()
+        deaths.runBegins()
         do throws(StoreError) {
             opened = Mutex(try ZnodeStore.open(path, options: options))
         } catch {
-            deaths.lifeEnds()
+            deaths.runEnds()
             throw EngineError(store: error)
         }
-        if isSuspect { deaths.pagesAreInOrder() }
+        if isSuspect { deaths.pagesWereVerified() }
     }
 
     package func makeReader() throws(StorageFault) -> any ZnodeBaseReader { try store.makeReader() }
@@ -69,8 +69,8 @@ package final class DiskStore: EngineStore {
             ioErrorCount.store(count, ordering: .relaxed)
             let isRepeated = count >= Self.ioErrorCountMax
             var failure = MaintenanceFailure(error)
-            failure.isPermanent = error.provesDamage || error.kind == .fenced || isRepeated
-            if isRepeated { deaths.recordIOError() } else if failure.isPermanent { deaths.damageWasFound() }
+            failure.isPermanent = error.provesCorruption || error.kind == .fenced || isRepeated
+            if isRepeated { deaths.recordIOError() } else if failure.isPermanent { deaths.corruptionWasFound() }
             throw failure
         }
     }
@@ -146,8 +146,8 @@ package final class DiskStore: EngineStore {
         do throws(StoreError) {
             try ZnodeStore.switchToPrepared(in: path)
             // The recorded crashes concerned the old file.
-            deaths.pagesAreInOrder()
-            deaths.lifeBegins()
+            deaths.pagesWereVerified()
+            deaths.runBegins()
             ioErrorCount.store(0, ordering: .relaxed)
             let made = try ZnodeStore.open(path, options: options)
             opened.withLock { $0 = made }
@@ -161,7 +161,7 @@ package final class DiskStore: EngineStore {
         pace.afterStep = { afterBytes($0.byteCount) }
         do throws(StoreError) {
             let report = try store.verify(pace)
-            if report.isWhole { deaths.pagesAreInOrder() } else { deaths.damageWasFound() }
+            if report.isWhole { deaths.pagesWereVerified() } else { deaths.corruptionWasFound() }
             return report.findings.map(\.description)
         } catch {
             if error.kind == .cancelled { return [] }
@@ -169,8 +169,8 @@ package final class DiskStore: EngineStore {
         }
     }
 
-    package func forgetReads() { store.trimResidentPages() }
-    package func forgetReadsIfIdle() { store.trimResidentPagesIfIdle() }
+    package func releaseCachedPages() { store.trimResidentPages() }
+    package func releaseCachedPagesIfIdle() { store.trimResidentPagesIfIdle() }
 
     package var byteCount: Int { opened.withLock { $0 }?.usedByteCount ?? 0 }
 
@@ -188,7 +188,7 @@ package final class DiskStore: EngineStore {
 
     package func close() {
         opened.withLock { $0 = nil }
-        deaths.lifeEnds()
+        deaths.runEnds()
     }
 }
 

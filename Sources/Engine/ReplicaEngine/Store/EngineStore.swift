@@ -45,10 +45,10 @@ package protocol EngineStore: ZnodeBase {
     func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) throws(MaintenanceFailure) -> [String]
 
     /// Releases the memory of cached pages, after a bulk read whose data is unlikely to be needed soon.
-    func forgetReads()
+    func releaseCachedPages()
 
     /// Releases the memory of cached pages if little was read since the last call. Called about once a second.
-    func forgetReadsIfIdle()
+    func releaseCachedPagesIfIdle()
 
     /// Bytes on disk.
     var byteCount: Int { get }

@@ -23,7 +23,7 @@ package struct StoreRebuild {
     private let directory: DataDirectory
     private let identity: DirectoryIdentity
     /// Other voters can supply what this directory lacks.
-    private var hasOtherVoters: Bool { !identity.hasVotedAlone }
+    private var hasOtherVoters: Bool { !identity.isStandaloneOrSoleVoter }
     private let snapshots: SnapshotDirectory
     private let store: any ClosedStore
     /// Only checks whether a rebuild is possible.
@@ -79,7 +79,7 @@ package struct StoreRebuild {
         for slot in snapshotSlots(&obstacles) {
             if let done = try rebuild(from: slot, reaching: highest, &obstacles) { return "\(cause); \(done)" }
         }
-        if let log = wholeLog(after: .none, reaching: highest, &obstacles) {
+        if let log = intactLog(after: .none, reaching: highest, &obstacles) {
             let aside = try beginStore(cause)
             return "\(cause); "
                 + notice("the log, which has every slot and is replayed from the first one", log, aside)
@@ -136,12 +136,12 @@ package struct StoreRebuild {
         }
         // A cluster member may hold a snapshot from another replica, even if it is now the sole voter.
         guard reader.header.cluster == identity.cluster,
-            identity.foundingMembers != nil || reader.header.incarnation == identity.incarnation
+            identity.initialMembers != nil || reader.header.incarnation == identity.incarnation
         else {
             obstacles.append("\(path) belongs to another cluster or incarnation")
             return nil
         }
-        guard let log = wholeLog(after: slot, reaching: highest, &obstacles) else { return nil }
+        guard let log = intactLog(after: slot, reaching: highest, &obstacles) else { return nil }
         if isTrial { return "" }
         do throws(MaintenanceFailure) {
             return notice("\(path) and the log after it", log, try store.replace(in: directory, with: reader))
@@ -166,7 +166,7 @@ package struct StoreRebuild {
 
     /// Returns the log if it belongs to this directory and holds every slot after `slot` intact, at least through
     /// `highest`.
-    private func wholeLog(
+    private func intactLog(
         after slot: Slot, reaching highest: Slot, _ obstacles: inout [String]
     ) -> RecoveredLog? {
         let found: RecoveredLog

@@ -93,7 +93,7 @@ private struct EphemeralWalk {
                 let path = isAnswered ? history.results[place].created : action.path
                 create(action, at: path, operation.session, isCertain: isAnswered)
             case .delete: try delete(action.path, index, history, isCertain: isAnswered)
-            case .set where isAnswered: try expectLife(action.path, index, history)
+            case .set where isAnswered: try expectOwnerAlive(action.path, index, history)
             case .set, .check, .get, .exists, .children: break
             }
         }
@@ -115,12 +115,12 @@ private struct EphemeralWalk {
             states[path.index] = .unknown
             return
         }
-        try expectLife(path, index, history)
+        try expectOwnerAlive(path, index, history)
         states[path.index] = .other
     }
 
     /// Throws if the operation found a znode that should have been deleted with its session.
-    private func expectLife(_ path: PathID, _ index: Int, _ history: History) throws(Violation) {
+    private func expectOwnerAlive(_ path: PathID, _ index: Int, _ history: History) throws(Violation) {
         guard case .ended(let session) = states[path.index], let zxid = endZxid(of: session) else { return }
         throw Violation(
             .ownerLives,
@@ -155,7 +155,7 @@ private struct EphemeralWalk {
                 .ownerLives,
                 "the owner, session \(owner.rawValue), ended at zxid \(zxid.rawValue): \(history.describe(index))")
         }
-        try expectLife(path, index, history)
+        try expectOwnerAlive(path, index, history)
         if case .ephemeral(let session) = states[path.index], session != owner, !isUncertain[path.index] {
             throw Violation(
                 .ownerTrue, "the owner should be session \(session.rawValue): \(history.describe(index))")

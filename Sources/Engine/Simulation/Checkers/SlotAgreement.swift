@@ -20,7 +20,7 @@ package struct SlotAgreement: Sendable {
     }
 
     /// One process run of a replica.
-    private struct Life: Sendable {
+    private struct ProcessRun: Sendable {
         var replica: ReplicaID
         var applied: Slot
     }
@@ -31,7 +31,7 @@ package struct SlotAgreement: Sendable {
     private var values: [Value] = [Value()]
     private var states = HashTable<Slot, State>()
     /// One entry for each running replica, sorted by replica ID.
-    private var lives: [Life] = []
+    private var runs: [ProcessRun] = []
     private var acknowledged: Zxid = .zero
 
     package init(after base: Slot = .none) { self.base = base }
@@ -43,13 +43,13 @@ package struct SlotAgreement: Sendable {
 
     /// Records that a replica starts from a checkpoint, or continues from a snapshot, taken at `slot`.
     package mutating func started(_ replica: ReplicaID, from slot: Slot) {
-        lives.removeAll { $0.replica == replica }
-        lives.append(Life(replica: replica, applied: slot))
-        lives.sort { $0.replica < $1.replica }
+        runs.removeAll { $0.replica == replica }
+        runs.append(ProcessRun(replica: replica, applied: slot))
+        runs.sort { $0.replica < $1.replica }
     }
 
     /// Records that a replica stopped or crashed.
-    package mutating func stopped(_ replica: ReplicaID) { lives.removeAll { $0.replica == replica } }
+    package mutating func stopped(_ replica: ReplicaID) { runs.removeAll { $0.replica == replica } }
 
     /// Records that a replica applied a slot.
     ///
@@ -60,13 +60,13 @@ package struct SlotAgreement: Sendable {
     package mutating func applied(
         _ slot: Slot, checksum: UInt64, lastZxid: Zxid, by replica: ReplicaID
     ) throws(Violation) {
-        guard let life = lives.firstIndex(where: { $0.replica == replica }), lives[life].applied.next == slot else {
-            let known = lives.first { $0.replica == replica }.map { "is at slot \($0.applied.rawValue)" }
+        guard let run = runs.firstIndex(where: { $0.replica == replica }), runs[run].applied.next == slot else {
+            let known = runs.first { $0.replica == replica }.map { "is at slot \($0.applied.rawValue)" }
             throw Violation(
                 .slotOrder,
                 "replica \(replica.rawValue) \(known ?? "is not running") but applies slot \(slot.rawValue)")
         }
-        lives[life].applied = slot
+        runs[run].applied = slot
         guard slot > base else {
             throw Violation(
                 .slotOrder,
@@ -122,12 +122,12 @@ package struct SlotAgreement: Sendable {
     ///
     /// - Throws: `slotOrder`, `acknowledgedStays`.
     package func finish() throws(Violation) {
-        guard let first = lives.first else { throw Violation(.acknowledgedStays, "no replica is running") }
-        for life in lives where life.applied != first.applied {
+        guard let first = runs.first else { throw Violation(.acknowledgedStays, "no replica is running") }
+        for run in runs where run.applied != first.applied {
             throw Violation(
                 .slotOrder,
                 "replica \(first.replica.rawValue) ends at slot \(first.applied.rawValue), replica "
-                    + "\(life.replica.rawValue) at slot \(life.applied.rawValue)")
+                    + "\(run.replica.rawValue) at slot \(run.applied.rawValue)")
         }
         let index = Int(max(first.applied, base).rawValue - base.rawValue)
         let last = index < values.count ? values[index].lastZxid : .zero

@@ -53,7 +53,7 @@ private struct Watchers {
         /// A lower bound on the zxid of the first change that triggers one of the watches.
         var firstDue: Zxid = Watchers.never
         /// The zxid of the last event that had one.
-        var lastTold = Zxid.zero
+        var lastEventZxid = Zxid.zero
     }
 
     private static let never = Zxid(rawValue: .max)
@@ -79,10 +79,10 @@ private struct Watchers {
     mutating func answered(_ index: Int) throws(Violation) {
         let operation = history.operations[index]
         let place = place(of: operation.session)
-        if let place, operation.zxid < watchers[place].lastTold {
+        if let place, operation.zxid < watchers[place].lastEventZxid {
             throw Violation(
                 .eventInOrder,
-                "the event of zxid \(watchers[place].lastTold.rawValue) came before \(history.describe(index))")
+                "the event of zxid \(watchers[place].lastEventZxid.rawValue) came before \(history.describe(index))")
         }
         if let place, watchers[place].firstDue <= operation.zxid {
             if let watch = watchers[place].watches.first(where: { isDue($0, at: operation.zxid) }) {
@@ -103,7 +103,7 @@ private struct Watchers {
             throw Violation(.eventWanted, "the session has no watches: \(text)")
         }
         let kinds = Watchers.kinds(firedBy: delivery.type)
-        watchers[place].lastTold = max(watchers[place].lastTold, delivery.zxid)
+        watchers[place].lastEventZxid = max(watchers[place].lastEventZxid, delivery.zxid)
         let fired = watchers[place].watches.filter { $0.path == delivery.path && kinds.contains($0.kind) }
         if fired.isEmpty { throw Violation(.eventWanted, "the session has no such watch: \(text)") }
         watchers[place].watches.removeAll { $0.path == delivery.path && kinds.contains($0.kind) }

@@ -45,7 +45,7 @@ package struct Atlas: Sendable {
     /// Permits and records the damage, or throws the reason for denying it.
     package mutating func grant(_ damage: Damage, to replica: ReplicaID) throws(Denial) {
         do throws(Denial) {
-            try judge(damage, to: replica)
+            try validate(damage, to: replica)
         } catch {
             deniedCount += 1
             throw error
@@ -75,7 +75,7 @@ package struct Atlas: Sendable {
         return true
     }
 
-    private func judge(_ damage: Damage, to replica: ReplicaID) throws(Denial) {
+    private func validate(_ damage: Damage, to replica: ReplicaID) throws(Denial) {
         guard let index = index(of: replica) else { throw .unknownReplica }
         if damage == .wiped {
             let wipedCount = records.indices.count { $0 == index || records[$0].isWiped }

@@ -32,7 +32,7 @@ struct LogDamageSite {
         self.path = path
         self.bytes = bytes
         for group in map.groups where group.path == path && group.bytes.overlaps(bytes) {
-            if !group.isTableWhole || group.header.overlaps(bytes) || group.table.overlaps(bytes) {
+            if !group.isTableIntact || group.header.overlaps(bytes) || group.table.overlaps(bytes) {
                 lose(group)
             } else {
                 for record in group.records where record.bytes.overlaps(bytes) { lose(record.slot, record.ballot) }
@@ -59,7 +59,7 @@ extension LogMap {
     /// The slots whose records or group tables are corrupt.
     var losses: [Loss] {
         groups.flatMap { group -> [Loss] in
-            if !group.isTableWhole { return LogDamageSite(group.path, group.table, in: self).losses }
+            if !group.isTableIntact { return LogDamageSite(group.path, group.table, in: self).losses }
             return group.records.filter { !$0.isWhole }.map {
                 Loss(slot: $0.slot, ballot: $0.ballot, segment: group.path)
             }

@@ -107,7 +107,7 @@ package struct MatrixTally: Sendable {
     package var caseCount: Int { counts.values.reduce(0) { $0 + $1.reduce(0, +) } }
 
     /// The named counts, in output order.
-    package var figures: [(name: String, count: Int)] {
+    package var namedCounts: [(name: String, count: Int)] {
         let recoverable = counts[.recoverable] ?? [0, 0, 0]
         let noCopy = counts[.noCopy] ?? [0, 0, 0]
         let noQuorum = counts[.noQuorum] ?? [0, 0, 0]

@@ -37,7 +37,7 @@ struct MatrixOracle {
         var isCopied = true
         for number in 1...history.lastSlot.rawValue {
             let slot = Slot(rawValue: number)
-            if usable.count(where: { $0.seemsWithout(slot) }) >= Self.quorum { return .undecidable }
+            if usable.count(where: { $0.appearsToLack(slot) }) >= Self.quorum { return .undecidable }
             if !usable.contains(where: { $0.hasCopy(of: slot) }) { isCopied = false }
         }
         return isCopied ? .recoverable : .noCopy
@@ -48,7 +48,7 @@ struct MatrixOracle {
         knowledge.enumerated().map { place, disk in
             let slots = (1...history.lastSlot.rawValue).map { Slot(rawValue: $0) }
             let whole = slots.filter { disk.hasCopy(of: $0) }.map { "\($0.rawValue)" }.joined(separator: " ")
-            let without = slots.filter { disk.seemsWithout($0) }.map { "\($0.rawValue)" }.joined(separator: " ")
+            let without = slots.filter { disk.appearsToLack($0) }.map { "\($0.rawValue)" }.joined(separator: " ")
             return "replica \(place + 1): \(disk.isUsable ? "can take part" : "must not take part"); copies of "
                 + "slots [\(whole)], seems never to have had [\(without)]"
         }
@@ -85,7 +85,7 @@ private struct DiskKnowledge {
     }
 
     func hasCopy(of slot: Slot) -> Bool { slot <= checkpointSlot || copies.contains(slot) }
-    func seemsWithout(_ slot: Slot) -> Bool { slot > checkpointSlot && !known.contains(slot) }
+    func appearsToLack(_ slot: Slot) -> Bool { slot > checkpointSlot && !known.contains(slot) }
 }
 
 extension [MatrixDamage] {

@@ -74,7 +74,7 @@ final class MatrixReplica {
             options.logByteCountForPeers = 0
         }
         var cluster = ReplicationOptions(
-            founding: ReplicationOptions.Founding(
+            founding: ReplicationOptions.BootstrapResult(
                 cluster: ClusterID(Identifier128(high: 7, low: 7)), incarnation: identity.incarnation,
                 membership: membership))
         cluster.seed = UInt64(id.rawValue)
@@ -165,7 +165,7 @@ extension MatrixReplica: ClientGateway {
         if event.kind == .opened, event.attachment == client.attachment { client.session = event.session }
     }
 
-    func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {}
+    func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {}
     func barrierReached(_ attachment: AttachmentID, token: UInt64) {}
     func congestionChanged(_ isCongested: Bool) {}
     func servingChanged(_ isServing: Bool) {}

@@ -32,7 +32,7 @@ package struct SimulatedNetwork: Sendable {
 
     private enum Pending: Sendable {
         case flight(Flight)
-        case told(NetworkEvent)
+        case notice(NetworkEvent)
         case clogEnd(link: Int, number: UInt64)
     }
 
@@ -146,7 +146,7 @@ package struct SimulatedNetwork: Sendable {
             switch pending {
             case .clogEnd(let link, let number):
                 if links[link].clogNumber == number { release(link, at: due) }
-            case .told(let event):
+            case .notice(let event):
                 note(event, at: due)
                 return (due, event)
             case .flight(let flight):
@@ -206,8 +206,8 @@ package struct SimulatedNetwork: Sendable {
         guard isConnected(replica, peer) else { return }
         counters.disconnects += 1
         setConnection(0, replica, peer)
-        queue.push(.told(.disconnected(replica: replica, peer: peer)), at: now)
-        queue.push(.told(.disconnected(replica: peer, peer: replica)), at: now)
+        queue.push(.notice(.disconnected(replica: replica, peer: peer)), at: now)
+        queue.push(.notice(.disconnected(replica: peer, peer: replica)), at: now)
     }
 
     /// Connects two replicas and notifies both immediately.
@@ -215,8 +215,8 @@ package struct SimulatedNetwork: Sendable {
         guard !isConnected(replica, peer), replica != peer else { return }
         connectionCount += 1
         setConnection(connectionCount, replica, peer)
-        queue.push(.told(.connected(replica: replica, peer: peer)), at: now)
-        queue.push(.told(.connected(replica: peer, peer: replica)), at: now)
+        queue.push(.notice(.connected(replica: replica, peer: peer)), at: now)
+        queue.push(.notice(.connected(replica: peer, peer: replica)), at: now)
     }
 
     private mutating func setConnection(_ number: UInt64, _ replica: ReplicaID, _ peer: ReplicaID) {

@@ -19,11 +19,11 @@ struct TreeReplay: Sendable {
     init(_ paths: PathTable) {
         self.paths = paths
         znodes = Array(repeating: ReplayedZnode(), count: paths.count)
-        znodes[PathID.root.index].isThere = true
+        znodes[PathID.root.index].isPresent = true
         for text in ["/zookeeper", "/zookeeper/quota", "/zookeeper/config"] {
             let path = self.paths.number(of: text)
             grow()
-            znodes[path.index].isThere = true
+            znodes[path.index].isPresent = true
             let parent = self.paths.parent(of: path)
             znodes[parent.index].childCount += 1
             znodes[parent.index].childrenDigest &+= self.paths.digest(of: path)
@@ -61,7 +61,7 @@ struct TreeReplay: Sendable {
     mutating func end(_ session: SessionID, zxid: Zxid) {
         undo.removeAll(keepingCapacity: true)
         var owned: [(number: UInt64, path: PathID)] = []
-        for index in znodes.indices where znodes[index].isThere && znodes[index].owner == session {
+        for index in znodes.indices where znodes[index].isPresent && znodes[index].owner == session {
             owned.append((znodes[index].creationNumber, PathID(rawValue: UInt32(index))))
         }
         for (_, path) in owned.sorted(by: { $0.number < $1.number }) { remove(path, zxid: zxid) }
@@ -93,27 +93,27 @@ struct TreeReplay: Sendable {
     /// The error for an action that requires an existing znode and a matching version; nil if both hold.
     private func refusal(of action: Action) -> ErrorCode? {
         let znode = znodes[action.path.index]
-        if !znode.isThere { return .noNode }
+        if !znode.isPresent { return .noNode }
         return action.version == -1 || action.version == znode.version ? nil : .badVersion
     }
 
     private mutating func create(_ action: Action, session: SessionID, zxid: Zxid) -> ActionResult {
         let parent = paths.parent(of: action.path)
         guard parent != .none else { return ActionResult(.nodeExists) }
-        guard znodes[parent.index].isThere else { return ActionResult(.noNode) }
+        guard znodes[parent.index].isPresent else { return ActionResult(.noNode) }
         var path = action.path
         if action.isSequential {
             path = paths.number(
                 of: paths.text(of: action.path) + TreeReplay.suffix(znodes[parent.index].createCount))
             grow()
         }
-        if znodes[path.index].isThere { return ActionResult(.nodeExists) }
+        if znodes[path.index].isPresent { return ActionResult(.nodeExists) }
         if znodes[parent.index].owner != .none { return ActionResult(.noChildrenForEphemerals) }
         creationCount += 1
         let number = creationCount
         change(path) { znode in
             znode = ReplayedZnode()
-            znode.isThere = true
+            znode.isPresent = true
             znode.content = action.content
             znode.czxid = zxid
             znode.mzxid = zxid
@@ -164,7 +164,7 @@ struct TreeReplay: Sendable {
 
 /// A znode of the sequential model.
 struct ReplayedZnode: Hashable, Sendable {
-    var isThere = false
+    var isPresent = false
     var content: UInt64 = 0
     var version: Int32 = 0
     var czxid: Zxid = .zero
@@ -179,7 +179,7 @@ struct ReplayedZnode: Hashable, Sendable {
 
     /// The result of reading this znode.
     var shown: ActionResult {
-        guard isThere else { return ActionResult(.noNode) }
+        guard isPresent else { return ActionResult(.noNode) }
         var result = ActionResult()
         result.content = content
         result.version = version

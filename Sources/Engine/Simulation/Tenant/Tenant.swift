@@ -48,7 +48,7 @@ final class Tenant {
         {
             submit(nil, on: connection, engine)
         }
-        world.dueTurnEnd(replica)
+        world.scheduleIterationEnd(replica)
     }
 
     private func connect() {
@@ -62,7 +62,7 @@ final class Tenant {
         connection = Connection(
             replica: replica, attachment: attachment, end: world.now.adding(microseconds: 1_000_000))
         _ = engine.openSession(attachment, timeoutMilliseconds: 1_500, password: SessionPassword(high: 2, low: 2))
-        world.dueTurnEnd(replica)
+        world.scheduleIterationEnd(replica)
     }
 
     /// Drops the tenant's connection if it is to this replica.
@@ -105,8 +105,8 @@ final class Tenant {
 
     private static func name(_ user: Int) -> String { "user\(user):hash" }
 
-    private static func acl(of user: Int) -> AccessList {
-        AccessList([AccessEntry(permissions: .all, scheme: "digest", id: name(user))])
+    private static func acl(of user: Int) -> ACL {
+        ACL([ACLEntry(permissions: .all, scheme: "digest", id: name(user))])
     }
 
     private static func encode(_ request: TenantModel.Request, into body: ByteBuilder) -> (OpCode, user: Int) {
@@ -115,7 +115,7 @@ final class Tenant {
             body.append(setDataRequest: "/t/guarded", data: [UInt8(user)], version: -1)
             return (.setData, user)
         case .setACL(let user, let owner):
-            body.append(setACLRequest: "/t/guarded", accessList: acl(of: owner), version: -1)
+            body.append(setACLRequest: "/t/guarded", acl: acl(of: owner), version: -1)
             return (.setACL, user)
         case .createUnderQuota(let number):
             body.append(createRequest: "/t/limited/\(number)", data: [1])
@@ -133,9 +133,9 @@ final class Tenant {
 
     /// One multi, so that it takes effect once however often it is submitted.
     private static func encodeSetUp(into body: ByteBuilder) -> (OpCode, user: Int) {
-        func create(_ path: String, _ data: String = "", acl: AccessList = .worldAnyoneAll) {
+        func create(_ path: String, _ data: String = "", acl: ACL = .worldAnyoneAll) {
             MultiHeader(operation: .create, error: ErrorCode(rawValue: -1)).encode(into: body)
-            body.append(createRequest: path, data: Array(data.utf8), accessList: acl)
+            body.append(createRequest: path, data: Array(data.utf8), acl: acl)
         }
         create("/t/guarded", acl: acl(of: 0))
         for path in ["/t/limited", "/zookeeper/quota/t", quotaPath] { create(path) }

@@ -18,7 +18,7 @@ final class DuplicateServer {
     /// Nil if the cluster could not survive the loss of this vote now.
     init?(of original: SimulatedReplica) {
         let world = original.world
-        guard world.duplicate == nil, original.commandVersionMax == world.commandVersionMax(ofLife: 2),
+        guard world.duplicate == nil, original.commandVersionMax == world.commandVersionMax(ofRun: 2),
             world.reserveLoss(of: original)
         else { return nil }
         (self.original, self.world) = (original, world)

@@ -42,7 +42,7 @@ final class ProcessStart {
         replica.identity = state.identity
         // In a partition, an empty directory that is configured as the only voter would start a second tree, as the
         // manual warns.
-        if case .unfounded = state, let listed = world.knownServers, listed.voters != [replica.id] {
+        if case .awaitingBootstrap = state, let listed = world.knownServers, listed.voters != [replica.id] {
             replica.configuredServers = listed
         }
         let servers = configuredServers
@@ -63,14 +63,16 @@ final class ProcessStart {
         guard isToConnect else { return }
         member.begin()
         world.schedule(
-            .observerWaitEnds(replica.place, life: replica.life), after: ClusterMember.observerWaitMilliseconds * 1_000)
+            .observerWaitEnds(replica.place, runCount: replica.runCount),
+            after: ClusterMember.observerWaitMilliseconds * 1_000)
         for other in world.processes where other !== replica && other.transport != nil {
-            world.dueReconnect(replica.place, other.place)
+            world.scheduleReconnect(replica.place, other.place)
         }
     }
 
     private func directoryState() throws -> DirectoryState {
-        guard world.options.mutant != nil || world.origin.kind == .given && replica.life == 1 && !replica.isSpare else {
+        guard world.options.mutant != nil || world.origin.kind == .given && replica.runCount == 1 && !replica.isSpare
+        else {
             return try DataDirectory.prepareMember(
                 replica.id, at: "/data", logDirectory: nil, fileSystem: replica.disk, using: &world.generator)
         }
@@ -78,12 +80,12 @@ final class ProcessStart {
         let members = world.replicas.prefix(options.voterCount + options.observerCount).map { member in
             let isVoter = member.place < (options.isGrowing ? 1 : options.voterCount)
             return Member(
-                identity: member.founder, isVoter: options.mutant == .splitBrain ? member === replica : isVoter)
+                identity: member.initialIdentity, isVoter: options.mutant == .splitBrain ? member === replica : isVoter)
         }
         return .founded(
             DirectoryIdentity(
                 cluster: ClusterID(Identifier128(high: 7, low: 7)), incarnation: replica.identity.incarnation,
-                replica: replica.id, foundingMembers: Membership(members)))
+                replica: replica.id, initialMembers: Membership(members)))
     }
 
     /// A server that is not listed names itself as an observer.
@@ -101,7 +103,7 @@ final class ProcessStart {
 
     private func open(_ cluster: ReplicationOptions?) throws -> ReplicaEngine {
         let mayCrash =
-            world.phase == .safety && replica.life > 1 && !replica.isSpare && world.plan.nemeses.contains(.crash)
+            world.phase == .safety && replica.runCount > 1 && !replica.isSpare && world.plan.nemeses.contains(.crash)
             && world.generator.oneIn(4)
         let moment = Moment(skipping: mayCrash ? world.generator.index(40) : Int.max)
         if mayCrash { replica.disk.observe { _, image in moment.note(image) } }
@@ -163,7 +165,7 @@ final class ProcessStart {
         if engine.replay.log.cut != nil { world.counters.torn += 1 }
         if engine.commandVersion > ReplicaEngine.commandVersionMax { world.counters.startsUpgraded += 1 }
         world.counters.damagesFound += engine.replay.log.damages.count
-        world.tellStory(
+        world.logEvent(
             "\(replica) starts, applied through \(engine.appliedSlot.rawValue), damages \(engine.replay.log.damages), "
                 + "\(engine.replay.notices)")
         replica.engine = engine
@@ -177,9 +179,9 @@ final class ProcessStart {
         engine.observer = replica
         replica.setClocks(world.now)
         engine.tick(now: replica.face.tick)
-        world.schedule(.tick(replica.place, life: replica.life), after: world.generator.next() % 20_000)
-        world.schedule(.maintenance(replica.place, life: replica.life), after: world.generator.next() % 60_000)
-        world.dueWrite(replica)
+        world.schedule(.tick(replica.place, runCount: replica.runCount), after: world.generator.next() % 20_000)
+        world.schedule(.maintenance(replica.place, runCount: replica.runCount), after: world.generator.next() % 60_000)
+        world.scheduleLogWrite(replica)
     }
 
     /// Takes a disk image, as a backup of the machine would.
@@ -192,7 +194,7 @@ final class ProcessStart {
     }
 
     private func failed(_ error: any Error) {
-        world.tellStory("\(replica) fails to start: \(error is PowerFailure ? "power failure" : "\(error)")")
+        world.logEvent("\(replica) fails to start: \(error is PowerFailure ? "power failure" : "\(error)")")
         world.endProcess(of: replica)
         if let failure = error as? PowerFailure {
             world.counters.crashesInStart += 1

@@ -73,7 +73,7 @@ final class QuorumTrial {
         let attachment = engine.makeAttachment(for: replica)
         probes.append(attachment)
         _ = engine.openSession(attachment, timeoutMilliseconds: 500, password: SessionPassword(high: 1, low: 1))
-        world.dueTurnEnd(replica)
+        world.scheduleIterationEnd(replica)
     }
 
     /// Whether the majority runs with intact logs and stores, and is a quorum of every membership that it knows.

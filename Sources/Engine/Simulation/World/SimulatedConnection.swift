@@ -22,8 +22,8 @@ final class SimulatedConnection {
     /// The engine's batch that took this connection's last command or barrier.
     var lastBatchNumber: UInt64 = 0
     /// The arrival times of the last message to the replica and of the last message to the client.
-    var lastArrivalThere = SimulatedTime.zero
-    var lastArrivalBack = SimulatedTime.zero
+    var lastArrivalAtReplica = SimulatedTime.zero
+    var lastArrivalAtClient = SimulatedTime.zero
 
     init(number: Int, client: Int, replica: Int) {
         self.number = number

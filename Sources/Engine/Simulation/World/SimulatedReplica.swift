@@ -15,7 +15,7 @@ final class SimulatedReplica {
     /// The identity of the current directory.
     var identity: ReplicaIdentity
     /// The identity of the first directory.
-    let founder: ReplicaIdentity
+    let initialIdentity: ReplicaIdentity
     /// The replica lost its directory and does not vote again yet.
     var isWiped = false
     /// The identity with which the replica last voted before it was wiped.
@@ -61,14 +61,14 @@ final class SimulatedReplica {
     var isRunning: Bool { engine != nil || transport != nil }
     var removals = RemovalWatch()
     /// The number of starts. Events that were scheduled for an earlier run are ignored.
-    var life = 0
+    var runCount = 0
     var isPaused = false
     /// Counts the pauses.
     var pause = 0
     /// The events that came due while the replica was paused, in order.
     var held: [WorldEvent] = []
     var heldFrames: [NetworkEvent] = []
-    var isTurnEndDue = false
+    var isIterationEndDue = false
     var isWriteDue = false
     var isCompletionDue = false
     /// The time at which the current checkpoint, snapshot or verification ends.
@@ -106,7 +106,7 @@ final class SimulatedReplica {
     init(place: Int, identity: ReplicaIdentity, clock: SimulatedClock, world: World) {
         self.place = place
         self.identity = identity
-        founder = identity
+        initialIdentity = identity
         self.clock = clock
         self.world = world
         try? disk.createDirectory("/data")
@@ -173,7 +173,7 @@ extension SimulatedReplica: ClientGateway {
         world.sessionEvent(event, on: connection)
     }
 
-    func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {
+    func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {
         for watcher in watchers {
             guard let connection = connection(of: watcher) else { continue }
             world.watchFired(event.type, path: path, zxid: event.zxid, on: connection)

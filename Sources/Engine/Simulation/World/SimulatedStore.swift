@@ -68,8 +68,8 @@ package final class SimulatedStore: EngineStore {
     }
 
     package func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) -> [String] { [] }
-    package func forgetReads() {}
-    package func forgetReadsIfIdle() {}
+    package func releaseCachedPages() {}
+    package func releaseCachedPagesIfIdle() {}
     package var byteCount: Int { 0 }
     package var figures: [(key: String, value: String)] { [] }
     package func close() {}

@@ -68,7 +68,7 @@ final class SimulatedTransport: PeerNetwork {
     func flush() { member.followServers() }
 
     func disconnect(_ replica: ReplicaID, reason: String) {
-        world.tellStory("\(own) disconnects replica \(replica.rawValue): \(reason)")
+        world.logEvent("\(own) disconnects replica \(replica.rawValue): \(reason)")
         if let link = self[replica] { close(link.process) }
     }
 

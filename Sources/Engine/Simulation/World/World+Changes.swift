@@ -14,15 +14,15 @@ extension World {
         schedule(.change, after: generator.around([50_000, 500_000, 2_000_000][generator.index(3)]))
         let asked = replicas[generator.index(replicas.count)]
         guard let engine = asked.engine, !asked.isPaused, let plan = try? engine.plan(drawChange()) else { return }
-        tellStory("replica \(asked.id.rawValue) is asked to reconfigure to \(plan.next.lines)")
+        logEvent("replica \(asked.id.rawValue) is asked to reconfigure to \(plan.next.lines)")
         counters.changesAsked += 1
         asked.setClocks(now)
         engine.submit(plan)
-        dueTurnEnd(asked)
+        scheduleIterationEnd(asked)
     }
 
     private func drawChange() -> ServerChange {
-        let countMin = options.mayVoteAlone ? 1 : 3
+        let countMin = options.mayHaveSoleVoter ? 1 : 3
         let voterCount = countMin + generator.index(replicas.count - countMin + 1)
         let drawn = replicas.shuffled(using: &generator)
         var change = ServerChange()
@@ -40,7 +40,7 @@ extension World {
 
     /// Whether a fully caught-up replica reports that the last change is complete.
     var isChangeComplete: Bool {
-        replicas.contains { $0.engine?.appliedSlot == agreement.highestSlot && $0.engine?.changeUnderWay == nil }
+        replicas.contains { $0.engine?.appliedSlot == agreement.highestSlot && $0.engine?.changeInProgress == nil }
     }
 
     /// Every replica starts as a member.
@@ -55,7 +55,7 @@ extension World {
         if !knownVoters.isEmpty { counters.votersChanged += 1 }
         knownVoters = engine.voters
         for replica in replicas where knownVoters == [replica.id] { replica.wasSoleVoter = true }
-        tellStory("the voters change to \(knownVoters.listed)")
+        logEvent("the voters change to \(knownVoters.listed)")
     }
 
     // MARK: Mutants

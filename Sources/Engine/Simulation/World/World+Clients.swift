@@ -32,7 +32,7 @@ extension World {
             if phase == .final { fail(.liveness, "a request is never answered: \(situation)") }
             return leave(index)
         }
-        if now > client.lastSentAt.adding(microseconds: timeoutMicroseconds / 4) { say(.ping, index) }
+        if now > client.lastSentAt.adding(microseconds: timeoutMicroseconds / 4) { sendToReplica(.ping, index) }
         guard client.outstanding.count < plan.outstandingCountMax else { return }
         switch phase {
         case .safety:
@@ -74,7 +74,7 @@ extension World {
             actions, client: UInt32(index), session: clients[index].session, replica: replica, isMulti: isMulti,
             isSynced: isSynced, at: nextHistoryStep())
         clients[index].outstanding.append((operation, now))
-        say(.operation(operation), index)
+        sendToReplica(.operation(operation), index)
     }
 
     private func close(_ index: Int) {
@@ -82,20 +82,20 @@ extension World {
         let step = nextHistoryStep()
         sessions.update(hash: mixedBits(session.rawValue), matches: { $0 == session }) { $0.closeAsked = step }
         clients[index].phase = .closing
-        say(.close, index)
+        sendToReplica(.close, index)
     }
 
     // MARK: Connections
 
     /// Sends a message from a client to its replica. Messages arrive in order, after a random delay.
-    private func say(_ message: ClientMessage, _ index: Int) {
+    private func sendToReplica(_ message: ClientMessage, _ index: Int) {
         guard let number = clients[index].connection else { return }
         clients[index].lastSentAt = now
         let connection = connections[number]
-        tellStory(message, on: connection)
+        logEvent(message, on: connection)
         let arrival = now.adding(microseconds: 20 + generator.next() % 400)
-        connection.lastArrivalThere = max(connection.lastArrivalThere, arrival)
-        schedule(.toReplica(connection: number, message), at: connection.lastArrivalThere)
+        connection.lastArrivalAtReplica = max(connection.lastArrivalAtReplica, arrival)
+        schedule(.toReplica(connection: number, message), at: connection.lastArrivalAtReplica)
     }
 
     private func connect(_ index: Int) {
@@ -115,13 +115,13 @@ extension World {
             counters.sessionsMoved += 1
         }
         let (session, password) = (clients[index].session, clients[index].password)
-        say(
+        sendToReplica(
             .connect(session: session, password: password, timeoutMilliseconds: plan.sessionTimeoutMilliseconds), index)
     }
 
     /// Disconnects a client. Its outstanding requests are never answered.
     func leave(_ index: Int) {
-        say(.end, index)
+        sendToReplica(.end, index)
         lose(index)
     }
 
@@ -136,7 +136,7 @@ extension World {
     func receive(_ message: ReplicaMessage, on connection: SimulatedConnection) {
         let index = connection.client
         guard clients[index].connection == connection.number else { return }
-        tellStory(message, on: connection)
+        logEvent(message, on: connection)
         switch message {
         case .connected(let session): served(index, session)
         case .refused:
@@ -148,7 +148,7 @@ extension World {
             counters.refusals += 1
             history.refuse(operation, at: nextHistoryStep())
             forget(operation, index)
-        case .event(let path, let type, let zxid): told(index, path, type, zxid)
+        case .event(let path, let type, let zxid): receiveEvent(index, path, type, zxid)
         case .closed:
             clients[index].session = .none
             lose(index)
@@ -165,7 +165,7 @@ extension World {
         giveUpWatches(index)
         let watches = clients[index].watches
         if !watches.isEmpty, options.mutant != .watchesForgotten {
-            say(.watches(watches, relativeTo: clients[index].lastZxid), index)
+            sendToReplica(.watches(watches, relativeTo: clients[index].lastZxid), index)
         }
     }
 
@@ -224,7 +224,7 @@ extension World {
         clients[index].outstanding.removeAll { $0.operation == operation }
     }
 
-    private func told(_ index: Int, _ path: PathID, _ type: WatchEventType, _ zxid: Zxid) {
+    private func receiveEvent(_ index: Int, _ path: PathID, _ type: WatchEventType, _ zxid: Zxid) {
         // A missed deletion is reported once for each kind of watch. The first event consumes both watches, as in
         // ZooKeeper.
         let isFired = clients[index].watches.contains { $0.path == path && $0.isFired(by: type) }

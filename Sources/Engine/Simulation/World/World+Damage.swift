@@ -77,7 +77,7 @@ extension World {
 
     /// Corrupts one of the two header copies, and only if both are intact, because nothing else identifies the segment.
     private func damageSegmentHeader(_ map: LogMap, at replica: SimulatedReplica) {
-        let whole = map.segments.filter(\.isHeaderWhole)
+        let whole = map.segments.filter(\.isHeaderIntact)
         guard !whole.isEmpty else { return }
         let segment = whole[generator.index(whole.count)]
         let start = generator.oneIn(2) ? 0 : segment.byteCount - Self.blockByteCount
@@ -178,7 +178,7 @@ extension World {
     }
 
     private func note(_ losses: [Loss], of replica: SimulatedReplica) {
-        tellStory("replica \(replica.id.rawValue) loses slots \(losses.map { "\($0.slot.rawValue) of \($0.ballot)" })")
+        logEvent("replica \(replica.id.rawValue) loses slots \(losses.map { "\($0.slot.rawValue) of \($0.ballot)" })")
         for loss in losses where !replica.losses.contains(loss) { replica.losses.append(loss) }
     }
 
@@ -207,7 +207,7 @@ extension World {
         let (files, losses) = (image.paths, replica.losses)
         replica.losses.removeAll()
         for loss in losses {
-            let isWhole = found.hasMadeGood(loss)
+            let isWhole = found.hasRepaired(loss)
             if isWhole { counters.slotsRepaired += 1 }
             if !isWhole, files.contains(loss.segment) { replica.losses.append(loss) }
         }
@@ -235,7 +235,7 @@ extension World {
             let map = map(of: image),
             let last = map.segments.last, let found = inspect(image)
         else { return true }
-        var losses = map.losses.filter { !replica.losses.contains($0) && !found.hasMadeGood($0) }
+        var losses = map.losses.filter { !replica.losses.contains($0) && !found.hasRepaired($0) }
         for entry in found.accepted where entry.state != .whole {
             if replica.losses.contains(where: { $0.slot == entry.slot && $0.ballot >= entry.ballot }) { continue }
             losses.append(Loss(slot: entry.slot, ballot: entry.ballot, segment: last.path))
@@ -255,7 +255,7 @@ extension World {
 
 extension RecoveredLog {
     /// Whether the log has the lost slot again: intact, and either known to be chosen or with at least the lost ballot.
-    fileprivate func hasMadeGood(_ loss: Loss) -> Bool {
+    fileprivate func hasRepaired(_ loss: Loss) -> Bool {
         accepted.first { $0.slot == loss.slot }.map {
             $0.state == .whole && ($0.isChosen || $0.ballot >= loss.ballot)
         } ?? false

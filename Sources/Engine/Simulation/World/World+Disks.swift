@@ -16,10 +16,10 @@ extension World {
         counters.fullDisks += 1
         replica.isDiskFull = true
         replica.limitDisk()
-        schedule(.diskHasRoom(replica.place), after: 50_000 + generator.next() % 4_000_000)
+        schedule(.diskSpaceFreed(replica.place), after: 50_000 + generator.next() % 4_000_000)
     }
 
-    func giveRoom(_ replica: SimulatedReplica) {
+    func clearDiskLimit(_ replica: SimulatedReplica) {
         replica.isDiskFull = false
         replica.disk.limit(toByteCount: .max)
     }
@@ -66,7 +66,7 @@ extension World {
         }
         counters.stops += 1
         closeConnections(of: replica)
-        schedule(.exit(replica.place, life: replica.life), after: 1 + generator.next() % 500_000)
+        schedule(.exit(replica.place, runCount: replica.runCount), after: 1 + generator.next() % 500_000)
     }
 
     /// Ends the process of a stopped engine. Either the machine crashes, or only the process exits and its unsynced

@@ -19,7 +19,7 @@ extension World {
         case .toReplica(let connection, let message): arrive(message, on: connections[connection])
         case .toClient(let connection, let message): receive(message, on: connections[connection])
         case .clientActs(let index): clientActs(index)
-        case .nemesis: strike()
+        case .nemesis: injectFault()
         case .change: changeServers()
         case .resume(let place, let pause): if replicas[place].pause == pause { resume(replicas[place]) }
         case .restart(let place):
@@ -31,23 +31,23 @@ extension World {
         case .reconnect(let place, let other): reconnect(place, other)
         case .partitionEnds: network.endPartitions()
         case .diskRecovers(let place): replicas[place].isDiskSlow = false
-        case .diskHasRoom(let place): giveRoom(replicas[place])
-        case .exit(let place, let life): if replicas[place].life == life { exit(replicas[place]) }
+        case .diskSpaceFreed(let place): clearDiskLimit(replicas[place])
+        case .exit(let place, let runCount): if replicas[place].runCount == runCount { exit(replicas[place]) }
         case .directoryReturns(let place): returnDirectory(of: replicas[place])
         case .directoryLeaves(let place): removeReturned(from: replicas[place])
-        case .tick, .turnEnd, .logWrite, .completions, .maintenance, .observerWaitEnds: break
+        case .tick, .iterationEnd, .logWrite, .completions, .maintenance, .observerWaitEnds: break
         }
     }
 
     private func perform(_ event: WorldEvent, at replica: SimulatedReplica) {
         trace.add(now.rawValue &* 31 &+ UInt64(replica.place))
         switch event {
-        case .tick(_, let life) where life == replica.life: tick(replica)
-        case .turnEnd(_, let life) where life == replica.life: endTurn(replica)
-        case .logWrite(_, let life) where life == replica.life: writeLog(replica)
-        case .completions(_, let life) where life == replica.life: complete(replica)
-        case .maintenance(_, let life) where life == replica.life: maintain(replica)
-        case .observerWaitEnds(_, let life) where life == replica.life:
+        case .tick(_, let runCount) where runCount == replica.runCount: tick(replica)
+        case .iterationEnd(_, let runCount) where runCount == replica.runCount: endIteration(replica)
+        case .logWrite(_, let runCount) where runCount == replica.runCount: writeLog(replica)
+        case .completions(_, let runCount) where runCount == replica.runCount: complete(replica)
+        case .maintenance(_, let runCount) where runCount == replica.runCount: maintain(replica)
+        case .observerWaitEnds(_, let runCount) where runCount == replica.runCount:
             replica.transport?.member.stopWaitingForObservers()
         default: break
         }
@@ -61,7 +61,7 @@ extension World {
         case .frame(_, _, let node), .connected(let node, _): replica = process(at: node)
         case .disconnected(let node, let peer):
             replica = process(at: node)
-            if node < peer { dueReconnect(replica.place, process(at: peer).place) }
+            if node < peer { scheduleReconnect(replica.place, process(at: peer).place) }
         }
         if replica.isPaused {
             replica.heldFrames.append(event)
@@ -84,14 +84,14 @@ extension World {
         }
         guard replica.engine != nil else { return }
         noteRole(of: replica)
-        dueTurnEnd(replica)
+        scheduleIterationEnd(replica)
     }
 
     private func receive(
         _ frame: [UInt8], from sender: SimulatedReplica, at replica: SimulatedReplica, _ member: ClusterMember
     ) {
         let (identity, body) = received(frame, from: sender.id)
-        tellStory(body, "\(replica) from \(sender.node.rawValue)")
+        logEvent(body, "\(replica) from \(sender.node.rawValue)")
         if options.mutant == .votesBeforeReadmission { voteEarly(body, at: replica, from: sender) }
         if options.mutant == .acceptedEarly { acceptEarly(body, at: replica, from: sender) }
         if options.mutant == .promiseForgotten { acceptForgetful(body, at: replica, from: sender) }
@@ -110,13 +110,13 @@ extension World {
             expectMember(receiver, toGet: accept.slot, accept.value, from: replica)
         case .consensus(.learn(let learn))?: expectMember(receiver, toGet: learn.slot, learn.value, from: replica)
         case .formation?:
-            tellStory(body, "\(replica) to \(receiver.rawValue)")
+            logEvent(body, "\(replica) to \(receiver.rawValue)")
             // Bootstrap relies on TCP: it sends nothing twice on one connection.
             return transmit(body, from: replica, to: receiver, isReliable: true)
         case .consensus(.promise(let promise))?: if promise.isFaulty { counters.faultyAnswers += 1 }
         default: break
         }
-        tellStory(body, "\(replica) to \(receiver.rawValue)")
+        logEvent(body, "\(replica) to \(receiver.rawValue)")
         guard tamperWithChanges(body, from: replica, to: receiver) else { return }
         for frame in tampered(damaged(body), from: replica) {
             transmit(frame, from: replica, to: receiver)
@@ -148,20 +148,22 @@ extension World {
     // MARK: Event-loop iterations
 
     /// Schedules the end of the current event-loop iteration, unless it is already scheduled.
-    func dueTurnEnd(_ replica: SimulatedReplica) {
-        guard !replica.isTurnEndDue else { return }
-        replica.isTurnEndDue = true
-        schedule(.turnEnd(replica.place, life: replica.life), after: 1 + generator.next() % plan.turnMicroseconds)
+    func scheduleIterationEnd(_ replica: SimulatedReplica) {
+        guard !replica.isIterationEndDue else { return }
+        replica.isIterationEndDue = true
+        schedule(
+            .iterationEnd(replica.place, runCount: replica.runCount),
+            after: 1 + generator.next() % plan.iterationMicroseconds)
     }
 
-    private func endTurn(_ replica: SimulatedReplica) {
-        replica.isTurnEndDue = false
+    private func endIteration(_ replica: SimulatedReplica) {
+        replica.isIterationEndDue = false
         guard let engine = replica.engine else { return }
         replica.setClocks(now)
         for attachment in replica.detaching { engine.detach(attachment) }
         replica.detaching.removeAll()
         engine.endOfInput()
-        dueWrite(replica)
+        scheduleLogWrite(replica)
     }
 
     private func tick(_ replica: SimulatedReplica) {
@@ -177,8 +179,8 @@ extension World {
         engine.endOfInput()
         expectHealthyWrites()
         noteRole(of: replica)
-        dueWrite(replica)
-        schedule(.tick(replica.place, life: replica.life), after: 5_000 + generator.next() % 20_000)
+        scheduleLogWrite(replica)
+        schedule(.tick(replica.place, runCount: replica.runCount), after: 5_000 + generator.next() % 20_000)
     }
 
     /// The longest interval between two ticks, unless the process is paused.
@@ -187,13 +189,14 @@ extension World {
     // MARK: The log
 
     /// Schedules the next log write, unless one is already in flight.
-    func dueWrite(_ replica: SimulatedReplica) {
+    func scheduleLogWrite(_ replica: SimulatedReplica) {
         guard !replica.isWriteDue else { return }
         replica.isWriteDue = true
         var delay = plan.diskMicrosecondsMin + generator.next() % (plan.diskMicrosecondsSpread + 1)
         // A fast disk would hide the `acceptedEarly` mutant, because the data would be durable a moment later.
         if replica.isDiskSlow || options.mutant == .acceptedEarly { delay *= 50 }
-        schedule(.logWrite(replica.place, life: replica.life), after: max(delay, slowWriteMicroseconds(replica)))
+        schedule(
+            .logWrite(replica.place, runCount: replica.runCount), after: max(delay, slowWriteMicroseconds(replica)))
     }
 
     private func writeLog(_ replica: SimulatedReplica) {
@@ -203,18 +206,18 @@ extension World {
         replica.isWriteDue = false
         guard let engine = replica.engine else { return }
         guard engine.stepLogWriter() else {
-            if replica.isDiskFailing { dueCompletion(replica) }
+            if replica.isDiskFailing { scheduleCompletions(replica) }
             return
         }
         replica.lastWriteAt = now
-        dueCompletion(replica)
-        dueWrite(replica)
+        scheduleCompletions(replica)
+        scheduleLogWrite(replica)
     }
 
-    private func dueCompletion(_ replica: SimulatedReplica) {
+    private func scheduleCompletions(_ replica: SimulatedReplica) {
         guard !replica.isCompletionDue else { return }
         replica.isCompletionDue = true
-        schedule(.completions(replica.place, life: replica.life), after: 1 + generator.next() % 200)
+        schedule(.completions(replica.place, runCount: replica.runCount), after: 1 + generator.next() % 200)
     }
 
     private func complete(_ replica: SimulatedReplica) {
@@ -223,7 +226,7 @@ extension World {
         replica.setClocks(now)
         engine.processCompletions()
         noteRole(of: replica)
-        dueTurnEnd(replica)
+        scheduleIterationEnd(replica)
     }
 
     private func maintain(_ replica: SimulatedReplica) {
@@ -232,14 +235,14 @@ extension World {
         expectCheckpoints(of: replica, engine)
         while engine.stepLogPreparer() {}
         if now >= replica.workEnd, engine.stepMaintenance() {
-            dueCompletion(replica)
+            scheduleCompletions(replica)
             if phase == .safety { replica.workEnd = now.adding(microseconds: hardship.drawWorkMicroseconds()) }
         }
         if now.rawValue > replica.lastWriteAt.rawValue + 50_000, !replica.isWriteDue, engine.stepLogMark() {
             replica.lastWriteAt = now
-            dueCompletion(replica)
+            scheduleCompletions(replica)
         }
-        schedule(.maintenance(replica.place, life: replica.life), after: 10_000 + generator.next() % 60_000)
+        schedule(.maintenance(replica.place, runCount: replica.runCount), after: 10_000 + generator.next() % 60_000)
     }
 
     /// The longest interval between two maintenance events.

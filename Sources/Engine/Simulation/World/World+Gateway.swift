@@ -9,10 +9,10 @@ extension World {
 
     /// Sends a message from a replica to a client. Messages arrive in order after a random delay, unless `delay` is
     /// set.
-    func tell(_ message: ReplicaMessage, on connection: SimulatedConnection, after delay: UInt64 = 0) {
+    func sendToClient(_ message: ReplicaMessage, on connection: SimulatedConnection, after delay: UInt64 = 0) {
         let arrival = now.adding(microseconds: 20 + generator.next() % 400)
-        connection.lastArrivalBack = max(connection.lastArrivalBack, arrival)
-        let time = delay == 0 ? connection.lastArrivalBack : now.adding(microseconds: delay)
+        connection.lastArrivalAtClient = max(connection.lastArrivalAtClient, arrival)
+        let time = delay == 0 ? connection.lastArrivalAtClient : now.adding(microseconds: delay)
         schedule(.toClient(connection: connection.number, message), at: time)
     }
 
@@ -35,7 +35,7 @@ extension World {
         case .close: submitClose(on: connection, engine)
         case .end: close(connection)
         }
-        dueTurnEnd(replica)
+        scheduleIterationEnd(replica)
     }
 
     /// Closes the replica's side of the connection. The client notices after it has received all earlier messages.
@@ -47,9 +47,9 @@ extension World {
         if connection.attachment != .none {
             // Detach later, because this may be running inside an engine callback.
             replica.detaching.append(connection.attachment)
-            if replica.engine != nil { dueTurnEnd(replica) }
+            if replica.engine != nil { scheduleIterationEnd(replica) }
         }
-        tell(.end, on: connection)
+        sendToClient(.end, on: connection)
     }
 
     /// Closes connections when the replica has had no quorum contact for a third of their session timeout, before the
@@ -98,7 +98,7 @@ extension World {
     private func serve(_ connection: SimulatedConnection, _ session: SessionID, _ timeoutMilliseconds: UInt32) {
         _ = connection.machine.connected(session: session, timeoutMilliseconds: timeoutMilliseconds)
         connection.servedAt = now
-        tell(.connected(session), on: connection)
+        sendToClient(.connected(session), on: connection)
     }
 
     func sessionEvent(_ event: SessionEvent, on connection: SimulatedConnection) {
@@ -116,7 +116,7 @@ extension World {
                     .safety, "client \(connection.client) was refused its live session \(session.rawValue)")
             }
             _ = connection.machine.refused()
-            tell(.refused, on: connection)
+            sendToClient(.refused, on: connection)
             close(connection)
         case .closed:
             if connection.phase != .closing { close(connection) }
@@ -169,7 +169,7 @@ extension World {
             engine.barrier(
                 connection.attachment, token: token, followsCommands: followsCommands, mayUseLease: code != .sync)
         case .execute: execute(Int(xid), on: connection)
-        case .fail: tell(.refusal(Int(xid)), on: connection)
+        case .fail: sendToClient(.refusal(Int(xid)), on: connection)
         case .keep, .wait, .ignore: break
         }
     }
@@ -191,7 +191,7 @@ extension World {
         if result == .accepted { return noteSubmitted(operation, on: connection) }
         guard operation >= 0 else { return close(connection) }
         if case .fail = connection.machine.submitRefused(with: .systemError) {
-            tell(.refusal(operation), on: connection)
+            sendToClient(.refusal(operation), on: connection)
         }
     }
 
@@ -212,7 +212,7 @@ extension World {
                 .safety, "command \(result.sequence) of client \(connection.client) is answered out of order")
         }
         if request.operation == .closeSession {
-            tell(.closed, on: connection)
+            sendToClient(.closed, on: connection)
             return close(connection)
         }
         guard request.xid != SimulatedConnection.OtherRequest.copy else { return }
@@ -227,7 +227,7 @@ extension World {
 
     private func answer(_ operation: Int, _ result: CommandResult, _ body: RawSpan, on connection: SimulatedConnection)
     {
-        guard result.outcome == .executed else { return tell(.refusal(operation), on: connection) }
+        guard result.outcome == .executed else { return sendToClient(.refusal(operation), on: connection) }
         let request = history.operations[operation]
         let actions = history.actions[request.actions]
         let results = RequestCoding.results(
@@ -235,7 +235,7 @@ extension World {
         guard let results else {
             return fail(.safety, "malformed reply: \(history.describe(operation))")
         }
-        tell(.answer(operation, result.zxid, results), on: connection)
+        sendToClient(.answer(operation, result.zxid, results), on: connection)
     }
 
     func barrierReached(_ token: UInt64, on connection: SimulatedConnection) {
@@ -251,7 +251,7 @@ extension World {
     func proceed(_ connection: SimulatedConnection) {
         while let request = connection.machine.nextReady() {
             if case .turnToFail = request.awaits {
-                tell(.refusal(Int(request.xid)), on: connection)
+                sendToClient(.refusal(Int(request.xid)), on: connection)
             } else {
                 execute(Int(request.xid), on: connection)
             }
@@ -272,7 +272,7 @@ extension World {
             let isSet = result.error == .ok || (action.kind == .exists && result.error == .noNode)
             if action.setsWatch && isSet { watch(action, on: connection, engine) }
         }
-        tell(.answer(operation, engine.appliedZxid, results), on: connection)
+        sendToClient(.answer(operation, engine.appliedZxid, results), on: connection)
     }
 
     // MARK: Watches
@@ -291,12 +291,12 @@ extension World {
         let text = String(decoding: [UInt8](copying: path), as: UTF8.self)
         let message = ReplicaMessage.event(history.paths.number(of: text), type, zxid)
         switch options.mutant {
-        case .eventLate where generator.oneIn(3): tell(message, on: connection, after: 20_000)
+        case .eventLate where generator.oneIn(3): sendToClient(message, on: connection, after: 20_000)
         case .eventLost where generator.oneIn(10): break
         case .eventTwice where generator.oneIn(10):
-            tell(message, on: connection)
-            tell(message, on: connection)
-        default: tell(message, on: connection)
+            sendToClient(message, on: connection)
+            sendToClient(message, on: connection)
+        default: sendToClient(message, on: connection)
         }
     }
 
@@ -316,7 +316,7 @@ extension World {
             }
             switch rearming {
             case .arm: add(watch.path, watch.kind == .child ? .child : .data, on: connection, engine)
-            case .fire(let type): tell(.event(watch.path, type, .zero), on: connection)
+            case .fire(let type): sendToClient(.event(watch.path, type, .zero), on: connection)
             }
         }
     }

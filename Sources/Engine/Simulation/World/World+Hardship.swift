@@ -34,10 +34,10 @@ extension World {
         guard phase == .safety, hardship.ailment == .slowLink || hardship.strain == .slowNetwork else { return }
         for other in replicas where other !== replica {
             if network.isSending(from: replica.node, to: other.node, at: now) {
-                engine.transferGotOn(.outgoing, with: other.id)
+                engine.transferProgressed(.outgoing, with: other.id)
             }
             if network.isSending(from: other.node, to: replica.node, at: now) {
-                engine.transferGotOn(.incoming, with: other.id)
+                engine.transferProgressed(.incoming, with: other.id)
             }
         }
     }

@@ -5,14 +5,14 @@ import ReplicaEngine
 /// Fault injection.
 extension World {
     /// Injects one random fault and schedules the next.
-    func strike() {
+    func injectFault() {
         guard phase == .safety else { return }
         schedule(.nemesis, after: generator.around(plan.nemesisMicroseconds))
         guard !plan.nemeses.isEmpty else { return }
         let nemesis = plan.nemeses[generator.index(plan.nemeses.count)]
         let replica = drawVictim()
         trace.add(UInt64(replica.place) << 8)
-        tellStory("fault \(nemesis), target replica \(replica.id.rawValue) if applicable")
+        logEvent("fault \(nemesis), target replica \(replica.id.rawValue) if applicable")
         switch nemesis {
         case .partition: partition()
         case .oneWay: blockOneWay(replica)
@@ -123,11 +123,11 @@ extension World {
             // A replica that campaigns by itself, as below, would become the leader however far behind it is.
             leader.setClocks(now)
             leader.engine?.transferLeadership(to: replica.id)
-            return dueTurnEnd(leader)
+            return scheduleIterationEnd(leader)
         }
         replica.setClocks(now)
         if engine.mode == .leader { engine.transferLeadership() } else { engine.campaign() }
-        dueTurnEnd(replica)
+        scheduleIterationEnd(replica)
     }
 
     // MARK: Clocks and disks
@@ -164,14 +164,14 @@ extension World {
             removeReturned(from: replica)
             replica.isDiskSlow = false
             replica.isDoomed = false
-            giveRoom(replica)
+            clearDiskLimit(replica)
             replica.disk.inject()
             replica.clock.setDrift(partsPerMillion: 0, at: now)
             resume(replica)
             if !replica.isRunning { start(replica) }
             // A write in flight on a slow disk completes at normal speed.
             replica.isWriteDue = false
-            dueWrite(replica)
+            scheduleLogWrite(replica)
         }
         network.heal(at: now)
     }

@@ -29,7 +29,7 @@ extension World {
         let (slot, lastZxid) = (applied.slot, applied.lastZxid)
         trace.add(slot.rawValue)
         trace.add(lastZxid.rawValue)
-        tellStory("\(replica) applies slot \(slot.rawValue) up to zxid \(lastZxid.rawValue), \(applied.checksum)")
+        logEvent("\(replica) applies slot \(slot.rawValue) up to zxid \(lastZxid.rawValue), \(applied.checksum)")
         if slot > agreement.highestSlot { tenant?.check(applied) }
         expect { () throws(Violation) in
             try agreement.applied(slot, checksum: applied.checksum, lastZxid: lastZxid, by: replica.node)

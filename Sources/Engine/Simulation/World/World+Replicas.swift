@@ -13,9 +13,9 @@ extension World {
     func start(_ replica: SimulatedReplica) {
         // No process inherits connections.
         breakConnections(of: replica)
-        replica.life += 1
-        replica.commandVersionMax = commandVersionMax(ofLife: replica.isSpare ? 2 : replica.life)
-        (replica.isTurnEndDue, replica.isWriteDue, replica.isCompletionDue) = (false, false, false)
+        replica.runCount += 1
+        replica.commandVersionMax = commandVersionMax(ofRun: replica.isSpare ? 2 : replica.runCount)
+        (replica.isIterationEndDue, replica.isWriteDue, replica.isCompletionDue) = (false, false, false)
         replica.removals = RemovalWatch()
         replica.detaching.removeAll()
         replica.held.removeAll()
@@ -26,9 +26,9 @@ extension World {
 
     /// With an even seed, a replica's first restart upgrades it to a binary with a fictitious next command version.
     /// Servers that join later would need that binary from the start, so runs with such servers are not upgraded.
-    func commandVersionMax(ofLife life: Int) -> UInt16 {
+    func commandVersionMax(ofRun runCount: Int) -> UInt16 {
         let hasNewcomers = options.isChanging || origin.kind == .standalone && replicas.count > 1
-        return ReplicaEngine.commandVersionMax + (options.seed % 2 == 0 && !hasNewcomers && life > 1 ? 1 : 0)
+        return ReplicaEngine.commandVersionMax + (options.seed % 2 == 0 && !hasNewcomers && runCount > 1 ? 1 : 0)
     }
 
     /// Restarts the standalone server with a configuration that names the others.
@@ -44,7 +44,7 @@ extension World {
     // MARK: Connections of replicas
 
     /// Schedules a reconnection between two processes.
-    func dueReconnect(_ place: Int, _ other: Int) {
+    func scheduleReconnect(_ place: Int, _ other: Int) {
         // A hardship is the only fault of its run, so no server may be missing when a sole voter picks the next voters.
         let isInitial = origin.kind == .given && now == .zero
         schedule(.reconnect(place, other), after: isInitial ? 0 : 1_000 + generator.next() % 200_000)
@@ -97,7 +97,7 @@ extension World {
 
     private func crash(_ replica: SimulatedReplica, leaving image: DiskImage) {
         counters.crashes += 1
-        tellStory("replica \(replica.id.rawValue) crashes")
+        logEvent("replica \(replica.id.rawValue) crashes")
         endProcess(of: replica)
         replica.replaceDisk(crashed(image, at: replica))
         forget(replica)
@@ -201,7 +201,7 @@ extension World {
         guard role != replica.knownRole else { return }
         replica.knownRole = role
         if engine.mode == .leader { expectLasting(replica) }
-        tellStory("replica \(replica.id.rawValue) is \(role), promised \(engine.status.log.promised)")
+        logEvent("replica \(replica.id.rawValue) is \(role), promised \(engine.status.log.promised)")
         trace.add(Array(role.utf8))
         trace.add(UInt64(replica.place))
     }

@@ -9,7 +9,7 @@ extension World {
     /// else its peers, must be able to replace it.
     func loseStore(of replica: SimulatedReplica) {
         guard let engine = replica.engine, replicas.allSatisfy({ $0.lostStoreSlot == nil }),
-            !options.mayVoteAlone && reserveLoss(of: replica) || canRebuildAlone(replica, engine)
+            !options.mayHaveSoleVoter && reserveLoss(of: replica) || canRebuildAlone(replica, engine)
         else { return }
         replica.lostStoreSlot = engine.appliedSlot
         if generator.oneIn(2) {
@@ -24,7 +24,7 @@ extension World {
 
     /// The atlas does not track this case, so it applies only to runs that lose no directory and corrupt no log.
     private func canRebuildAlone(_ replica: SimulatedReplica, _ engine: ReplicaEngine) -> Bool {
-        guard options.mayVoteAlone || options.voterCount == 1, !replica.hasCorruptSnapshot else { return false }
+        guard options.mayHaveSoleVoter || options.voterCount == 1, !replica.hasCorruptSnapshot else { return false }
         // A restored directory depends on its store until it has written a snapshot.
         return origin.restoredSlot == .none || !snapshotPaths(of: replica).isEmpty
     }

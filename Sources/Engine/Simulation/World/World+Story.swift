@@ -7,19 +7,19 @@ extension World {
     private var isListening: Bool { listener != nil && stepCount >= firstListenedStep }
 
     /// Sends one trace line to the listener, if there is one.
-    func tellStory(_ text: @autoclosure () -> String) {
+    func logEvent(_ text: @autoclosure () -> String) {
         guard isListening, let listener else { return }
         listener("\(now.rawValue) us  \(text())")
     }
 
-    func tellStory(_ body: [UInt8], _ direction: @autoclosure () -> String) {
+    func logEvent(_ body: [UInt8], _ direction: @autoclosure () -> String) {
         guard isListening, let (message, payloadOffset) = decode(body) else { return }
         let payload = payloadOffset < body.count ? ", with \(body.count - payloadOffset) bytes" : ""
-        tellStory("\(direction()): \(Self.plain("\(message)"))\(payload)")
+        logEvent("\(direction()): \(Self.plain("\(message)"))\(payload)")
     }
 
     /// Traces a message that a client sends.
-    func tellStory(_ message: ClientMessage, on connection: SimulatedConnection) {
+    func logEvent(_ message: ClientMessage, on connection: SimulatedConnection) {
         guard isListening else { return }
         let text =
             switch message {
@@ -27,17 +27,17 @@ extension World {
             case .connect(let session, password: _, timeoutMilliseconds: _): "connect, session \(session.rawValue)"
             default: Self.plain("\(message)")
             }
-        tellStory("client \(connection.client) to \(connection.replica + 1): \(text)")
+        logEvent("client \(connection.client) to \(connection.replica + 1): \(text)")
     }
 
     /// Traces a message that a client receives.
-    func tellStory(_ message: ReplicaMessage, on connection: SimulatedConnection) {
+    func logEvent(_ message: ReplicaMessage, on connection: SimulatedConnection) {
         guard isListening else { return }
         let text =
             if case .answer(let operation, _, _) = message { "answer to #\(operation)" } else {
                 Self.plain("\(message)")
             }
-        tellStory("client \(connection.client) from \(connection.replica + 1): \(text)")
+        logEvent("client \(connection.client) from \(connection.replica + 1): \(text)")
     }
 
     /// Shortens a description by removing module names and the names of types that only wrap a number.

@@ -88,7 +88,7 @@ package final class World {
         var generator = SplitMix64(seed: options.seed)
         var plan = WorldPlan(using: &generator)
         plan.serve(options.mutant)
-        if options.mayVoteAlone { plan.spareTheOnlyVoter() }
+        if options.mayHaveSoleVoter { plan.spareTheOnlyVoter() }
         if options.replicaCount == 1 { plan.removePeerFaults() }
         hardship = Hardship(options)
         origin = Origin(options, hardship)
@@ -279,7 +279,8 @@ package final class World {
             }
             return "\(name) is \(engine.mode.rawValue) \(engine.roleState) at slot \(engine.appliedSlot.rawValue)"
                 + losses
-                + (options.isChanging ? ", voters \(engine.voters.listed), \(engine.changeUnderWay ?? "settled")" : "")
+                + (options.isChanging
+                    ? ", voters \(engine.voters.listed), \(engine.changeInProgress ?? "settled")" : "")
         }
         let waiting = clients.filter { $0.phase != .served || !$0.outstanding.isEmpty || $0.owesWrite }.map { client in
             var text = "client \(client.index) is \(client.phase)"

@@ -1,14 +1,14 @@
 /// A scheduled event. Replicas are identified by index. An event for an earlier process run is ignored.
 enum WorldEvent {
-    case tick(Int, life: Int)
+    case tick(Int, runCount: Int)
     /// The end of an event-loop iteration.
-    case turnEnd(Int, life: Int)
+    case iterationEnd(Int, runCount: Int)
     /// The disk completes the pending group.
-    case logWrite(Int, life: Int)
+    case logWrite(Int, runCount: Int)
     /// The driver receives the completions of the log and of maintenance.
-    case completions(Int, life: Int)
+    case completions(Int, runCount: Int)
     /// The work of low-priority threads: preparing segments, writing marks and checkpoints.
-    case maintenance(Int, life: Int)
+    case maintenance(Int, runCount: Int)
     /// A client's message arrives at its replica. `toClient` is the opposite direction.
     case toReplica(connection: Int, ClientMessage)
     case toClient(connection: Int, ReplicaMessage)
@@ -18,7 +18,7 @@ enum WorldEvent {
     case change
     /// The standalone server becomes the first member of a cluster.
     case grow
-    case observerWaitEnds(Int, life: Int)
+    case observerWaitEnds(Int, runCount: Int)
     case duplicateStops
     case tenantActs
     case resume(Int, pause: Int)
@@ -26,15 +26,15 @@ enum WorldEvent {
     case reconnect(Int, Int)
     case partitionEnds(Int)
     case diskRecovers(Int)
-    case diskHasRoom(Int)
-    case exit(Int, life: Int)
+    case diskSpaceFreed(Int)
+    case exit(Int, runCount: Int)
     case directoryReturns(Int)
     case directoryLeaves(Int)
 
     /// The index of the process that handles the event; nil for events outside any process.
     var replica: Int? {
         switch self {
-        case .tick(let place, _), .turnEnd(let place, _), .logWrite(let place, _), .completions(let place, _),
+        case .tick(let place, _), .iterationEnd(let place, _), .logWrite(let place, _), .completions(let place, _),
             .maintenance(let place, _), .observerWaitEnds(let place, _):
             place
         default: nil

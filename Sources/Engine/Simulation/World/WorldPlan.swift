@@ -19,7 +19,7 @@ package struct WorldPlan: Sendable {
     /// Mean time between two actions of one client.
     var clientMicroseconds: UInt64
     /// The longest time for which a driver collects input before it ends the event-loop iteration.
-    var turnMicroseconds: UInt64
+    var iterationMicroseconds: UInt64
     /// Requests that a client may have outstanding.
     var outstandingCountMax: Int
     /// The most padding bytes after the number encoded in a znode's data.
@@ -44,7 +44,7 @@ package struct WorldPlan: Sendable {
         digestPeriodSlotCount = [8, 32, 128][generator.index(3)]
         sessionTimeoutMilliseconds = [1_000, 4_000][generator.index(2)] + UInt32(generator.next() % 2_000)
         clientMicroseconds = [300, 3_000, 30_000][generator.index(3)] + generator.next() % 30_000
-        turnMicroseconds = [30, 300, 2_000][generator.index(3)]
+        iterationMicroseconds = [30, 300, 2_000][generator.index(3)]
         outstandingCountMax = 1 + generator.index(6)
         paddingByteCountMax = [8, 200, 3_000][generator.index(3)]
         logByteCountPerSnapshot = [1, 50_000, .max][generator.index(3)]
@@ -85,7 +85,7 @@ extension WorldPlan: CustomStringConvertible {
         disk: \(diskMicrosecondsMin)+\(diskMicrosecondsSpread) us, \(syncMode.rawValue), segments of \
         \(segmentByteCount) bytes; a checkpoint after \(commandsPerCheckpoint) commands; digests every \
         \(digestPeriodSlotCount) slots
-        iterations of up to \(turnMicroseconds) us; clients: an action every \(clientMicroseconds) us, \(outstandingCountMax) outstanding, sessions of \
+        iterations of up to \(iterationMicroseconds) us; clients: an action every \(clientMicroseconds) us, \(outstandingCountMax) outstanding, sessions of \
         \(sessionTimeoutMilliseconds) ms, padding up to \(paddingByteCountMax) bytes
         a snapshot every \(logByteCountPerSnapshot) bytes of log, \(logTailByteCount) bytes kept for peers, pieces of \
         \(snapshotPieceByteCount) bytes
@@ -128,7 +128,7 @@ package struct WorldOptions: Hashable, Sendable {
     package var replicaCount: Int { voterCount + observerCount + (isChanging ? 2 : 0) }
 
     /// Whether there may be fewer than three voters, in which case every voter is indispensable.
-    var mayVoteAlone: Bool { isGrowing || isChanging && (voterCount < 3 || seed % 4 < 2) }
+    var mayHaveSoleVoter: Bool { isGrowing || isChanging && (voterCount < 3 || seed % 4 < 2) }
 }
 
 extension WorldOptions: CustomStringConvertible {

@@ -73,7 +73,7 @@ extension ConnectionEnd: CustomStringConvertible {
 
 /// Rate-limits the log lines about closed and refused connections to one a minute per kind, and counts the suppressed
 /// lines. Any remote host can cause these events, so they must not fill the log.
-struct EndNotes {
+struct DisconnectLogLimiter {
     private struct Note {
         var quietUntil: Int64
         var suppressedCount: Int
@@ -91,7 +91,7 @@ struct EndNotes {
             return nil
         }
         let suppressedCount = notes[key]?.suppressedCount ?? 0
-        notes[key] = Note(quietUntil: now + EndNotes.periodNanoseconds, suppressedCount: 0)
+        notes[key] = Note(quietUntil: now + DisconnectLogLimiter.periodNanoseconds, suppressedCount: 0)
         return suppressedCount
     }
 }

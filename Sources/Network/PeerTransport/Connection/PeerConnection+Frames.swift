@@ -54,7 +54,7 @@ extension PeerConnection {
         let byteCount = parts.readableBytes + part.byteCount
         guard byteCount <= Limits.peerBodyByteCountMax else { return end(.badLength(byteCount)) }
         _ = part.withUnsafeBytes { parts.writeBytes($0) }
-        guard isLast else { return delegate.transferGotOn(.incoming, with: identity.replica) }
+        guard isLast else { return delegate.transferProgressed(.incoming, with: identity.replica) }
         let body = parts
         parts = ByteBuffer()
         body.withUnsafeReadableBytes { deliver(RawSpan(_unsafeBytes: $0), from: identity, to: delegate) }
@@ -66,7 +66,7 @@ extension PeerConnection {
         guard phase == .established, byteCount > PeerOutput.batchByteCount, let replica = facts?.identity.replica else {
             return
         }
-        transport.delegate?.transferGotOn(.incoming, with: replica)
+        transport.delegate?.transferProgressed(.incoming, with: replica)
     }
 
     /// Queues a body for the next flush.

@@ -24,7 +24,7 @@ final class PeerConnection: ChannelInboundHandler {
     let target: ReplicaID?
     private(set) var phase = Phase.handshake
     /// The peer's authenticated description, or nil during the handshake.
-    var facts: PeerFacts?
+    var facts: PeerInfo?
     /// True once the channel is connected. Set by the transport.
     var isOpen = false
     /// True from the delegate's `peerConnected` until its `peerDisconnected`. Set by the transport.
@@ -32,12 +32,12 @@ final class PeerConnection: ChannelInboundHandler {
     /// True while the connection is in the transport's list of connections to flush.
     var isMarked = false
     /// Whether a timer is set to flush held-back output.
-    var hasAlarm = false
+    var hasFlushTimer = false
     /// When the connection was established, in nanoseconds of the monotonic clock.
     var establishedAt: Int64 = 0
 
     /// The peer's certificate, or nil without TLS.
-    private(set) var certificate: ShownCertificate?
+    private(set) var certificate: X509Certificate?
 
     var context: ChannelHandlerContext?
     private var handshake: Handshake?
@@ -144,7 +144,7 @@ final class PeerConnection: ChannelInboundHandler {
         guard context.channel.isWritable else { return }
         let isLong = output.hasWaiting
         writeOutput()
-        if isLong { transport.gotOn(self) }
+        if isLong { transport.reportProgress(self) }
     }
 
     // MARK: Receiving
@@ -195,7 +195,7 @@ final class PeerConnection: ChannelInboundHandler {
         handshake.output = []
     }
 
-    private func establish(_ facts: PeerFacts) {
+    private func establish(_ facts: PeerInfo) {
         let replica = facts.identity.replica
         if let certificate,
             let reason = transport.tls?.refusal(

@@ -59,7 +59,7 @@ extension HostAddress {
 
 /// The addresses to which a peer's host name last resolved, and the one to try next. An address stays selected until it
 /// fails.
-struct PeerPlaces {
+struct ResolvedAddresses {
     private var all: [SocketAddress] = []
     private var index = 0
 

@@ -29,7 +29,7 @@ struct Greeting: Equatable {
     /// The replica that the sender intends to reach.
     var receiver: ReplicaID
     /// The sender's description of itself.
-    var facts: PeerFacts
+    var facts: PeerInfo
 
     func append(to builder: ByteBuilder) {
         invariant(nonce.count == Greeting.nonceByteCount, "a nonce of \(nonce.count) bytes")
@@ -73,7 +73,7 @@ struct Greeting: Equatable {
         guard byteCount <= Limits.peerGreetingByteCountMax else { return .refused(.tooLong(byteCount: byteCount)) }
         guard flags & ~secretFlag == 0, byteCount > factsOffset else { return .refused(.malformed) }
         guard bytes.byteCount >= byteCount else { return .needsMore }
-        guard let facts = PeerFacts(bytes.extracting(factsOffset..<byteCount), lowest: lowest) else {
+        guard let facts = PeerInfo(bytes.extracting(factsOffset..<byteCount), lowest: lowest) else {
             return .refused(.malformed)
         }
         let nonce = bytes.extracting(headByteCount..<(headByteCount + nonceByteCount)).withUnsafeBytes { [UInt8]($0) }

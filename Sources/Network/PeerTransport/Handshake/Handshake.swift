@@ -14,7 +14,7 @@ import CoreTypes
 struct Handshake {
     /// The local inputs to a handshake.
     struct Terms {
-        var facts: PeerFacts
+        var facts: PeerInfo
         /// The shared secret, or nil if there is none.
         var secret: [UInt8]?
         /// 32 random bytes, for one handshake.
@@ -32,13 +32,13 @@ struct Handshake {
         /// One handshake message was consumed, and more may follow.
         case proceeded
         /// The peer is authenticated. On the acceptor, `output` now ends with its own proof.
-        case proved(PeerFacts)
+        case proved(PeerInfo)
         case refused(Refusal)
     }
 
     private enum Phase {
         case awaitingGreeting
-        case awaitingProof(PeerFacts)
+        case awaitingProof(PeerInfo)
         case ended
     }
 
@@ -97,7 +97,7 @@ struct Handshake {
     }
 
     /// Whether both sides support split bodies.
-    func agreesOnParts(with facts: PeerFacts) -> Bool {
+    func agreesOnParts(with facts: PeerInfo) -> Bool {
         min(terms.facts.versions.frames.upperBound, facts.versions.frames.upperBound) >= PeerVersions.framesWithParts
     }
 
@@ -116,7 +116,7 @@ struct Handshake {
         return .proceeded
     }
 
-    private mutating func received(proof code: [UInt8], of facts: PeerFacts) -> Outcome {
+    private mutating func received(proof code: [UInt8], of facts: PeerInfo) -> Outcome {
         guard Proof.isValid(code, of: side.opposite, greetings: greetings, secret: terms.secret) else {
             return refuse(.badProof)
         }

@@ -27,7 +27,7 @@ package struct PeerTLS: Sendable {
     /// missing name never acts as a wildcard.
     ///
     /// - Parameter hosts: the known host names or addresses of that replica.
-    package func refusal(of certificate: ShownCertificate, as replica: ServerID, hosts: [String]) -> String? {
+    package func refusal(of certificate: X509Certificate, as replica: ServerID, hosts: [String]) -> String? {
         let name = Self.numberPrefix + "\(replica.rawValue)"
         let numbers = certificate.names(.uri).filter { $0.hasPrefix(Self.numberPrefix) }
         if numbers.contains(name) { return nil }

@@ -162,8 +162,8 @@ final class AuditLog: ApplyObserver {
             return ["operation": "delete", "znode": "\(text(try DeleteRequest(from: &reader).path))"]
         case .setACL:
             let request = try SetACLRequest(from: &reader)
-            var list = JuteReader(request.accessList)
-            let entries = try AccessList(from: &list).entries.map { entry in
+            var list = JuteReader(request.acl)
+            let entries = try ACL(from: &list).entries.map { entry in
                 let letters = zip("rwcda", 0...).filter { entry.permissions.rawValue >> $0.1 & 1 != 0 }.map(\.0)
                 // Hide the secret: a digest is a fast hash of a password, and is often the password itself by mistake.
                 // The same applies to the ID of an `auth` entry.

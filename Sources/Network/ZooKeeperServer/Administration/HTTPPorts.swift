@@ -25,7 +25,7 @@ struct HTTPPorts: Sendable {
                 $0?.watch(on: eventLoop, logger: logger) { _ in }
             }
         }.get()
-        func listen(at place: HTTPPlace, keys: WatchedFiles<TLSKeys>?, answer: @escaping HTTPListener.Answer) async
+        func listen(at place: HTTPEndpoint, keys: WatchedFiles<TLSKeys>?, answer: @escaping HTTPListener.Answer) async
             -> HTTPListener?
         {
             let address = place.address ?? configuration.clientAddress
@@ -41,17 +41,17 @@ struct HTTPPorts: Sendable {
             }
         }
         if let place = configuration.administration {
-            let listener = await listen(at: place, keys: protection.adminKeys) { question in
-                question.isOverLoopback || !place.servesOnlyProbesRemotely || Self.probePaths.contains(question.path)
-                    ? opening.value.respond(to: question, on: eventLoop)
+            let listener = await listen(at: place, keys: protection.adminKeys) { request in
+                request.isOverLoopback || !place.servesOnlyProbesRemotely || Self.probePaths.contains(request.path)
+                    ? opening.value.respond(to: request, on: eventLoop)
                     : eventLoop.makeSucceededFuture(.text(Self.loopbackOnly, status: 403))
             }
             if let listener { listeners.append(listener) }
         }
         for place in configuration.metrics {
-            let listener = await listen(at: place, keys: protection.metricsKeys) { question in
-                question.path == "/metrics"
-                    ? opening.value.respond(to: question, on: eventLoop)
+            let listener = await listen(at: place, keys: protection.metricsKeys) { request in
+                request.path == "/metrics"
+                    ? opening.value.respond(to: request, on: eventLoop)
                     : eventLoop.makeSucceededFuture(.text("not found: this port serves only /metrics\n", status: 404))
             }
             if let listener { listeners.append(listener) }
@@ -64,7 +64,7 @@ struct HTTPPorts: Sendable {
     }
 
     private static func encryption(
-        of place: HTTPPlace, _ keys: WatchedFiles<TLSKeys>?, _ opening: NIOLoopBound<ServerOpening>
+        of place: HTTPEndpoint, _ keys: WatchedFiles<TLSKeys>?, _ opening: NIOLoopBound<ServerOpening>
     ) -> HTTPListener.Encryption? {
         guard place.tls != nil else { return nil }
         guard let keys else { invariantBroken("the keys of HTTPS port \(place.port) were not loaded", #fileID, #line) }

@@ -21,7 +21,7 @@ extension ZooKeeperServer {
             text += MetricCatalog.header(name, type: "summary")
             text += quantiles.filter { $0.name == name }.map(\.lines).joined()
         }
-        for (key, figures) in Dictionary(grouping: quotaFigures(), by: \.key).sorted(by: { $0.key < $1.key }) {
+        for (key, figures) in Dictionary(grouping: quotaMetrics(), by: \.key).sorted(by: { $0.key < $1.key }) {
             text += MetricCatalog.header(key)
             for figure in figures { text += "\(key){key=\(Self.quoted(figure.namespace))} \(figure.value)\n" }
         }

@@ -6,13 +6,13 @@ import ReplicaEngine
 
 /// Routes HTTP requests, including those that arrive before the replica is open.
 extension ServerOpening {
-    func respond(to question: HTTPQuestion, on eventLoop: any EventLoop) -> EventLoopFuture<HTTPAnswer> {
-        ["/commands/snapshot", "/commands/snap"].contains(question.path)
-            ? takeSnapshot(for: question, on: eventLoop) : eventLoop.makeSucceededFuture(answer(to: question))
+    func respond(to request: HTTPRequest, on eventLoop: any EventLoop) -> EventLoopFuture<HTTPResponse> {
+        ["/commands/snapshot", "/commands/snap"].contains(request.path)
+            ? takeSnapshot(for: request, on: eventLoop) : eventLoop.makeSucceededFuture(answer(to: request))
     }
 
-    private func answer(to question: HTTPQuestion) -> HTTPAnswer {
-        let path = question.path
+    private func answer(to request: HTTPRequest) -> HTTPResponse {
+        let path = request.path
         switch path {
         case "/livez": return server?.stopReason.map { .text("\($0)\n", status: 500) } ?? .text("ok\n")
         case "/readyz":
@@ -20,7 +20,7 @@ extension ServerOpening {
             return .text("\(reason)\n", status: 503)
         case "/metrics":
             guard let server = serving else { return .text("\(Self.notServing)\n", status: 503) }
-            return HTTPAnswer(contentType: "text/plain; version=0.0.4; charset=utf-8", body: server.metrics())
+            return HTTPResponse(contentType: "text/plain; version=0.0.4; charset=utf-8", body: server.metrics())
         case "/commands", "/commands/":
             let names = (AdminCommand.allCases.map(\.rawValue) + ["snapshot"]).sorted()
             return .html(names.map { "<a href=\"/commands/\($0)\">\($0)</a>\n<br/>\n" }.joined())
@@ -30,7 +30,7 @@ extension ServerOpening {
             return .html(server.overview())
         case "/tree":
             guard let server = serving else { return .text("\(Self.notServing)\n", status: 503) }
-            let page = server.znodePage(question["path"] ?? "/")
+            let page = server.znodePage(request["path"] ?? "/")
             return .html(page.html, status: page.status)
         default: return .text("not found: \(path); see / for the status page\n", status: 404)
         }
@@ -47,36 +47,36 @@ extension ServerOpening {
     /// Nil if the server is ready.
     private var reasonNotToServe: String? {
         guard let server else {
-            return isForming ? "waiting for the other servers to bootstrap the cluster" : Self.notServing
+            return isBootstrapping ? "waiting for the other servers to bootstrap the cluster" : Self.notServing
         }
         return server.stopReason ?? server.outage?.description
     }
 
-    private func answer(toCommand name: String) -> HTTPAnswer {
+    private func answer(toCommand name: String) -> HTTPResponse {
         guard let command = AdminCommand(named: name) else {
             return Self.json(name, error: "Unknown command: \(name)", status: 404)
         }
         if command.needsNoReplica { return Self.json(command.rawValue, configuration.members(of: command)) }
         guard let server = serving else { return Self.json(command.rawValue, error: Self.notServing, status: 500) }
         guard let members = server.members(of: command) else {
-            return Self.json(command.rawValue, error: ZooKeeperServer.tooMuch, status: 500)
+            return Self.json(command.rawValue, error: ZooKeeperServer.tooManyEntries, status: 500)
         }
         return Self.json(command.rawValue, members)
     }
 
     /// Takes a snapshot for a client whose identity has all permissions in the root's ACL. Sends the file unless
     /// `streaming=false`.
-    private func takeSnapshot(for question: HTTPQuestion, on eventLoop: any EventLoop) -> EventLoopFuture<HTTPAnswer> {
+    private func takeSnapshot(for request: HTTPRequest, on eventLoop: any EventLoop) -> EventLoopFuture<HTTPResponse> {
         guard let server = serving else {
             return eventLoop.makeSucceededFuture(Self.json("snapshot", error: Self.notServing, status: 500))
         }
-        let client = question.client?.endpoint ?? "local"
-        func refuse(_ error: String, _ status: Int) -> EventLoopFuture<HTTPAnswer> {
+        let client = request.client?.endpoint ?? "local"
+        func refuse(_ error: String, _ status: Int) -> EventLoopFuture<HTTPResponse> {
             server.endings.note("HTTP snapshot request refused", error, client: client)
             return eventLoop.makeSucceededFuture(Self.json("snapshot", error: error, status: status))
         }
         // A digest must not grant access here that it would not grant on the client port.
-        guard configuration.servesAnybody else {
+        guard configuration.allowsUnauthenticated else {
             return refuse(
                 """
                 Not authorized: clients must authenticate or present a certificate, which this command does not \
@@ -84,10 +84,10 @@ extension ServerOpening {
                 """,
                 403)
         }
-        guard let authorization = question.authorization else {
+        guard let authorization = request.authorization else {
             return refuse("Auth info is missing for the command", 401)
         }
-        guard let isOwner = server.isOwner(authorization, from: question.client) else {
+        guard let isOwner = server.isOwner(authorization, from: request.client) else {
             return refuse("Not authenticated", 401)
         }
         guard isOwner else {
@@ -95,12 +95,12 @@ extension ServerOpening {
                 "Not authorized: the ACL of / must grant all permissions to your identity, not only to world:anyone",
                 403)
         }
-        guard configuration.givesSnapshots else { return refuse("admin.snapshot.enabled is false", 503) }
+        guard configuration.isSnapshotCommandEnabled else { return refuse("admin.snapshot.enabled is false", 503) }
         guard !isTakingSnapshot else { return refuse("another snapshot request is in progress; try again later", 429) }
         isTakingSnapshot = true
         logger.notice("taking a snapshot requested over HTTP", metadata: ["client": "\(client)"])
-        let isSent = (question["streaming"] ?? "true").lowercased() == "true"
-        let promise = eventLoop.makePromise(of: HTTPAnswer.self)
+        let isSent = (request["streaming"] ?? "true").lowercased() == "true"
+        let promise = eventLoop.makePromise(of: HTTPResponse.self)
         promise.futureResult.assumeIsolated().whenComplete { _ in self.isTakingSnapshot = false }
         server.engine.requestSnapshot(to: nil) { result in
             switch result {
@@ -122,7 +122,7 @@ extension ServerOpening {
 
     private static func json(
         _ command: String, _ members: ZooKeeperServer.Members = [], error: String? = nil, status: Int = 200
-    ) -> HTTPAnswer {
+    ) -> HTTPResponse {
         let end: ZooKeeperServer.Members = [("command", .text(command)), ("error", error.map { .text($0) } ?? .none)]
         return .json(jsonObject(members + end) + "\n", status: status)
     }

@@ -20,7 +20,7 @@ extension ZooKeeperServer {
         case .connections: return connectionLists(isLong: true)
         case .monitor:
             return metricValues().map { ($0.key, Self.value($0.value)) }
-                + quotaFigures().map { ("\($0.namespace)_\($0.key)", .signed($0.value)) }
+                + quotaMetrics().map { ("\($0.namespace)_\($0.key)", .signed($0.value)) }
         case .isReadOnly: return [("read_only", .flag(isReadOnly))]
         case .dirs:
             let replica = replicaSummary()
@@ -52,7 +52,7 @@ extension ZooKeeperServer {
         let words = authorization.split(separator: " ", omittingEmptySubsequences: false)
         var identities = ClientIdentities(address: client?.addressBytes ?? [])
         guard words.count == 2 || words == ["ip"], !words.contains(""),
-            doorkeeper.protection.users?.value[String(words[words.count - 1].prefix { $0 != ":" })] == nil,
+            admissionControl.protection.users?.value[String(words[words.count - 1].prefix { $0 != ":" })] == nil,
             authenticator.prove(
                 scheme: Array(words[0].utf8), credentials: Array((words.dropFirst().first ?? "").utf8), to: &identities)
         else { return nil }

@@ -52,7 +52,8 @@ extension ZooKeeperServer {
                     silences[replica].map { $0 < 10_000 ? "\($0) ms ago" : "\($0 / 1_000) s ago" }
                     ?? "no recent contact"
                 return [
-                    "\(engine.serverID(of: replica))\(isOwn ? " (this server)" : "")", member.isVoter ? "yes" : "no", role,
+                    "\(engine.serverID(of: replica))\(isOwn ? " (this server)" : "")", member.isVoter ? "yes" : "no",
+                    role,
                     isOwn ? "" : mode == .leader ? heard : "see the leader's page",
                 ]
             })
@@ -71,7 +72,7 @@ extension ZooKeeperServer {
         let (anyone, bytes, names) = (ClientIdentities(address: []).encoded, ByteBuilder(), ByteBuilder())
         let encodedPath = Array(path.utf8)
         do throws(any Error) {
-            guard configuration.servesAnybody else { throw TreeFailure.refused(.noAuth) }
+            guard configuration.allowsUnauthenticated else { throw TreeFailure.refused(.noAuth) }
             let stat = try engine.shared.withLock { tree throws(TreeFailure) in
                 try tree.requireReadPermission(encodedPath.span.bytes, identities: anyone.bytes)
                 _ = try tree.getData(encodedPath.span.bytes, identities: anyone.bytes, into: bytes)

@@ -68,7 +68,7 @@ package struct Protection: Sendable {
             if section.isEmpty {
                 return [
                     "\(path): SASL authentication is disabled: no section \(settings.jaasSection) defines a user or a "
-                        + "keytab; add one, or remove \(SecurityJudge.jaasKey)"
+                        + "keytab; add one, or remove \(SecuritySettingsParser.jaasKey)"
                 ]
             }
             return []

@@ -74,18 +74,18 @@ final class RootClosing {
             let line = Array("first+admin:\(randomSecret())\n".utf8)
             try files.replaceFile(candidate, with: line.span.bytes)
         }
-        let list = isOpen ? AccessList([try candidateEntry()] + root.entries.filter { !Self.isOpen($0) }) : root
+        let list = isOpen ? ACL([try candidateEntry()] + root.entries.filter { !Self.isOpen($0) }) : root
         return try (isOpen ? ["/"] : ["/zookeeper", "/zookeeper/quota"]).compactMap { path in
             let present = try access(of: path)
             guard present.list.entries.contains(where: Self.isOpen) else { return nil }
             let body = ByteBuilder()
-            body.append(setACLRequest: path, accessList: list, version: present.version)
+            body.append(setACLRequest: path, acl: list, version: present.version)
             return body
         }
     }
 
     /// Whether an ACL entry grants `world` more than read permission.
-    private static func isOpen(_ entry: AccessEntry) -> Bool {
+    private static func isOpen(_ entry: ACLEntry) -> Bool {
         entry.scheme.elementsEqual("world".utf8) && !entry.permissions.isSubset(of: .read)
     }
 
@@ -93,12 +93,12 @@ final class RootClosing {
         Array(try files.readFile(candidate, byteCountMax: 1_024).dropLast())
     }
 
-    private func candidateEntry() throws -> AccessEntry {
+    private func candidateEntry() throws -> ACLEntry {
         let id = Authenticator.digestIdentity(of: try candidateCredentials(), algorithm: algorithm)
-        return AccessEntry(permissions: .all, scheme: Array("digest".utf8), id: id)
+        return ACLEntry(permissions: .all, scheme: Array("digest".utf8), id: id)
     }
 
-    private func settlePassword(_ root: AccessList) throws {
+    private func settlePassword(_ root: ACL) throws {
         guard try files.exists(candidate) else { return }
         // The algorithm may have been changed since the entry was made.
         let credentials = try candidateCredentials()
@@ -117,13 +117,13 @@ final class RootClosing {
             """)
     }
 
-    private func access(of path: String) throws -> (list: AccessList, version: Int32) {
+    private func access(of path: String) throws -> (list: ACL, version: Int32) {
         let (bytes, name, owner) = (ByteBuilder(), Array(path.utf8), Identities.owner)
         try engine.shared.withLock { tree throws(TreeFailure) in
             try tree.getACL(name.span.bytes, identities: owner.span.bytes, into: bytes)
         }
         var reader = JuteReader(bytes.bytes)
-        return (try AccessList(from: &reader), try Stat(from: &reader).aversion)
+        return (try ACL(from: &reader), try Stat(from: &reader).aversion)
     }
 
     private func askForSession() {
@@ -167,7 +167,7 @@ extension RootClosing: ClientGateway {
 
     /// Pending requests are lost when the replica's state is replaced.
     func servingChanged(_ isServing: Bool) { (attachment, session, retryAt) = (.none, nil, .min) }
-    func watchFired(_ event: TreeEvent, path: RawSpan, accessList: RawSpan, watchers: [AttachmentID]) {}
+    func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {}
     func barrierReached(_ attachment: AttachmentID, token: UInt64) {}
     func congestionChanged(_ isCongested: Bool) {}
     func batchEnded() {}

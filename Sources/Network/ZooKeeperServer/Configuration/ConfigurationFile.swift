@@ -116,7 +116,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         if let ownEntry, let port = ownEntry.secureClientPort, entries["secureClientPort"]?.value.isEmpty != false {
             entries["secureClientPort"] = .init(value: "\(port)", file: ownEntry.file, line: ownEntry.line)
         }
-        judgeDeferred(forcesAdminPort: forcesAdminPort)
+        parseDeferred(forcesAdminPort: forcesAdminPort)
         if !problems.isEmpty { throw ConfigurationError(problems: problems) }
         // Line numbers must not affect `Equatable`.
         lineOfKey = [:]
@@ -356,7 +356,7 @@ package struct ConfigurationFile: Equatable, Sendable {
 
     private mutating func takeServer(_ entry: PropertiesText.Entry) {
         let number = String(ConfigurationKey.name(of: entry.key).trimmingPrefix("server."))
-        do throws(ServerEntryFlaw) {
+        do throws(ServerEntryError) {
             servers.append(try ServerEntry(number: number, value: entry.value, file: source, line: entry.line))
         } catch {
             refuse(entry.line, "\(entry.key)=\(entry.value): \(error.text)")
@@ -364,7 +364,7 @@ package struct ConfigurationFile: Equatable, Sendable {
     }
 
     private mutating func takePolicy(_ entry: PropertiesText.Entry) {
-        do throws(ServerEntryFlaw) {
+        do throws(ServerEntryError) {
             try policy.set(entry.key, to: entry.value)
         } catch {
             refuse(entry.line, error.text)
@@ -373,15 +373,15 @@ package struct ConfigurationFile: Equatable, Sendable {
 
     // MARK: Settings that depend on each other
 
-    private mutating func judgeDeferred(forcesAdminPort: Bool) {
+    private mutating func parseDeferred(forcesAdminPort: Bool) {
         let values = SettingValues(exchange(&entries, with: [:]))
-        var parser = SecurityJudge(values)
+        var parser = SecuritySettingsParser(values)
         server.security = parser.parse()
         if server.security.auditPath != nil { server.isAudited = true }
-        server.administration = HTTPJudge(values: values).adminPort(isForced: forcesAdminPort)
-        server.metrics = HTTPJudge(values: values).metricsPorts()
+        server.administration = HTTPSettingsParser(values: values).adminPort(isForced: forcesAdminPort)
+        server.metrics = HTTPSettingsParser(values: values).metricsPorts()
         server.allowsReadOnlyMode = values.flag("readonlymode.enabled")
-        server.givesSnapshots = values.flag("admin.snapshot.enabled", default: true)
+        server.isSnapshotCommandEnabled = values.flag("admin.snapshot.enabled", default: true)
         namesAdminAddress = values.text("admin.serverAddress") != nil
         values.finish()
         warnings = (warnings + values.warnings).sorted { $0.line < $1.line }

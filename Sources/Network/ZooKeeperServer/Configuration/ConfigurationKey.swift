@@ -36,7 +36,7 @@ enum ConfigurationKey: Sendable {
     /// `server.N`.
     case server
     case dynamicConfiguration
-    /// Depends on other keys, so `SecurityJudge` or `HTTPJudge` reads it after the last line.
+    /// Depends on other keys, so `SecuritySettingsParser` or `HTTPSettingsParser` reads it after the last line.
     case deferred
     case ignored(reason: String)
     case unsupported(UnsupportedSetting)

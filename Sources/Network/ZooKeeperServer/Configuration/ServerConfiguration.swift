@@ -49,13 +49,13 @@ package struct ServerConfiguration: Sendable, Equatable {
     /// The N of this server's `server.N` line; 0 if it is standalone. Shown by `conf`.
     package var serverNumber = 0
     /// The admin port, for probes, monitoring and browsers; nil if it is disabled.
-    package var administration: HTTPPlace?
+    package var administration: HTTPEndpoint?
     /// Ports that serve only `/metrics`.
-    package var metrics: [HTTPPlace] = []
+    package var metrics: [HTTPEndpoint] = []
 
     /// `admin.snapshot.enabled`: whether the admin port serves snapshots to clients that have all permissions on the
     /// root.
-    package var givesSnapshots = true
+    package var isSnapshotCommandEnabled = true
     /// Whether reads see every previously acknowledged write by default. A session can override this.
     package var readsAreLinearizable = false
     /// `readonlymode.enabled`: whether a server without a quorum serves read-only clients.
@@ -87,16 +87,16 @@ package struct ServerConfiguration: Sendable, Equatable {
 
     package init() {}
 
-    typealias ClientPlace = (address: String, port: Int, isSecure: Bool)
+    typealias ClientEndpoint = (address: String, port: Int, isSecure: Bool)
 
-    var clientPlaces: [ClientPlace] {
+    var clientEndpoints: [ClientEndpoint] {
         (hasPlainPort ? [(clientAddress, clientPort, false)] : [])
             + (security.securePort.map { [(security.secureAddress ?? clientAddress, $0, true)] } ?? [])
     }
 
     /// Whether unauthenticated clients are served. If not, `world:anyone` in an ACL does not cover HTTP requests
     /// either.
-    var servesAnybody: Bool {
+    var allowsUnauthenticated: Bool {
         !security.requiresLogin && (hasPlainPort || security.clientTLS?.clientCertificate != .need)
     }
 

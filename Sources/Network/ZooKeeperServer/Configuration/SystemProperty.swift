@@ -23,7 +23,7 @@ package struct SystemProperty: Equatable, Sendable {
         let others = [
             "zookeeper.log.", "zookeeper.root.", "zookeeper.console.", "zookeeper.tracelog.", "zookeeper.jmx.",
         ]
-        let unprefixed = ["jute.maxbuffer", SecurityJudge.jaasKey, "readonlymode.enabled"]
+        let unprefixed = ["jute.maxbuffer", SecuritySettingsParser.jaasKey, "readonlymode.enabled"]
         return unprefixed.contains(name) || name.hasPrefix("znode.container.")
             || name.hasPrefix("zookeeper.") && !others.contains { name.hasPrefix($0) }
     }

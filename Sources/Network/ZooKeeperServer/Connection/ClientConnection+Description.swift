@@ -26,7 +26,7 @@ extension ClientConnection {
                 "lzxid=\(hexadecimal(UInt64(bitPattern: statistics.lastZxid)))",
                 "lresp=\(statistics.lastReplyAt / 1_000_000)",
                 "llat=\(statistics.lastLatencyNanoseconds / 1_000_000)",
-                "minlat=\(latency.minMilliseconds)", "avglat=\(latency.wholeMeanMilliseconds)",
+                "minlat=\(latency.minMilliseconds)", "avglat=\(latency.integerMeanMilliseconds)",
                 "maxlat=\(latency.maxMilliseconds)",
             ]
         }
@@ -52,7 +52,8 @@ extension ClientConnection {
             ("last_cxid", .signed(Int64(statistics.lastXid))), ("last_zxid", .signed(statistics.lastZxid)),
             ("last_response_time", .signed(statistics.lastReplyAt / 1_000_000)),
             ("last_latency", .signed(statistics.lastLatencyNanoseconds / 1_000_000)),
-            ("min_latency", .signed(latency.minMilliseconds)), ("avg_latency", .signed(latency.wholeMeanMilliseconds)),
+            ("min_latency", .signed(latency.minMilliseconds)),
+            ("avg_latency", .signed(latency.integerMeanMilliseconds)),
             ("max_latency", .signed(latency.maxMilliseconds)),
         ]
         return members

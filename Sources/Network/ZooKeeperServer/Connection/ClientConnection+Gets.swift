@@ -59,7 +59,7 @@ private struct GetRun {
         var reader = JuteReader(bytes.extracting(start..<start + byteCount))
         guard let header = try? RequestHeader(from: &reader), header.operation == .getData,
             let request = try? PathRequest(from: &reader, hasWatch: true), !request.wantsWatch,
-            !ClientConnection.hasAnswerOfItsOwn(request.path)
+            !ClientConnection.hasSyntheticReply(request.path)
         else { return false }
         let replyOffset = output.count
         output.append(replyTo: header.xid, zxid: zxid, error: .ok, bodyByteCount: 0)

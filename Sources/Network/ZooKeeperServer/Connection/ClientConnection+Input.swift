@@ -276,7 +276,7 @@ extension ClientConnection {
             return cutOff("the first frame (\(frame.byteCount) bytes) is not a connect request")
         }
         server.statistics.connectRequests += 1
-        if login.isRequired, !server.doorkeeper.admit(self) { return }
+        if login.isRequired, !server.admissionControl.admit(self) { return }
         // A standalone server's reads are always linearizable.
         readsAreLinearizable = server.configuration.readsAreLinearizable && engine.isClustered
         connect(request)
@@ -300,7 +300,7 @@ extension ClientConnection {
         case .hold:
             server.hold(self, request)
         case .closeBehind:
-            server.sendAway(
+            server.disconnectForRetry(
                 self, "the client has seen zxid \(request.lastZxidSeen), which is later than this server's last zxid")
         }
     }

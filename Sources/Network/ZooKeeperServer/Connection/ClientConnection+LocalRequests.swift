@@ -156,7 +156,7 @@ extension ClientConnection {
 
     /// Whether `readData` may synthesize the reply for this path instead of only reading the tree.
     @inline(__always)
-    static func hasAnswerOfItsOwn(_ path: RawSpan) -> Bool {
+    static func hasSyntheticReply(_ path: RawSpan) -> Bool {
         path.equals(KeeperFeatures.path) || path.equals(KeeperFeatures.versionPath) || path.equals("/zookeeper/config")
     }
 

@@ -11,13 +11,13 @@ internal import ZooKeeperWire
 struct LoginState {
     /// The connection lacks a required identity, so only authentication requests are answered.
     var isRequired: Bool
-    /// The connection is in `Doorkeeper`'s list of unauthenticated connections.
+    /// The connection is in `AdmissionControl`'s list of unauthenticated connections.
     var isStranger = false
     var isEncrypted = false
     var isInHandshake = false
     /// Another thread is verifying the connection's credentials.
     var isBeingChecked = false
-    var certificate: ShownCertificate?
+    var certificate: X509Certificate?
     var exchange: (any SASLExchange)?
 }
 
@@ -46,25 +46,25 @@ extension ClientConnection {
             descriptor = nil
             directWrite = context.flatMap { try? DirectWrite.install(in: $0.channel) }
             (login.isEncrypted, login.isInHandshake) = (true, true)
-            _ = server.doorkeeper.admit(self)
+            _ = server.admissionControl.admit(self)
         case .established(let certificate):
             (login.isInHandshake, login.certificate) = (false, certificate)
             if let certificate, let reason = refusal(of: certificate) {
-                return turnAway(reason, holder: certificate.holder)
+                return reject(reason, holder: certificate.holder)
             }
             server.statistics.handshakes += 1
             noteIdentities()
         case .refused(let reason, let holder):
             if machine.phase != .closed { server.statistics.failedHandshakes += 1 }
-            turnAway("TLS: \(reason)", holder: holder)
+            reject("TLS: \(reason)", holder: holder)
         }
     }
 
     /// Adds the identity of a trusted certificate. Returns the reason if the certificate is refused, and otherwise nil.
-    private func refusal(of certificate: ShownCertificate) -> String? {
+    private func refusal(of certificate: X509Certificate) -> String? {
         let host =
             (try? SocketAddress(packedIPAddress: ByteBuffer(bytes: identities.address), port: 0))?.ipAddress ?? ""
-        if let keys = server.doorkeeper.protection.clientKeys?.value, keys.settings.checksHost,
+        if let keys = server.admissionControl.protection.clientKeys?.value, keys.settings.checksHost,
             !keys.finds(host: host, in: certificate)
         {
             return "certificate is not for the client's address"
@@ -80,7 +80,7 @@ extension ClientConnection {
     }
 
     /// Closes a connection that is refused, and counts and logs the refusal.
-    func turnAway(_ reason: String, holder: String? = nil) {
+    func reject(_ reason: String, holder: String? = nil) {
         guard machine.phase != .closed else { return }
         server.statistics.rejectedConnections += 1
         server.endings.note(
@@ -99,7 +99,7 @@ extension ClientConnection {
                 let packet = try AuthPacket(from: &reader)
                 authenticate(header, scheme: [UInt8](copying: packet.scheme), [UInt8](copying: packet.credentials))
             case .sasl:
-                guard let section = server.doorkeeper.protection.jaas?.value, !section.isEmpty else {
+                guard let section = server.admissionControl.protection.jaas?.value, !section.isEmpty else {
                     noteFailure("sasl", LoginError("SASL is not configured: no JAAS file defines a user or a keytab"))
                     return refuse(header, with: .unimplemented)
                 }
@@ -126,11 +126,11 @@ extension ClientConnection {
         let name = String(decoding: nameBytes, as: UTF8.self)
         // Many clients support only `digest`, so it also authenticates users of the users file. They get no digest
         // identity, which would be a fast hash of the password.
-        if let users = server.doorkeeper.protection.users?.value,
+        if let users = server.admissionControl.protection.users?.value,
             scheme.elementsEqual("user".utf8) || scheme.elementsEqual("digest".utf8) && users[name] != nil
         {
             let password = Array(credentials.dropFirst(nameBytes.count + 1).prefix(Self.loginFrameByteCountMax))
-            guard server.doorkeeper.admit(self) else { return }
+            guard server.admissionControl.admit(self) else { return }
             if let user = users.recall(name, password: password) { return conclude(header, .user(user)) }
             let shortName = String(decoding: nameBytes.prefix(256), as: UTF8.self)
             return check(header) { () throws(LoginError) in .user(try users.verify(shortName, password: password)) }
@@ -149,9 +149,9 @@ extension ClientConnection {
 
     private func step(_ header: RequestHeader, token: [UInt8], _ section: JAASSection) {
         guard token.count <= Self.loginFrameByteCountMax else {
-            return turnAway("a SASL token of \(token.count) bytes is too large")
+            return reject("a SASL token of \(token.count) bytes is too large")
         }
-        guard server.doorkeeper.admit(self) else { return }
+        guard server.admissionControl.admit(self) else { return }
         let exchange = login.exchange.take() ?? section.exchange(beginningWith: token, naming: security.kerberosNaming)
         check(header) { () throws(LoginError) in
             var exchange = exchange
@@ -162,7 +162,7 @@ extension ClientConnection {
 
     private func check(_ header: RequestHeader, _ work: @escaping @Sendable () throws(LoginError) -> LoginOutcome) {
         login.isBeingChecked = true
-        server.doorkeeper.check(self, header) {
+        server.admissionControl.check(self, header) {
             do throws(LoginError) {
                 return try work()
             } catch {
@@ -205,7 +205,7 @@ extension ClientConnection {
                 return refuse(header, with: .sessionClosedRequireSASLAuth)
             }
             guard isSASL, security.keepsFailedSASLClients else { return refuse(header, with: .authFailed) }
-            server.doorkeeper.failures.noteFailure(of: identities.address, at: server.now)
+            server.admissionControl.failures.noteFailure(of: identities.address, at: server.now)
             noteIdentities()
             answer(header, token: nil)
         }
@@ -223,7 +223,7 @@ extension ClientConnection {
         // A `user` identity satisfies a required `digest` scheme: it uses the same packet, and is verified.
         let schemes = security.requiredSchemes.flatMap { $0 == "digest" ? [$0, "user"] : [$0] }.map { Array($0.utf8) }
         if identities.proven.contains(where: { schemes.contains($0.scheme) }) { login.isRequired = false }
-        if !login.isRequired, login.exchange == nil { server.doorkeeper.release(self, hasFailed: false) }
+        if !login.isRequired, login.exchange == nil { server.admissionControl.release(self, hasFailed: false) }
     }
 
     private func noteFailure(_ scheme: String, _ error: LoginError) {
@@ -248,7 +248,7 @@ extension ClientConnection {
     private func answer(_ header: RequestHeader, token: [UInt8]?) {
         let body = ByteBuilder()
         if let token { body.append(juteBytes: token) } else { body.append(bigEndian: Int32(-1)) }
-        act(machine.receivedLoginStep(header, at: server.now), on: header, body: body.bytes)
+        act(machine.receivedSASLStep(header, at: server.now), on: header, body: body.bytes)
     }
 }
 

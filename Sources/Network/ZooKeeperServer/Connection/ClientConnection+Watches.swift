@@ -30,13 +30,13 @@ extension ClientConnection {
             switch element.kind {
             case .data:
                 kind = .data
-                rearming = try judge(path) { .data(mzxid: $0?.mzxid, relativeZxid: seen) }
+                rearming = try rearmingAction(path) { .data(mzxid: $0?.mzxid, relativeZxid: seen) }
             case .exist:
                 kind = .data
-                rearming = try judge(path) { .exist(isThere: $0 != nil) }
+                rearming = try rearmingAction(path) { .exist(isThere: $0 != nil) }
             case .child:
                 kind = .child
-                rearming = try judge(path) { .child(pzxid: $0?.pzxid, relativeZxid: seen) }
+                rearming = try rearmingAction(path) { .child(pzxid: $0?.pzxid, relativeZxid: seen) }
             case .persistent: (kind, rearming) = (.persistent, .arm)
             case .persistentRecursive: (kind, rearming) = (.persistentRecursive, .arm)
             }
@@ -44,7 +44,7 @@ extension ClientConnection {
             case .arm:
                 if watch(path, kind) == .tooManyWatches { return .tooManyWatches }
             case .fire(let type):
-                tell(type, path: path, zxid: -1)
+                sendEvent(type, path: path, zxid: -1)
             }
         }
         return .body
@@ -78,7 +78,7 @@ extension ClientConnection {
     }
 
     /// Appends a watch event to the output, ahead of any later reply.
-    func tell(_ type: WatchEventType, path: RawSpan, zxid: Int64) {
+    func sendEvent(_ type: WatchEventType, path: RawSpan, zxid: Int64) {
         guard machine.phase != .closed else { return }
         output.append(event: type, path: path, zxid: zxid)
         statistics.sent += 1
@@ -86,7 +86,9 @@ extension ClientConnection {
         server.mark(self)
     }
 
-    private func judge(_ path: RawSpan, _ rearming: (Stat?) -> WatchRearming) throws(TreeFailure) -> WatchRearming {
+    private func rearmingAction(_ path: RawSpan, _ rearming: (Stat?) -> WatchRearming) throws(TreeFailure)
+        -> WatchRearming
+    {
         let identities = identities.encoded
         do throws(TreeFailure) {
             return rearming(

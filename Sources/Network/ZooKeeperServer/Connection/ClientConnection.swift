@@ -251,7 +251,7 @@ final class ClientConnection: ChannelDuplexHandler {
         expectNothing()
         output.removeAll(keepingAtMost: 0)
         // A four-letter word, or a connection that got no session here, is not an authentication failure.
-        server.doorkeeper.release(self, hasFailed: login.isInHandshake || machine.session != .none)
+        server.admissionControl.release(self, hasFailed: login.isInHandshake || machine.session != .none)
         server.connectionClosed(self)
     }
 }

@@ -13,7 +13,7 @@ extension ZooKeeperServer {
     /// client could.
     func shows(_ path: [UInt8]) -> Bool {
         if configuration.security.showsAllNames { return true }
-        return configuration.servesAnybody
+        return configuration.allowsUnauthenticated
             && engine.read { (try? $0.isVisible(path.span.bytes, identities: RawSpan())) == true }
     }
 
@@ -47,17 +47,18 @@ extension ZooKeeperServer {
         }
     }
 
-    static let tooMuch = "too many entries to list (more than \(listedCountMax)); use wchs or mntr for the counts\n"
+    static let tooManyEntries =
+        "too many entries to list (more than \(listedCountMax)); use wchs or mntr for the counts\n"
 
     // MARK: Words
 
     func watchesBySession() -> String {
-        guard let lists = watchedPaths() else { return Self.tooMuch }
+        guard let lists = watchedPaths() else { return Self.tooManyEntries }
         return lists.map { "\(hexadecimal($0.session))\n" + $0.paths.map { "\t\($0)\n" }.joined() }.joined() + "\n"
     }
 
     func watchesByPath() -> String {
-        guard let lists = watchingSessions() else { return Self.tooMuch }
+        guard let lists = watchingSessions() else { return Self.tooManyEntries }
         return lists.map { path, sessions in
             "\(path)\n" + sessions.map { "\t\(hexadecimal($0))\n" }.joined()
         }.joined() + "\n"
@@ -66,7 +67,7 @@ extension ZooKeeperServer {
     /// The response to `dump`. Only the leader knows real expiry times, so this shows when each session would expire if
     /// its client went silent now.
     func dump() -> String {
-        guard let sessions = openSessions() else { return Self.tooMuch }
+        guard let sessions = openSessions() else { return Self.tooManyEntries }
         let groups = Dictionary(grouping: sessions.map(\.session), by: \.timeoutMilliseconds).sorted { $0.key < $1.key }
         var text = "SessionTracker dump:\nSession Sets (\(groups.count))/(\(sessions.count)):\n"
         for (timeout, members) in groups {

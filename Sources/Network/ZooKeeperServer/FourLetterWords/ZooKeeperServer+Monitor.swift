@@ -7,12 +7,12 @@ import ZnodeTree
 /// `mntr`: one `zk_key<tab>value` per line.
 extension ZooKeeperServer {
     func monitor() -> String {
-        let quotas = quotaFigures().map { (key: "\($0.namespace)_\($0.key)", value: "\($0.value)") }
+        let quotas = quotaMetrics().map { (key: "\($0.namespace)_\($0.key)", value: "\($0.value)") }
         return (metricValues() + quotas).map { "zk_\($0.key)\t\($0.value)\n" }.joined()
     }
 
     /// Metrics for the first thousand quotas, summed by top-level znode, as in ZooKeeper.
-    func quotaFigures() -> [(key: String, namespace: String, value: Int64)] {
+    func quotaMetrics() -> [(key: String, namespace: String, value: Int64)] {
         let quotas =
             (try? engine.shared.withLock { tree throws(TreeFailure) in try tree.quotas(countMax: 1_000) }) ?? []
         let namespaces = Dictionary(grouping: quotas.filter { shows($0.path) }) { quota in
@@ -73,18 +73,18 @@ extension ZooKeeperServer {
             ("auth_failed_count", "\(statistics.failedAuthentications)"),
             ("tls_handshake_count", "\(statistics.handshakes)"),
             ("unsuccessful_handshake", "\(statistics.failedHandshakes)"),
-            ("strangers", "\(doorkeeper.strangers.entries.count)"),
+            ("strangers", "\(admissionControl.unauthenticated.entries.count)"),
             ("watch_events_sent_count", "\(statistics.events)"),
             ("data_dir_size", "\(replica.storeByteCount)"),
             ("log_dir_size", "\(replica.logByteCount)"),
         ]
-        if let left = doorkeeper.protection.certificateSecondsLeft {
+        if let left = admissionControl.protection.certificateSecondsLeft {
             pairs.append(("certificate_seconds_left", "\(left)"))
         }
         let outage = outage
         pairs += [("ready", outage == nil ? "1" : "0"), ("not_ready_reason", outage?.kind.rawValue ?? "none")]
         if let outage { pairs.append(("not_ready_detail", "\(outage)")) }
-        pairs += ofCluster()
+        pairs += clusterMetrics()
         pairs += summary("readlatency", statistics.readLatency) + quantiles("readlatency", statistics.readTimes)
         pairs += summary("updatelatency", statistics.writeLatency) + quantiles("updatelatency", statistics.writeTimes)
         let syncTimes = engine.status.syncTimes
@@ -98,7 +98,7 @@ extension ZooKeeperServer {
     }
 
     /// The metrics that ZooKeeper reports only in a cluster.
-    private func ofCluster() -> [(key: String, value: String)] {
+    private func clusterMetrics() -> [(key: String, value: String)] {
         guard engine.isClustered else { return [] }
         let state =
             switch mode {

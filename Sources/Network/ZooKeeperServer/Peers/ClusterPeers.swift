@@ -83,7 +83,7 @@ final class ClusterPeers {
     }
 
     /// Whether the cluster has yet to bootstrap, or this replica has yet to learn of it.
-    var isForming: Bool { member.cluster == nil }
+    var isBootstrapping: Bool { member.cluster == nil }
 
     /// Cancels the wait for the engine to open.
     func giveUp() {
@@ -95,7 +95,7 @@ final class ClusterPeers {
     func connect(onInput: @escaping () -> Void) { self.onInput = onInput }
 
     /// Reports the members of other clusters that dial this server while it is the only voter of its own.
-    func reportOtherClusters(to report: @escaping (PeerFacts) -> Void) {
+    func reportOtherClusters(to report: @escaping (PeerInfo) -> Void) {
         transport?.onOtherCluster = { [member] facts in
             if member.configured.voters == [member.identity.replica] { report(facts) }
         }
@@ -154,8 +154,8 @@ final class ClusterPeers {
 }
 
 extension ClusterPeers: PeerTransportDelegate {
-    func ownFacts() -> PeerFacts {
-        PeerFacts(
+    func localPeerInfo() -> PeerInfo {
+        PeerInfo(
             cluster: member.cluster?.value, identity: member.identity, serverID: member.serverID,
             voters: member.configured.voters,
             versions: .own(commands: ReplicaEngine.commandVersionMax))
@@ -165,7 +165,7 @@ extension ClusterPeers: PeerTransportDelegate {
 
     func serverID(of replica: ReplicaID) -> ServerID { member.serverID(of: replica) }
 
-    func peerConnected(_ facts: PeerFacts) -> String? {
+    func peerConnected(_ facts: PeerInfo) -> String? {
         let refusal = member.peerConnected(
             facts.identity, serverID: facts.serverID, commandVersion: facts.versions.commands,
             messageVersion: facts.versions.messages.upperBound)
@@ -182,8 +182,8 @@ extension ClusterPeers: PeerTransportDelegate {
         try member.peerReceived(body, from: identity)
     }
 
-    func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {
-        member.transferGotOn(direction, with: replica)
+    func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {
+        member.transferProgressed(direction, with: replica)
     }
 
     func peerReadComplete() { onInput() }

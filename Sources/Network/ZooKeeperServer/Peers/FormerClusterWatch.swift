@@ -83,21 +83,21 @@ private final class Listener: PeerTransportDelegate {
         self.contact = contact
     }
 
-    func ownFacts() -> PeerFacts {
-        PeerFacts(
-            cluster: nil, identity: ReplicaIdentity(replica: replica, incarnation: Formation.unknownIncarnation),
+    func localPeerInfo() -> PeerInfo {
+        PeerInfo(
+            cluster: nil, identity: ReplicaIdentity(replica: replica, incarnation: ClusterBootstrap.unknownIncarnation),
             serverID: id, voters: [replica], versions: .own(commands: ReplicaEngine.commandVersionMax))
     }
 
     let memberships: [ScheduledMembership] = []
 
-    func peerConnected(_ facts: PeerFacts) -> String? {
+    func peerConnected(_ facts: PeerInfo) -> String? {
         note(facts)
         return "the configuration of server \(id) names no other servers"
     }
 
     /// - Parameter facts: the greeting of an authenticated peer that dialled this server.
-    func note(_ facts: PeerFacts) {
+    func note(_ facts: PeerInfo) {
         guard let cluster = facts.cluster else { return }
         let voters = ServerIDTable([facts.serverID, id]).listed(facts.voters)
         contact.succeed(
@@ -111,6 +111,6 @@ private final class Listener: PeerTransportDelegate {
     // No peer is ever accepted.
     func peerDisconnected(_ replica: ReplicaID) {}
     func peerReceived(_ body: RawSpan, from identity: ReplicaIdentity) {}
-    func transferGotOn(_ direction: TransferDirection, with replica: ReplicaID) {}
+    func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {}
     func peerReadComplete() {}
 }

@@ -109,7 +109,7 @@ extension ZooKeeperServer {
 
     /// On a removed server, answers the outstanding requests and then closes each connection, so that clients move to
     /// another server.
-    func sendAllAwayIfLeftOut() {
+    func disconnectClientsIfRemoved() {
         guard listAgeNanoseconds >= Self.noticeNanoseconds, engine.isLeftOut else { return }
         for connection in connections.all where connection.machine.phase == .served {
             connection.machine.close()
@@ -127,7 +127,8 @@ extension ZooKeeperServer {
         if engine.leader != .none { fields.append(("leader", "\(engine.serverID(of: engine.leader))")) }
         let isAnyCurrent = engine.serverStates.contains { $0.health == .current }
         let clusterOutage = isAnyCurrent || sessionRefusal == nil ? nil : outage
-        if let awaited = engine.changeUnderWay ?? (areClientsMoving ? "clients to move to the remaining servers" : nil)
+        if let awaited = engine.changeInProgress
+            ?? (areClientsMoving ? "clients to move to the remaining servers" : nil)
         {
             fields.append(("waiting", clusterOutage == nil ? awaited : "a working quorum"))
         }

@@ -31,13 +31,14 @@ extension ZooKeeperServer {
     /// stay disconnected, so it gets no response and keeps its session.
     func connectReadOnly(_ connection: ClientConnection, _ request: ConnectRequest, timeoutMilliseconds: UInt32) {
         guard request.isReadOnlyAllowed == true else {
-            return sendAway(connection, "this server is in read-only mode, and the client does not allow that")
+            return disconnectForRetry(
+                connection, "this server is in read-only mode, and the client does not allow that")
         }
         if request.session != .none {
             guard let known = engine.read({ $0.session(request.session) }), known.password == request.password else {
                 return connection.answer(connect: connection.machine.refused(isReadOnly: true))
             }
-            if ownsEphemerals(known.id) { return sendAway(connection, Self.ephemeralsNeedQuorum) }
+            if ownsEphemerals(known.id) { return disconnectForRetry(connection, Self.ephemeralsNeedQuorum) }
         }
         let session = request.session == .none ? engine.makeLocalSessionID() : request.session
         name(connection)

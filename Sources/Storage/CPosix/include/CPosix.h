@@ -76,7 +76,7 @@ int aviary_thread_enter_idle_class(void);
 // the privilege, and -EBUSY if the thread is in a third class.
 int aviary_thread_leave_idle_class(int number);
 // Returns 1 if this process may raise the calling thread's priority back to its current niceness.
-int aviary_thread_may_rise(void);
+int aviary_thread_can_raise_priority(void);
 
 // Yields the CPU to other threads.
 void aviary_thread_yield(void);

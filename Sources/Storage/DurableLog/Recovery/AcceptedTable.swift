@@ -70,7 +70,7 @@ struct AcceptedTable {
             entries.append(entry)
         } else if entries[place].slot != entry.slot {
             entries.insert(entry, at: place)
-        } else if entries[place].tellsOfLostRecords || entry.claim.replaces(entries[place].claim) {
+        } else if entries[place].describesLostRecords || entry.claim.replaces(entries[place].claim) {
             entries[place] = entry
         }
     }
@@ -123,5 +123,5 @@ package struct AcceptedEntry: Hashable, Sendable {
     var claim: RecordClaim { RecordClaim(ballot: ballot, isChosen: isChosen, isWhole: state == .whole) }
 
     /// Whether the entry only bounds lost records. Any record that follows them in the log was accepted later.
-    var tellsOfLostRecords: Bool { state == .uncertain || state == .faulty && byteCount == 0 }
+    var describesLostRecords: Bool { state == .uncertain || state == .faulty && byteCount == 0 }
 }

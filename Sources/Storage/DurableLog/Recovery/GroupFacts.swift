@@ -10,7 +10,7 @@ struct GroupFacts: Hashable, Sendable {
 
     var header: Header
     /// Whether the table and the payloads match their checksums. Meaningless without an intact header.
-    var areRecordsWhole: Bool
+    var areRecordsIntact: Bool
     /// Whether a later group or mark proves that this group was durable.
     var wasDurable: Bool
     /// Whether the next segment begins with this group's number, which means that an earlier recovery truncated this
@@ -41,7 +41,7 @@ extension GroupFacts {
     var verdict: GroupVerdict {
         if isSuperseded { return .endOfSegment }
         switch (header, wasDurable, policy) {
-        case (.whole, _, _) where areRecordsWhole: return .take
+        case (.whole, _, _) where areRecordsIntact: return .take
         case (.whole, false, .alone): return .cutPossiblyAcknowledged
         case (.whole, true, .alone): return .refuse
         case (.whole, _, .cluster): return .takeAsFaulty

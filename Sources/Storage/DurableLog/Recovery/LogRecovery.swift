@@ -63,7 +63,7 @@ struct LogRecovery {
             try LogError.mapping { () throws(FileError) in try scan.scan() }
             scans.append(scan)
         }
-        boundFormerSlots(start, scans)
+        boundEarlierSlots(start, scans)
         if segments[start].header.ordinal == 1 { expected = 1 }
         try walk(scans)
         if previous == nil, lowest != 1, !isCut {
@@ -88,7 +88,7 @@ struct LogRecovery {
                     header: segments[place].header, path: segments[place].path, file: segments[place].file,
                     highestSlotBefore: first?.header.highestSlot ?? .none, firstGroup: first?.header.ordinal,
                     index: nil))
-            guard let first, first.header.flags.contains(.first), first.areRecordsWhole else { continue }
+            guard let first, first.header.flags.contains(.first), first.areRecordsIntact else { continue }
             for case .state(let state) in first.stateChanges where place > 0 {
                 live[place - 1].lowestSlot = state.previousLowestSlot
                 live[place - 1].highestSlot = state.previousHighestSlot
@@ -100,7 +100,7 @@ struct LogRecovery {
 
     /// Bounds the slots that precede each segment whose first group is corrupt. The bound comes from the segment's next
     /// intact group, or from the next segment.
-    private mutating func boundFormerSlots(_ start: Int, _ scans: [SegmentScan]) {
+    private mutating func boundEarlierSlots(_ start: Int, _ scans: [SegmentScan]) {
         var bound = Slot(rawValue: .max)
         for place in live.indices.reversed() {
             if live[place].firstGroup == nil, live[place].ordinal > 1 {
@@ -119,7 +119,7 @@ struct LogRecovery {
             for (number, group) in scans[place].groups.enumerated() {
                 if group.header.ordinal >= end { break }
                 if let last = expected, group.header.ordinal < last { continue }
-                try judgeGap(before: group, scans[place], proofs.durable(from: place, number))
+                try decideGap(before: group, scans[place], proofs.durable(from: place, number))
                 if isCut { return }
                 if let last = previous, last.header.ordinal + 1 == group.header.ordinal,
                     last.chainValue != group.header.chain
@@ -129,24 +129,24 @@ struct LogRecovery {
                 }
                 let next = scans[place].groups.dropFirst(number + 1).first { $0.header.ordinal < end }
                 let following = next ?? scans[(place + 1)...].lazy.compactMap(\.groups.first).first
-                try judge(
+                try decide(
                     group, scans[place], proofs.durable(from: place, number + 1),
                     isTorn: group.isTorn(before: following?.header))
                 if isCut { return }
             }
             let isLast = proofs.nextOrdinal[place] == nil
             guard isLast else { continue }
-            if let offset = scans[place].unreadableOffset { try judgeUnreadableEnd(scans[place], offset) }
+            if let offset = scans[place].unreadableOffset { try decideUnreadableEnd(scans[place], offset) }
             // The next group may not have fit in this segment, so check the start of the next one.
             if place + 1 < scans.count, scans[place + 1].unreadableOffset == Layout.firstGroupOffset {
-                try judgeUnreadableEnd(scans[place + 1], Layout.firstGroupOffset)
+                try decideUnreadableEnd(scans[place + 1], Layout.firstGroupOffset)
             }
             return
         }
     }
 
     /// Applies the decision table to the missing group numbers before `group`, if any.
-    private mutating func judgeGap(
+    private mutating func decideGap(
         before group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64
     ) throws(LogError) {
         let ordinal = group.header.ordinal
@@ -154,7 +154,7 @@ struct LogRecovery {
         let first = expected ?? (isFirst ? ordinal : ordinal - 1)
         guard first < ordinal else { return }
         let facts = GroupFacts(
-            header: .bad, areRecordsWhole: false, wasDurable: durableThrough >= ordinal - 1, isSuperseded: false,
+            header: .bad, areRecordsIntact: false, wasDurable: durableThrough >= ordinal - 1, isSuperseded: false,
             policy: policy)
         let damage = LogDamage(
             path: position.segment?.path ?? scan.path,
@@ -195,12 +195,12 @@ struct LogRecovery {
     }
 
     /// Applies the decision table to the next group, whose header is intact.
-    private mutating func judge(
+    private mutating func decide(
         _ group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64, isTorn: Bool
     ) throws(LogError) {
         let wasDurable = durableThrough >= group.header.ordinal
         let facts = GroupFacts(
-            header: .whole, areRecordsWhole: group.areRecordsWhole, wasDurable: wasDurable, isSuperseded: false,
+            header: .whole, areRecordsIntact: group.areRecordsIntact, wasDurable: wasDurable, isSuperseded: false,
             policy: policy)
         switch facts.verdict {
         case .take:
@@ -217,9 +217,9 @@ struct LogRecovery {
     }
 
     /// Applies the decision table to an unreadable block that no intact group follows.
-    private func judgeUnreadableEnd(_ scan: SegmentScan, _ offset: UInt64) throws(LogError) {
+    private func decideUnreadableEnd(_ scan: SegmentScan, _ offset: UInt64) throws(LogError) {
         let facts = GroupFacts(
-            header: .unreadable, areRecordsWhole: false, wasDurable: false, isSuperseded: false, policy: policy)
+            header: .unreadable, areRecordsIntact: false, wasDurable: false, isSuperseded: false, policy: policy)
         guard facts.verdict == .refuse else { return }
         let ordinal = expected ?? 1
         throw .damaged(
@@ -243,7 +243,7 @@ struct LogRecovery {
         if header.flags.contains(.unsafeNoSync) { log.report.wasUnsafeNoSync = true }
         log.report.groupCount += 1
         log.report.recordCount += Int(header.recordCount)
-        if group.isTableWhole {
+        if group.isTableIntact {
             for record in scan.records[group.records] {
                 if isTorn, record.isDamaged {
                     // It must not hide an earlier record of its slot, which may have been acknowledged.

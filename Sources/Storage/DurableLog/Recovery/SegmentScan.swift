@@ -92,7 +92,7 @@ struct SegmentScan {
         let chainValue = GroupHeader.chainValue(bytes)
         guard try window.load(offset, header.byteCount) else { return nil }
         var group = ScannedGroup(
-            header: header, chainValue: chainValue, isTableWhole: false, records: records.count..<records.count,
+            header: header, chainValue: chainValue, isTableIntact: false, records: records.count..<records.count,
             stateChanges: [])
         readRecords(of: &group, window.bytes(offset, header.byteCount))
         return group
@@ -133,7 +133,7 @@ struct SegmentScan {
                 group.stateChanges.append(isDamaged ? .damaged : Self.stateChange(entry, payload))
             }
         }
-        group.isTableWhole = true
+        group.isTableIntact = true
         group.records = first..<records.count
     }
 
@@ -160,21 +160,21 @@ struct ScannedGroup {
     var header: GroupHeader
     /// What the next group's chain value must be.
     var chainValue: UInt64
-    var isTableWhole: Bool
+    var isTableIntact: Bool
     /// The indexes of the group's proposals in the scan's records.
     var records: Range<Int>
     var stateChanges: [StateChange]
     /// The first corrupt part of the group, for the report.
     var firstDamage: LogDamage.Part?
 
-    var areRecordsWhole: Bool { firstDamage == nil }
+    var areRecordsIntact: Bool { firstDamage == nil }
 
     /// Whether the records were already unreadable when the group was the last one of the log. A crash during the write leaves
     /// that, and so does corruption of the last group; recovery cannot tell them apart.
     ///
     /// - Parameter next: the next intact header. The group that follows a torn one does not claim that it is durable.
     func isTorn(before next: GroupHeader?) -> Bool {
-        guard !areRecordsWhole else { return false }
+        guard !areRecordsIntact else { return false }
         return next.map { $0.ordinal == header.ordinal + 1 && $0.durableThrough < header.ordinal } ?? true
     }
 

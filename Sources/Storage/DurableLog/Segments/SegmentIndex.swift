@@ -27,7 +27,7 @@ struct SegmentIndex: Sendable {
                 if isTorn, record.isDamaged { note(LostRecords(record)) } else { append(record) }
             }
             if header.offset > Layout.firstGroupOffset { noteGap(after: last, before: header) }
-            if !group.isTableWhole { note(LostRecords(header.summary, before: header.offset + 1)) }
+            if !group.isTableIntact { note(LostRecords(header.summary, before: header.offset + 1)) }
             last = header
         }
         if let next, next.ordinal == end { noteGap(after: last, before: next, offset: .max) }

@@ -36,7 +36,7 @@ final class SegmentPreparer: @unchecked Sendable {
     /// A segment that has been renamed, but whose directory entry is not yet synced.
     private var named: (segment: PreparedSegment, isRecycled: Bool)?
     /// Whether a prepared segment was removed to free space, and none has been prepared since.
-    private var hasGivenRoom = false
+    private var hasFreedSegment = false
 
     init(_ shared: LogShared, random: LogRandom) {
         self.shared = shared
@@ -52,7 +52,7 @@ final class SegmentPreparer: @unchecked Sendable {
                 try retire(segment)
                 return .worked
             }
-            if let path = shared.locked({ takeForRoom() }) {
+            if let path = shared.locked({ takeFileToFree() }) {
                 try shared.fileSystem.remove(path)
                 shared.writerWake.signal()
                 return .worked
@@ -65,7 +65,7 @@ final class SegmentPreparer: @unchecked Sendable {
                 try shared.fileSystem.remove(surplus)
                 return .worked
             }
-            noteRoom()
+            clearShortage()
             return .idle
         } catch {
             return note(error)
@@ -86,7 +86,7 @@ final class SegmentPreparer: @unchecked Sendable {
     }
 
     private func note(_ error: FileError) -> Outcome {
-        guard error.isPassing else {
+        guard error.isTransient else {
             shared.fail(error)
             return .failed
         }
@@ -102,7 +102,7 @@ final class SegmentPreparer: @unchecked Sendable {
     }
 
     /// Clears the preparer's shortage, and reports that it has ended.
-    private func noteRoom() {
+    private func clearShortage() {
         let wasShort = shared.locked {
             defer { shared.preparerShortage = nil }
             return shared.preparerShortage != nil
@@ -115,20 +115,20 @@ final class SegmentPreparer: @unchecked Sendable {
     /// On a copy-on-write file system, every write needs new blocks, so the writer can run out of space within a
     /// preallocated segment. Removing a file gives it space for promises, sessions and the rest of the segment, as on
     /// other file systems. Spares are also removed if an oversized segment cannot be created otherwise.
-    private func takeForRoom() -> FilePath? {
+    private func takeFileToFree() -> FilePath? {
         if shared.lacksLongSegment, shared.preparerShortage != nil, let spare = shared.catalog.spares.popLast() {
             return spare
         }
         guard shared.lacksRoom else { return nil }
         shared.lacksRoom = false
         if let spare = shared.catalog.spares.popLast() { return spare }
-        guard !hasGivenRoom, shared.catalog.prepared.count > 1 else { return nil }
-        hasGivenRoom = true
+        guard !hasFreedSegment, shared.catalog.prepared.count > 1 else { return nil }
+        hasFreedSegment = true
         return shared.catalog.prepared.removeLast().path
     }
 
     /// Throws while the space that was freed is still needed, so that the preparer does not take it back.
-    private func refuseWithoutRoom() throws(FileError) {
+    private func requireFreeSpace() throws(FileError) {
         let isWriterShort = shared.locked { shared.writerShortage != nil }
         let needed = 3 * UInt64(shared.options.segmentByteCount)
         guard !isWriterShort, try shared.fileSystem.freeByteCount(shared.directory) >= needed else {
@@ -172,12 +172,12 @@ final class SegmentPreparer: @unchecked Sendable {
     }
 
     private func prepare() throws(FileError) {
-        if hasGivenRoom { try refuseWithoutRoom() }
+        if hasFreedSegment { try requireFreeSpace() }
         if named == nil { named = try makeNext() }
         try syncDirectory()
         guard let (segment, isRecycled) = named else { return }
         named = nil
-        hasGivenRoom = false
+        hasFreedSegment = false
         shared.locked {
             shared.catalog.prepared.append(segment)
             if isRecycled {
@@ -187,7 +187,7 @@ final class SegmentPreparer: @unchecked Sendable {
             }
         }
         shared.writerWake.signal()
-        noteRoom()
+        clearShortage()
     }
 
     /// Creates or recycles the next segment, and renames it to its final name.
@@ -234,7 +234,7 @@ final class SegmentPreparer: @unchecked Sendable {
             try fill(path, byteCount)
         } catch {
             // Release the reserved blocks, because the disk may be full.
-            if error.isPassing, try shared.fileSystem.exists(path) { try shared.fileSystem.remove(path) }
+            if error.isTransient, try shared.fileSystem.exists(path) { try shared.fileSystem.remove(path) }
             throw error
         }
         return path

@@ -110,7 +110,7 @@ final class LogWriter: @unchecked Sendable {
     /// Handles a write error: stalls if it is transient, and otherwise stops the log permanently.
     private func note(_ error: FileError) -> Outcome {
         file = nil
-        guard error.isPassing else {
+        guard error.isTransient else {
             shared.fail(error)
             return .failed
         }

@@ -72,8 +72,8 @@ extension ZnodeStore {
             try writer.put(row)
             rowCount += 1
             if rowCount.isMultiple(of: ZnodeStore.rowsPerYield) { DedicatedThread.yield() }
-            if rowCount.isMultiple(of: ZnodeStore.rowsPerLook) {
-                rowsWritten.wrappingAdd(ZnodeStore.rowsPerLook, ordering: .relaxed)
+            if rowCount.isMultiple(of: ZnodeStore.rowsPerProgressUpdate) {
+                rowsWritten.wrappingAdd(ZnodeStore.rowsPerProgressUpdate, ordering: .relaxed)
                 residency.releaseIfNeeded()
             }
         }
@@ -110,7 +110,7 @@ extension ZnodeStore {
     /// it does not help a thread that has itself yielded.
     private static let rowsPerYield = 32
     /// The number of rows between progress updates and residency checks.
-    private static let rowsPerLook = 4_096
+    private static let rowsPerProgressUpdate = 4_096
     /// Less free space than this explains a short write.
     private static let freeByteCountMin: UInt64 = 16 * 1_048_576
 

@@ -25,7 +25,7 @@ struct BulkLoad: ~Copyable {
         let made = try StoreError.ofLMDB { () throws(LMDBError) in
             var transaction = try environment.beginWriting()
             let databases = try StoreDatabases(making: transaction)
-            try StoreMaker.putMarker(&transaction, databases)
+            try StoreBuilder.putMarker(&transaction, databases)
             try transaction.commit()
             return databases
         }

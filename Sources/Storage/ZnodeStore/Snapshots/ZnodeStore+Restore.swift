@@ -45,7 +45,7 @@ extension ZnodeStore {
         in directory: FilePath, from reader: SnapshotReader, afterStep: ((_ byteCount: Int) -> Bool)? = nil
     ) throws(StoreError) -> RestoredStore {
         let start = MonotonicClock.nanoseconds
-        try StoreMaker.removeTemporary(in: directory)
+        try StoreBuilder.removeTemporary(in: directory)
         let meta = try load(StoreFiles.temporary(in: directory), reader, afterStep)
         return RestoredStore(
             slot: meta.appliedSlot, zxid: meta.lastZxid, nodeCount: meta.nodeCount, aside: nil,
@@ -57,7 +57,7 @@ extension ZnodeStore {
     /// - Throws: `.inUse` while the store is open.
     package static func switchToPrepared(in directory: FilePath) throws(StoreError) {
         try checkNotOpen(directory, "restore")
-        try StoreMaker.putInPlace(in: directory)
+        try StoreBuilder.renameIntoPlace(in: directory)
     }
 
     static func checkNotOpen(_ directory: FilePath, _ purpose: String) throws(StoreError) {

@@ -91,7 +91,7 @@ package enum Linearizability {
         ]
         for action in partition.actions[partition.operations[last].actions] {
             let znode = states[action.znode]
-            let text = znode.isThere ? "version \(znode.version) content \(znode.content)" : "absent"
+            let text = znode.isPresent ? "version \(znode.version) content \(znode.content)" : "absent"
             lines.append("  \(history.paths.text(of: partition.paths[action.znode])): \(text)")
         }
         lines.append("The preceding operations:")

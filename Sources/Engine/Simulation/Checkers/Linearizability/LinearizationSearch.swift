@@ -95,7 +95,7 @@ struct LinearizationSearch {
             if placeOptional(from: optional, before: cursor) {
                 cursor = next[0]
                 optional = 0
-            } else if let frame = takeBack() {
+            } else if let frame = backtrack() {
                 let isOptional = partition.operations[frame.operation].isOptional
                 cursor = isOptional ? frame.response : next[entries[frame.operation].invocation]
                 optional = isOptional ? frame.optional + 1 : 0
@@ -157,7 +157,7 @@ struct LinearizationSearch {
     }
 
     /// Undoes the last placement that changed the state, and all later ones. Returns nil if there is none.
-    private mutating func takeBack() -> Frame? {
+    private mutating func backtrack() -> Frame? {
         while let frame = frames.popLast() {
             let hasChanged = state.undoCount > frame.undoCount
             state.undo(to: frame.undoCount, fingerprint: frame.state)

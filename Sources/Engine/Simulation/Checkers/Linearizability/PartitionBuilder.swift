@@ -27,16 +27,16 @@ struct PartitionBuilder {
         roots = (0..<history.paths.count).map { PathID(rawValue: UInt32($0)) }
         places = Array(repeating: 0, count: history.paths.count)
         homes = Array(repeating: -1, count: history.paths.count)
-        for index in history.operations.indices where isJudged(history.operations[index]) { join(index) }
+        for index in history.operations.indices where isChecked(history.operations[index]) { join(index) }
         for index in roots.indices { addPath(PathID(rawValue: UInt32(index))) }
-        for index in history.operations.indices where isJudged(history.operations[index]) { add(index) }
+        for index in history.operations.indices where isChecked(history.operations[index]) { add(index) }
         for end in history.ends { add(end) }
         for index in partitions.indices { partitions[index].operations.sort { $0.invoked < $1.invoked } }
         partitions.removeAll { $0.operations.isEmpty }
     }
 
     /// Whether the operation is a write or a synced read. Other reads have only the per-session guarantees.
-    private func isJudged(_ operation: Operation) -> Bool {
+    private func isChecked(_ operation: Operation) -> Bool {
         switch operation.outcome {
         case .refused: false
         case .unknown: operation.isWrite
@@ -101,7 +101,7 @@ struct PartitionBuilder {
         }
         let failing = operation.actions.first { history.results[$0].error != .ok }
         let last = operation.outcome == .answered ? failing ?? operation.actions.upperBound - 1 : Int.max
-        if operation.outcome == .answered, let failing, !isJudged(history.results[failing].error) { return }
+        if operation.outcome == .answered, let failing, !isChecked(history.results[failing].error) { return }
         var actions: [(path: PathID, action: SearchAction)] = []
         for place in operation.actions where place <= last {
             guard let path = target(of: place, operation) else {
@@ -115,7 +115,7 @@ struct PartitionBuilder {
     }
 
     /// Whether the error reveals something about the znode. The search omits operations with other errors.
-    private func isJudged(_ error: ErrorCode) -> Bool {
+    private func isChecked(_ error: ErrorCode) -> Bool {
         [.noNode, .badVersion, .nodeExists, .notEmpty, .noChildrenForEphemerals].contains(error)
     }
 

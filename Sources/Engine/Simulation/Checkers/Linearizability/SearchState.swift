@@ -60,9 +60,9 @@ struct SearchState: Sendable {
     /// Whether the action can succeed in the znode's current state.
     private func isAllowed(_ action: SearchAction) -> Bool {
         let znode = znodes[action.znode]
-        if action.kind == .create { return !znode.isThere }
+        if action.kind == .create { return !znode.isPresent }
         if action.deletesOwned != .none && znode.owner != action.deletesOwned { return false }
-        return znode.isThere && (action.version == -1 || action.version == znode.version)
+        return znode.isPresent && (action.version == -1 || action.version == znode.version)
     }
 
     /// Whether the result of a successful action matches the znode's current state.
@@ -80,9 +80,9 @@ struct SearchState: Sendable {
     private func explains(_ action: SearchAction) -> Bool {
         let znode = znodes[action.znode]
         switch action.error {
-        case .noNode, .noChildrenForEphemerals: return !znode.isThere
-        case .nodeExists: return znode.isThere
-        case .badVersion: return znode.isThere && action.version != -1 && action.version != znode.version
+        case .noNode, .noChildrenForEphemerals: return !znode.isPresent
+        case .nodeExists: return znode.isPresent
+        case .badVersion: return znode.isPresent && action.version != -1 && action.version != znode.version
         case .notEmpty: return isAllowed(action)
         default: return true
         }
@@ -91,7 +91,7 @@ struct SearchState: Sendable {
     private mutating func change(_ action: SearchAction) {
         var znode = znodes[action.znode]
         switch action.kind {
-        case .create: znode = SearchZnode(isThere: true, version: 0, content: action.content, owner: action.owner)
+        case .create: znode = SearchZnode(isPresent: true, version: 0, content: action.content, owner: action.owner)
         case .set:
             znode.version = ReplayedZnode.following(znode.version)
             znode.content = action.content
@@ -148,14 +148,14 @@ struct SearchPartition: Sendable {
 
 /// A znode in the sequential model for the linearizability check. It has contents but no zxids.
 struct SearchZnode: Hashable, Sendable {
-    var isThere = false
+    var isPresent = false
     var version: Int32 = 0
     var content: UInt64 = 0
     var owner: SessionID = .none
 
     /// This znode's term in the hash of a partition's state. That hash is a sum, so it can be updated incrementally.
     func fingerprint(at place: Int) -> UInt128 {
-        guard isThere else { return 0 }
+        guard isPresent else { return 0 }
         let first = mixedBits(UInt64(place) << 32 | UInt64(UInt32(bitPattern: version)))
         let second = mixedBits(content ^ mixedBits(owner.rawValue ^ first))
         return UInt128(mixedBits(first ^ second)) << 64 | UInt128(mixedBits(second &+ 0x5851_F42D_4C95_7F2D &+ first))

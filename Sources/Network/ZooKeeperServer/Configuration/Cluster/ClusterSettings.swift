@@ -39,7 +39,7 @@ package struct ClusterSettings: Equatable, Sendable {
     package static func make(
         from sources: ClusterSources, warnings: inout [ConfigurationNote]
     ) throws(ConfigurationError) -> ClusterSettings? {
-        var validator = ClusterJudge(sources)
+        var validator = ClusterValidator(sources)
         let settings = validator.validate()
         warnings += validator.warnings
         if !validator.problems.isEmpty { throw ConfigurationError(problems: validator.problems) }

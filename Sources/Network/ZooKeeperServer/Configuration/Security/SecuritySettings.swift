@@ -22,7 +22,7 @@ package struct SecuritySettings: Equatable, Sendable {
     package var requiresPeerAuthentication = false
 
     /// The certificate field that becomes the client's `x509` identity.
-    var certificateField = ShownCertificate.Field.subject
+    var certificateField = X509Certificate.Field.subject
     var digest = DigestSettings()
     var jaasPath: String?
     var jaasSection = "Server"
@@ -40,8 +40,8 @@ package struct SecuritySettings: Equatable, Sendable {
     var closesRoot = false
     /// Whether monitoring output includes paths that are not world-readable.
     var showsAllNames = false
-    var strangerCountMax = 1_024
-    var strangersPerAddressMax = 256
+    var unauthenticatedCountMax = 1_024
+    var unauthenticatedPerAddressMax = 256
     /// The audit log's file; nil if audit lines go to the server log.
     package var auditPath: String?
 

@@ -26,7 +26,7 @@ struct TLSKeyFamily {
                 contains them
                 """)
         }
-        judgeProtocols(&tls)
+        parseProtocols(&tls)
         return tls
     }
 
@@ -38,7 +38,7 @@ struct TLSKeyFamily {
             path, password: values.text(prefix + "password"), passwordPath: values.text(prefix + "passwordPath"))
     }
 
-    private func judgeProtocols(_ tls: inout TLSSettings) {
+    private func parseProtocols(_ tls: inout TLSSettings) {
         let (suitesKey, versionsKey) = (prefix + "ciphersuites", prefix + "enabledProtocols")
         let suitesOf13 = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"]
         let suites = values.list(suitesKey, outOf: TLSSettings.knownCiphers + suitesOf13)

@@ -1,0 +1,139 @@
+import Glibc
+import Synchronization
+
+/// The minimum work that a store built from a log and LMDB must do for a set. It writes the set to the log, and an
+/// idle-priority thread later puts it into LMDB. There is no tree, checksum, consensus or result.
+package final class MinimalStore {
+    private let directory: String
+    private let lmdb: LMDBBaseline
+
+    /// - Parameter lmdb: a database that is already loaded.
+    package init(directory: String, lmdb: LMDBBaseline) {
+        self.directory = directory
+        self.lmdb = lmdb
+    }
+
+    private var logPath: String { "\(directory)/bare-log" }
+
+    /// Returns the latencies of a single writer. Each write includes the key lookup for its response, because no
+    /// concurrent work could hide that cost.
+    package func oneWriter(nanoseconds: UInt64) throws -> LatencyHistogram {
+        try lmdb.timesOfGet(nanoseconds: nanoseconds, then: MinimalLog(path: logPath).write)
+    }
+
+    /// Writes at a fixed rate, and measures each latency from the scheduled time.
+    ///
+    /// - Parameter hasCheckpoints: whether to checkpoint one second's worth of writes every second, starting
+    ///   immediately.
+    package func steadyWriter(ratePerSecond: Int, hasCheckpoints: Bool, nanoseconds: UInt64) throws -> LatencyHistogram
+    {
+        let log = try MinimalLog(path: logPath)
+        var histogram = LatencyHistogram()
+        let start = monotonicNanoseconds()
+        // Checkpoints follow their own schedule, and the writer never waits for them.
+        let checkpoints = try inBackground { [lmdb] in
+            for due in stride(from: start, to: start + nanoseconds, by: 1_000_000_000) where hasCheckpoints {
+                Self.sleep(until: due)
+                try lmdb.commit(keyCount: ratePerSecond)
+            }
+        }
+        let writes = Result {
+            for due in stride(from: start, to: start + nanoseconds, by: 1_000_000_000 / ratePerSecond) {
+                Self.sleep(until: due)
+                try log.write()
+                histogram.record(max(monotonicNanoseconds(), due) - due)
+            }
+        }
+        try checkpoints()
+        try writes.get()
+        return histogram
+    }
+
+    /// Runs `count` tasks that each wait for their write. A thread polls until all are waiting, performs one write for
+    /// all of them, and resumes them.
+    ///
+    /// - Returns: writes per second. As in the embedded store, the last writes are not yet checkpointed.
+    package func manyWriters(count: Int, setByteCount: Int, nanoseconds: UInt64) async throws -> Double {
+        let log = try MinimalLog(
+            path: logPath, byteCount: min((count * setByteCount + 4095) & ~4095, DiskBaseline.fileByteCount))
+        let writers = Writers()
+        let groupCount = max(1, Self.checkpointKeyCount / count)
+        var outcome = Result<Double, any Error>.success(0)
+        let thread = try WorkerThread { [self] in
+            defer { writers.resume(goesOn: false) }
+            var checkpoint: () throws -> Void = {}
+            outcome = Result {
+                let start = monotonicNanoseconds()
+                var done = 0
+                repeat {
+                    while writers.waitingCount < count { sched_yield() }
+                    try log.write()
+                    writers.resume(goesOn: true)
+                    done += 1
+                    guard done.isMultiple(of: groupCount) else { continue }
+                    try checkpoint()
+                    checkpoint = try inBackground { [lmdb] in try lmdb.commit(keyCount: groupCount * count) }
+                } while monotonicNanoseconds() - start < nanoseconds
+                return Double(done * count) * 1e9 / Double(monotonicNanoseconds() - start)
+            }
+            if case .failure(let error) = Result(catching: checkpoint) { outcome = .failure(error) }
+        }
+        await withDiscardingTaskGroup { group in
+            for _ in 0..<count { group.addTask { while await writers.write() {} } }
+        }
+        thread.join()
+        return try outcome.get()
+    }
+
+    /// Approximately the number of keys in a checkpoint of the embedded store.
+    private static let checkpointKeyCount = 50_000
+
+    /// Starts `work` on an idle-priority thread.
+    ///
+    /// - Returns: a closure that waits for the work to finish and rethrows its error.
+    private func inBackground(_ work: @escaping () throws -> Void) throws -> () throws -> Void {
+        var outcome = Result<Void, any Error>.success(())
+        var thread: WorkerThread? = try WorkerThread {
+            WorkerThread.setIdlePriority()
+            outcome = Result(catching: work)
+        }
+        return {
+            thread.take()?.join()
+            try outcome.get()
+        }
+    }
+
+    private static func sleep(until due: UInt64) {
+        let now = monotonicNanoseconds()
+        if now < due { usleep(UInt32((due - now) / 1000)) }
+    }
+
+    private final class Writers: Sendable {
+        private let state = Mutex((waiting: [UnsafeContinuation<Bool, Never>](), goesOn: true))
+        private let count = Atomic(0)
+
+        var waitingCount: Int { count.load(ordering: .relaxed) }
+
+        /// - Returns: whether to write again.
+        func write() async -> Bool {
+            await withUnsafeContinuation { continuation in
+                state.withLock { state in
+                    guard state.goesOn else { return continuation.resume(returning: false) }
+                    state.waiting.append(continuation)
+                    count.store(state.waiting.count, ordering: .relaxed)
+                }
+            }
+        }
+
+        func resume(goesOn: Bool) {
+            let waiting = state.withLock { state in
+                let waiting = state.waiting
+                state = ([], goesOn)
+                state.waiting.reserveCapacity(waiting.count)
+                count.store(0, ordering: .relaxed)
+                return waiting
+            }
+            for continuation in waiting { continuation.resume(returning: goesOn) }
+        }
+    }
+}

@@ -1,0 +1,179 @@
+import CoreTypes
+import Glibc
+
+/// Measures raw LMDB with keys and rows like those of a znode tree.
+package final class LMDBBaseline {
+    /// The key layout used to find a znode.
+    package enum KeyStyle: String, Sendable, CaseIterable {
+        /// The full path, such as `/bench/d00012/k00012345`. Needs one lookup.
+        case path
+        /// The parent's eight-byte ID followed by the name. Needs one lookup per path component; only the last is
+        /// measured.
+        case parentAndName
+    }
+
+    /// A named rate, in operations per second.
+    package struct Figure: Sendable {
+        package var name: String
+        package var rate: Double
+    }
+
+    private let style: KeyStyle
+    private let lmdb: RawLMDB
+    private let keyCount: Int
+    private let key: UnsafeMutableRawBufferPointer
+    private let value: UnsafeMutableRawBufferPointer
+    private let keySpace: KeySpace
+    private var generator = SplitMix64(seed: 1)
+
+    /// - Parameter directory: a directory that is emptied first. The data file grows to about 250 bytes per key.
+    package init(_ style: KeyStyle, directory: String, keyCount: Int, rowByteCount: Int) throws {
+        ScratchDirectory.remove(directory)
+        try ScratchDirectory.make(directory)
+        self.style = style
+        self.keyCount = keyCount
+        keySpace = try KeySpace(keyCount: keyCount)
+        lmdb = try RawLMDB(directory: directory, mapByteCount: max(1 << 30, keyCount * rowByteCount * 8))
+        key = .allocate(byteCount: style == .path ? 23 : 17, alignment: 8)
+        value = .allocate(byteCount: rowByteCount, alignment: 8)
+        value.copyBytes(from: LoadPlan.value(byteCount: rowByteCount))
+        let path = Array(keySpace.path(0).utf8)
+        if style == .path {
+            key.copyBytes(from: path)
+        } else {
+            key.copyBytes(from: [0, 0, 0, 0, 0, 0, 0, 0] + path.suffix(9))
+        }
+    }
+
+    deinit {
+        key.deallocate()
+        value.deallocate()
+    }
+
+    /// Overwrites the digits in the key buffer to select key `number`.
+    @inline(__always)
+    private func aim(_ number: Int) {
+        let digits = DecimalDigits.eight(UInt32(number))
+        switch style {
+        case .path:
+            key.storeBytes(of: digits.littleEndian, toByteOffset: 15, as: UInt64.self)
+            let directory = DecimalDigits.eight(UInt32(number / KeySpace.directoryKeyCount)) >> 24
+            key.storeBytes(of: UInt32(truncatingIfNeeded: directory), toByteOffset: 8, as: UInt32.self)
+            key.storeBytes(of: UInt8(truncatingIfNeeded: directory >> 32), toByteOffset: 12, as: UInt8.self)
+        case .parentAndName:
+            let parent = UInt64(number / KeySpace.directoryKeyCount + 100)
+            key.storeBytes(of: parent.bigEndian, as: UInt64.self)
+            key.storeBytes(of: digits.littleEndian, toByteOffset: 9, as: UInt64.self)
+        }
+    }
+
+    /// Loads all keys in order, in transactions of 10,000.
+    package func load() throws -> Figure {
+        let startedAt = monotonicNanoseconds()
+        var next = 0
+        while next < keyCount {
+            let transaction = try lmdb.begin(readOnly: false)
+            let end = min(next + 10_000, keyCount)
+            while next < end {
+                aim(next)
+                try lmdb.put(transaction, key: key, value: value, isAppend: true)
+                next += 1
+            }
+            try lmdb.commit(transaction)
+        }
+        return figure("load in key order, 10,000 a commit", keyCount, since: startedAt)
+    }
+
+    /// Looks up random keys within one read transaction.
+    package func get(nanoseconds: UInt64) throws -> Figure {
+        let transaction = try lmdb.begin(readOnly: true)
+        defer { lmdb.abort(transaction) }
+        return try repeated("get, random keys", nanoseconds) {
+            aim(anyKey())
+            return try lmdb.get(transaction, key: key)
+        }
+    }
+
+    /// Looks up a random key before each `step`, within one read transaction. Returns the combined latencies.
+    func timesOfGet(nanoseconds: UInt64, then step: () throws -> Void) throws -> LatencyHistogram {
+        let transaction = try lmdb.begin(readOnly: true)
+        defer { lmdb.abort(transaction) }
+        var histogram = LatencyHistogram()
+        try histogram.record(for: nanoseconds) {
+            aim(anyKey())
+            _ = try lmdb.get(transaction, key: key)
+            try step()
+        }
+        return histogram
+    }
+
+    /// Looks up random keys from an array of strings, as the embedded benchmark does. Both sides of the comparison then
+    /// pay the same cost for loading a string from memory.
+    package func get(paths: [String], nanoseconds: UInt64) throws -> Figure {
+        let transaction = try lmdb.begin(readOnly: true)
+        defer { lmdb.abort(transaction) }
+        return try repeated("get, random paths", nanoseconds) {
+            let path = paths[anyKey()]
+            let isCopied: Void? = path.utf8.withContiguousStorageIfAvailable { key.copyBytes(from: $0) }
+            guard isCopied != nil else { throw BenchmarkError("a path is not stored as contiguous UTF-8") }
+            return try lmdb.get(transaction, key: key)
+        }
+    }
+
+    /// Looks up random keys, renewing the read transaction before each lookup.
+    package func renewAndGet(nanoseconds: UInt64) throws -> Figure {
+        let transaction = try lmdb.begin(readOnly: true)
+        defer { lmdb.abort(transaction) }
+        return try repeated("renew the transaction and get", nanoseconds) {
+            aim(anyKey())
+            try lmdb.renew(transaction)
+            return try lmdb.get(transaction, key: key)
+        }
+    }
+
+    /// Overwrites random keys, `count` per synced transaction.
+    package func put(perTransaction count: Int, nanoseconds: UInt64) throws -> Figure {
+        let startedAt = monotonicNanoseconds()
+        var done = 0
+        while monotonicNanoseconds() - startedAt < nanoseconds {
+            try commit(keyCount: count)
+            done += count
+        }
+        return figure("put, random keys, \(count) a commit", done, since: startedAt)
+    }
+
+    /// Overwrites `count` random keys in one synced transaction.
+    func commit(keyCount count: Int) throws {
+        let transaction = try lmdb.begin(readOnly: false)
+        do {
+            for _ in 0..<count {
+                aim(anyKey())
+                try lmdb.put(transaction, key: key, value: value)
+            }
+        } catch {
+            lmdb.abort(transaction)
+            throw error
+        }
+        try lmdb.commit(transaction)
+    }
+
+    private func anyKey() -> Int {
+        Int(truncatingIfNeeded: ((generator.next() >> 32) &* UInt64(keyCount)) >> 32)
+    }
+
+    private func repeated(_ name: String, _ nanoseconds: UInt64, _ body: () throws -> Int) throws -> Figure {
+        let startedAt = monotonicNanoseconds()
+        var (done, sum) = (0, 0)
+        while monotonicNanoseconds() - startedAt < nanoseconds {
+            for _ in 0..<1000 { sum &+= try body() }
+            done += 1000
+        }
+        guard sum != 0 else { throw BenchmarkError("LMDB returned empty values") }
+        return figure(name, done, since: startedAt)
+    }
+
+    private func figure(_ name: String, _ count: Int, since startedAt: UInt64) -> Figure {
+        let elapsed = max(1, monotonicNanoseconds() - startedAt)
+        return Figure(name: name, rate: Double(count) * 1e9 / Double(elapsed))
+    }
+}

@@ -1,0 +1,346 @@
+package import Consensus
+package import CoreTypes
+
+/// The protocol by which the first start agrees on the cluster's ID and members. It is a pure state machine, without
+/// I/O, clocks, threads or randomness.
+///
+/// Every directory durably records a random incarnation before it contacts any peer. Then:
+///
+/// 1. Connected replicas exchange facts: their configured voters, and their bootstrap record if they have one.
+/// 2. The *initiator* is the configured voter with the lowest ID. It waits until every configured voter has reported,
+///    on its current connection, that it has no record and the same configured voters. The initiator then creates a
+///    record that lists each voter with its incarnation, syncs the record, and only then sends it.
+/// 3. A replica without a record adopts the one that it receives. If the record lists its current incarnation, it may
+///    vote, because it has never voted before. If the record lists another incarnation, its directory was lost, and it
+///    must be readmitted before it votes. If the record does not list it, it joined later, and gets its vote in the
+///    same way. Records are accepted only from voters.
+///
+/// Restored directories bootstrap like empty ones, provided that they all have the same base. Only peers with an equal
+/// base are counted, and a replica with a base adopts only a record that lists its incarnation.
+///
+/// A formerly standalone directory already has a cluster ID. It creates the record whatever its server ID, and is the
+/// sole voter until the others have caught up.
+///
+/// A replica adopts one record, and never another. The article *Formation* has the safety argument.
+///
+/// - Important: The caller must follow three rules. Authenticate a peer before calling `connected`. After a peer
+///   reconnects, pass in no more facts from its earlier connections. Send facts only for a `send` effect, and never
+///   before `connected` was called for that connection.
+package struct ClusterBootstrap: Hashable, Sendable {
+    private enum Phase: Hashable {
+        /// This replica has no record, and has not received one.
+        case waiting
+        /// This replica was standalone, with this cluster ID. It reports only that it is not empty and has no record
+        /// yet.
+        case alone(ClusterID)
+        /// A record is being synced. The replica sends no facts meanwhile, because a crash could make either report
+        /// false.
+        case persisting(BootstrapRecord)
+        /// The record is durable.
+        case founded(BootstrapRecord)
+        /// The bootstrap cannot continue until an operator intervenes.
+        case refused
+    }
+
+    private struct Peer: Hashable {
+        var identity: ReplicaIdentity
+        /// Nil until the peer has sent its facts, or if they were rejected.
+        var facts: BootstrapFacts?
+    }
+
+    /// The placeholder in a bootstrap record for a member that was absent. No directory ever has this incarnation.
+    package static let unknownIncarnation = Incarnation(.none)
+
+    private let own: ReplicaIdentity
+    private var configured: ConfiguredMembers
+    private let serverIDs: ServerIDTable
+    /// Whether `configured` comes from the cluster's server list instead of the configuration.
+    private var isListed = false
+    /// The snapshot that the directory was restored from; nil if it was empty. It never changes within an incarnation.
+    private let base: RestoredBase?
+    /// The cluster ID to use if this replica creates the record.
+    private let drawn: ClusterID
+    /// True if an operator asserts that no cluster existed before. This replica then bootstraps one as soon as a quorum
+    /// is connected.
+    private let isInitializing: Bool
+    private var phase: Phase
+    /// A sole voter with an empty directory may have lost its disk, and only its observers can tell.
+    private var awaitsObservers: Bool
+    /// The connected peers, in ascending order of ID, without duplicates.
+    private var peers: [Peer] = []
+
+    /// - Parameters:
+    ///   - own: this directory's identity. Its incarnation must be durable.
+    ///   - configured: the configured members, including this replica.
+    ///   - serverIDs: the server IDs of the configured members.
+    ///   - base: the snapshot that the directory was restored from; nil if it was empty.
+    ///   - founding: the durable record of an earlier bootstrap.
+    ///   - alone: the cluster ID of a formerly standalone directory.
+    ///   - drawn: 128 random bits, generated for each run of the process.
+    ///   - isInitializing: an operator asserts that no cluster existed before (`--initialize`).
+    package init(
+        own: ReplicaIdentity, configured: ConfiguredMembers, serverIDs: ServerIDTable = ServerIDTable(),
+        base: RestoredBase? = nil, founding: BootstrapRecord?,
+        alone: ClusterID? = nil, drawn: ClusterID, isInitializing: Bool = false
+    ) {
+        invariant(configured.contains(own.replica), "replica \(own.replica.rawValue) is not configured")
+        invariant(own.incarnation != ClusterBootstrap.unknownIncarnation, "the replica has no incarnation")
+        self.own = own
+        self.configured = configured
+        self.serverIDs = serverIDs
+        self.base = base
+        self.drawn = drawn
+        self.isInitializing = isInitializing
+        phase = founding.map { .founded($0) } ?? alone.map { .alone($0) } ?? .waiting
+        awaitsObservers = phase == .waiting && configured.voters == [own.replica] && base == nil && !isInitializing
+    }
+
+    // MARK: State
+
+    /// The bootstrap record, once it is durable. From then on the replica may vote if the record lists its incarnation.
+    /// Otherwise it must be readmitted first.
+    package var founding: BootstrapRecord? {
+        guard case .founded(let record) = phase else { return nil }
+        return record
+    }
+
+    /// The voters that the bootstrap is still waiting for, for status messages; empty once the wait is over.
+    package var missingVoters: [ReplicaID] {
+        switch phase {
+        case .waiting, .alone: break
+        case .persisting, .founded, .refused: return []
+        }
+        return configured.voters.filter { $0 != own.replica && !isReady($0) }
+    }
+
+    /// The reason why this directory does not match the configuration, if any. Check it before opening the engine.
+    package var ownRefusal: BootstrapRefusal? {
+        guard case .founded(let record) = phase, !isListed, !record.fits(configured) else { return nil }
+        // A directory that joined later may be configured with other voters than the initial ones.
+        guard record.contains(own) else { return nil }
+        return .votersMismatch(configured: configured.voters, founded: record.voters)
+    }
+
+    // MARK: Inputs
+
+    /// Switches from the configured members to the cluster's own server list.
+    package mutating func follow(list members: ConfiguredMembers) {
+        (configured, isListed) = (members, true)
+    }
+
+    /// To be called once, before any other input.
+    package mutating func start(into effects: inout [BootstrapEffect]) {
+        if let refusal = ownRefusal { return stop(refusal, &effects) }
+        bootstrapIfReady(&effects)
+    }
+
+    /// Called when a peer has connected and both sides are authenticated. Replaces any earlier connection to that
+    /// replica.
+    package mutating func connected(_ peer: ReplicaIdentity, into effects: inout [BootstrapEffect]) {
+        guard phase != .refused else { return }
+        guard peer.replica != own.replica else { return effects.append(.refuse(.sameReplica(peer.replica))) }
+        // After the bootstrap, unconfigured peers may connect to join the cluster, or to learn that they were removed.
+        guard configured.contains(peer.replica) || founding != nil else {
+            return effects.append(.refuse(.notConfigured(peer: peer.replica)))
+        }
+        disconnected(peer.replica)
+        peers.append(Peer(identity: peer))
+        peers.sort { $0.identity.replica < $1.identity.replica }
+        if let facts { effects.append(.send(facts, to: peer.replica)) }
+    }
+
+    /// The observers have had time to connect, so a sole voter bootstraps without those that have not.
+    package mutating func stopWaitingForObservers(into effects: inout [BootstrapEffect]) {
+        awaitsObservers = false
+        bootstrapIfReady(&effects)
+    }
+
+    /// Called when the connection to a peer has closed.
+    package mutating func disconnected(_ peer: ReplicaID) {
+        peers.removeAll { $0.identity.replica == peer }
+    }
+
+    /// Handles the facts that a peer sent on its current connection. Facts from a peer that is not connected are
+    /// ignored.
+    package mutating func received(
+        _ facts: BootstrapFacts, from peer: ReplicaIdentity, into effects: inout [BootstrapEffect]
+    ) {
+        guard phase != .refused, let index = peers.firstIndex(where: { $0.identity == peer }) else { return }
+        if facts.configuredVoters.isEmpty, facts.founding == nil {
+            if case .alone = phase { stop(.bothStandalone(peer: peer.replica), &effects) }
+            return
+        }
+        peers[index].facts = facts
+        judge(index, &effects)
+        bootstrapIfReady(&effects)
+    }
+
+    /// The record of `found`, `adopt` or `mustBeReadmitted` is durable.
+    package mutating func recordIsDurable(into effects: inout [BootstrapEffect]) {
+        switch phase {
+        case .persisting(let record): phase = .founded(record)
+        case .waiting, .alone, .founded, .refused: invariantBroken("no record was to be made durable", #fileID, #line)
+        }
+        if let facts { for peer in peers { effects.append(.send(facts, to: peer.identity.replica)) } }
+        // Handle the facts that arrived during the sync.
+        for index in peers.indices { judge(index, &effects) }
+    }
+
+    // MARK: Rules
+
+    /// The facts to send to peers; nil while none may be sent.
+    private var facts: BootstrapFacts? {
+        switch phase {
+        case .waiting: waitingFacts
+        case .founded(let record): BootstrapFacts(configuredVoters: configured.voters, founding: record)
+        case .alone: BootstrapFacts(configuredVoters: [], founding: nil)
+        case .persisting, .refused: nil
+        }
+    }
+
+    /// The facts of this replica while it has no record. It can bootstrap only with peers that report the same facts.
+    private var waitingFacts: BootstrapFacts {
+        BootstrapFacts(configuredVoters: configured.voters, founding: nil, base: base)
+    }
+
+    /// Validates a peer's facts, and adopts its record if appropriate.
+    private mutating func judge(_ index: Int, _ effects: inout [BootstrapEffect]) {
+        guard let facts = peers[index].facts else { return }
+        let peer = peers[index].identity.replica
+        switch phase {
+        case .refused, .persisting: break
+        case .founded(let record):
+            if let theirs = facts.founding, theirs != record {
+                reject(index, .otherCluster(peer: peer, own: record.cluster, theirs: theirs.cluster), &effects)
+            } else if facts.founding == nil, facts.configuredVoters != configured.voters, !isListed,
+                record.membership.index(of: peer) != nil
+            {
+                rejectVoters(index, facts.configuredVoters, &effects)
+            }
+        case .waiting, .alone:
+            if let record = facts.founding {
+                if awaitsObservers { return stop(.soleVoterIsEmpty(peer: peer, cluster: record.cluster), &effects) }
+                guard configured.voters.contains(peer) else { break }
+                take(record, toldWith: facts.configuredVoters, &effects)
+            } else if facts.configuredVoters != configured.voters {
+                rejectVoters(index, facts.configuredVoters, &effects)
+            } else if facts.base != base {
+                reject(index, .otherBase(peer: peer, own: base, theirs: facts.base), &effects)
+            }
+        }
+    }
+
+    /// Adopts a voter's record, if this replica has none. Observers' records are not used, because the initiator asks
+    /// only the voters whether a record already exists.
+    ///
+    /// The membership may have changed since the bootstrap, so `voters` holds the sender's current voters. A new
+    /// server's configuration lists itself in addition to them. Such a server is either absent from the record, or has
+    /// an ID that has since lost its vote.
+    private mutating func take(
+        _ record: BootstrapRecord, toldWith voters: [ReplicaID], _ effects: inout [BootstrapEffect]
+    ) {
+        if case .alone = phase { return stop(.standaloneOutsideCluster(cluster: record.cluster), &effects) }
+        let isNewcomer =
+            record.membership.index(of: own.replica) == nil || record.voters != voters && !voters.contains(own.replica)
+        guard isNewcomer || record.fits(configured) || voters == configured.voters else {
+            return stop(.votersMismatch(configured: configured.voters, founded: voters), &effects)
+        }
+        if base != nil, !record.contains(own) {
+            // The members' history may not start from this directory's snapshot.
+            stop(.restoredOutsideCluster(cluster: record.cluster), &effects)
+        } else if record.contains(own) || isObserver(in: record) {
+            phase = .persisting(record)
+            effects.append(.adopt(record))
+        } else {
+            phase = .persisting(record)
+            effects.append(.mustBeReadmitted(record))
+        }
+    }
+
+    /// An observer never votes, so it cannot have forgotten a vote, and the initiator does not wait for it.
+    private func isObserver(in record: BootstrapRecord) -> Bool {
+        record.membership.index(of: own.replica).map { !record.membership.members[$0].isVoter } ?? false
+    }
+
+    private mutating func bootstrapIfReady(_ effects: inout [BootstrapEffect]) {
+        let cluster: ClusterID
+        var isInitiator = configured.voters.first == own.replica
+        let wasAlone: Bool
+        switch phase {
+        case .waiting: (cluster, wasAlone) = (drawn, false)
+        case .alone(let known): (cluster, wasAlone, isInitiator) = (known, true, true)
+        case .persisting, .founded, .refused: return
+        }
+        guard configured.voters.contains(own.replica), !awaitsObservers || configured.observers.allSatisfy(isReady)
+        else {
+            return
+        }
+        let readyCount = configured.voters.count { $0 == own.replica || isReady($0) }
+        let isEverybody = readyCount == configured.voters.count
+        let isQuorum = readyCount > configured.voters.count / 2
+        guard (isInitiator && isEverybody) || (isInitializing && isQuorum) else { return }
+        let members =
+            configured.voters.map { Member(identity: identityNow($0), isVoter: !wasAlone || $0 == own.replica) }
+            + configured.observers.map { Member(identity: identityNow($0), isVoter: false) }
+        guard let membership = Membership(members) else {
+            invariantBroken("the configured members are not a valid membership", #fileID, #line)
+        }
+        let record = BootstrapRecord(cluster: cluster, membership: membership, serverIDs: serverIDs)
+        phase = .persisting(record)
+        effects.append(.found(record))
+    }
+
+    /// Whether a connected peer has no record, and has the same voters and base as this replica.
+    private func isReady(_ replica: ReplicaID) -> Bool {
+        peers.contains { peer in
+            peer.identity.replica == replica && peer.identity.incarnation != ClusterBootstrap.unknownIncarnation
+                && peer.facts == waitingFacts
+        }
+    }
+
+    /// The identity that a record created now would list for a member.
+    private func identityNow(_ replica: ReplicaID) -> ReplicaIdentity {
+        if replica == own.replica { return own }
+        let unknown = ReplicaIdentity(replica: replica, incarnation: ClusterBootstrap.unknownIncarnation)
+        return isReady(replica) ? peers.first { $0.identity.replica == replica }?.identity ?? unknown : unknown
+    }
+
+    // MARK: Refusals
+
+    private mutating func stop(_ refusal: BootstrapRefusal, _ effects: inout [BootstrapEffect]) {
+        phase = .refused
+        peers = []
+        effects.append(.refuse(refusal))
+    }
+
+    /// Discards a peer's facts, and asks the caller to close the connection.
+    private mutating func reject(_ index: Int, _ refusal: BootstrapRefusal, _ effects: inout [BootstrapEffect]) {
+        peers[index].facts = nil
+        effects.append(.refuse(refusal))
+    }
+
+    private mutating func rejectVoters(
+        _ index: Int, _ theirs: [ReplicaID], _ effects: inout [BootstrapEffect]
+    ) {
+        let peer = peers[index].identity.replica
+        reject(index, .peerVotersMismatch(peer: peer, own: configured.voters, theirs: theirs), &effects)
+    }
+}
+
+/// An action that the caller must perform after an input to `ClusterBootstrap`. Effects must be performed in order.
+package enum BootstrapEffect: Hashable, Sendable {
+    /// Send these facts over the connection to this peer.
+    case send(BootstrapFacts, to: ReplicaID)
+    /// This replica creates the cluster. Sync the record, then call `recordIsDurable`, which returns the effects that
+    /// send it to the peers.
+    case found(BootstrapRecord)
+    /// This replica is a member of a bootstrapped cluster. Sync the record, then call `recordIsDurable`. Until then,
+    /// the replica neither votes nor reports itself as a member.
+    case adopt(BootstrapRecord)
+    /// The cluster was bootstrapped without this directory, which either replaces a lost one or belongs to a new
+    /// server. Sync the record, then call `recordIsDurable`. The replica learns the chosen values and requests
+    /// readmission. It has no vote until the readmission takes effect.
+    case mustBeReadmitted(BootstrapRecord)
+    /// A mismatch was found. The refusal says whether to disconnect the peer or to stop this replica.
+    case refuse(BootstrapRefusal)
+}

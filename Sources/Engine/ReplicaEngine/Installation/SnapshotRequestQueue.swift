@@ -1,0 +1,103 @@
+internal import CoreTypes
+internal import SnapshotFile
+
+/// The queue of peers' unanswered snapshot requests. Used only on the driver's thread.
+///
+/// It holds one request per peer, and passes one at a time to the transfer thread, so a repeated request adds no work.
+struct SnapshotRequestQueue {
+    private var questions: [SnapshotOffers.PieceRequest] = []
+    /// When the transfer thread was given its current request; nil if it has none.
+    private var workTick: Tick?
+    /// The earliest time for the next read. The rate limit leaves disk and network bandwidth for other work.
+    private var restTick = Tick(rawValue: 0)
+    private var limit: RateLimit
+    /// No existing snapshot was suitable, so a new one is being written.
+    var awaitsSnapshot = false
+    /// The progress of the most recently requested transfer.
+    private var lastStatus = TransferStatus()
+    /// When a peer last sent a request; nil if no snapshot files need to be released.
+    private var questionTick: Tick?
+    private var notice = ProgressNotice()
+
+    /// A request that makes no progress for this long is abandoned. Either the disk hangs, or the transfer thread is
+    /// busy with other work.
+    static let hangMilliseconds: UInt64 = 30_000
+    /// A peer that sends no request for this long has finished or failed.
+    private static let silenceMilliseconds: UInt64 = 600_000
+
+    init(bytesPerSecond: UInt64) { limit = RateLimit(byteCountPerSecond: bytesPerSecond, nowNanoseconds: 0) }
+
+    /// Queues a request. It replaces any earlier request from that peer, because a peer waits for one response at a
+    /// time.
+    ///
+    /// - Returns: whether the request is a repetition. If so, the caller should send a progress report.
+    mutating func take(_ question: SnapshotOffers.PieceRequest) -> Bool {
+        guard let index = questions.firstIndex(where: { $0.receiver == question.receiver }) else {
+            questions.append(question)
+            return false
+        }
+        defer { questions[index] = question }
+        return questions[index] == question
+    }
+
+    /// Records that a peer has sent a request.
+    mutating func heard(now: Tick) { questionTick = now }
+
+    /// Returns the request to pass to the transfer thread now, if any.
+    mutating func next(now: Tick) -> SnapshotOffers.PieceRequest? {
+        guard workTick == nil, now >= restTick, let first = questions.first else { return nil }
+        workTick = now
+        return first
+    }
+
+    /// Records that the transfer thread has read `byteCount` bytes for a request.
+    ///
+    /// - Parameter isAnswered: if false, the request moves to the end of the queue.
+    mutating func worked(on question: SnapshotOffers.PieceRequest, byteCount: Int, isAnswered: Bool, now: Tick) {
+        workTick = nil
+        let pause = limit.pause(after: byteCount, nowNanoseconds: now.rawValue * 1_000_000)
+        restTick = now.adding(milliseconds: pause / 1_000_000)
+        // The peer may have replaced its request meanwhile.
+        guard let index = questions.firstIndex(of: question) else { return }
+        questions.remove(at: index)
+        if !isAnswered { questions.append(question) }
+    }
+
+    /// Whether the transfer thread has held one request for so long that peers should stop waiting.
+    func hangs(now: Tick) -> Bool { workTick.map { now >= $0.adding(milliseconds: Self.hangMilliseconds) } ?? false }
+
+    /// Records the progress of a transfer.
+    ///
+    /// - Returns: whether it is time to log the progress again.
+    mutating func note(_ status: TransferStatus, now: Tick) -> Bool {
+        lastStatus = status
+        return notice.isDue(now: now)
+    }
+
+    /// The progress of the current transfer; none if no peer has sent a request recently.
+    func status(now: Tick) -> TransferStatus {
+        guard let questionTick, now < questionTick.adding(milliseconds: Self.hangMilliseconds) else {
+            return TransferStatus()
+        }
+        return lastStatus
+    }
+
+    /// Whether no peer has sent a request for a long time. Returns true only once per idle period.
+    mutating func isOver(now: Tick) -> Bool {
+        guard let tick = questionTick, now >= tick.adding(milliseconds: Self.silenceMilliseconds) else { return false }
+        questionTick = nil
+        return true
+    }
+}
+
+/// Limits progress messages about a long operation to one every five seconds.
+struct ProgressNotice {
+    private var tick = Tick(rawValue: 0)
+    private static let periodMilliseconds: UInt64 = 5_000
+
+    mutating func isDue(now: Tick) -> Bool {
+        guard now >= tick else { return false }
+        tick = now.adding(milliseconds: Self.periodMilliseconds)
+        return true
+    }
+}

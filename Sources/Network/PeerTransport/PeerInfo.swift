@@ -1,0 +1,104 @@
+package import Consensus
+package import CoreTypes
+package import ReplicaEngine
+
+/// A replica's description of itself, which it sends to each peer in the handshake.
+package struct PeerInfo: Hashable, Sendable {
+    /// The cluster ID, or nil before the cluster is bootstrapped.
+    package var cluster: Identifier128?
+    package var identity: ReplicaIdentity
+    /// The ID that the replica number of `identity` stands for.
+    package var serverID: ServerID
+    /// The voters listed in the replica's configuration.
+    package var voters: [ReplicaID]
+    /// The protocol versions that the replica's binary supports.
+    package var versions: PeerVersions
+
+    package init(
+        cluster: Identifier128?, identity: ReplicaIdentity, serverID: ServerID? = nil, voters: [ReplicaID],
+        versions: PeerVersions
+    ) {
+        self.cluster = cluster
+        self.identity = identity
+        self.serverID = serverID ?? ServerID(identity.replica)
+        self.voters = voters
+        self.versions = versions
+    }
+
+    /// False while either replica has not bootstrapped.
+    func belongsToOtherCluster(than own: PeerInfo) -> Bool {
+        cluster != nil && own.cluster != nil && cluster != own.cluster
+    }
+}
+
+/// The wire format, little-endian:
+///
+/// ```
+/// u8  replica
+/// u64 incarnation, high    u64 incarnation, low
+/// u8  1 if it has a cluster
+/// u64 cluster, high        u64 cluster, low       0 without one
+/// u8  voter count, then one u8 per voter
+/// u16 offer length, then the offer                see `PeerVersions`
+/// ```
+///
+/// An extended server ID follows the versions in the offer, as an i64. Other IDs equal the replica number and are left out.
+extension PeerInfo {
+    /// The maximum size of a version offer.
+    static let offerByteCountMax = 8_192
+
+    func append(to builder: ByteBuilder) {
+        invariant(voters.count <= Membership.memberCountMax, "\(voters.count) voters")
+        builder.append(littleEndian: identity.replica.rawValue)
+        builder.append(littleEndian: identity.incarnation.value.high)
+        builder.append(littleEndian: identity.incarnation.value.low)
+        builder.append(littleEndian: UInt8(cluster == nil ? 0 : 1))
+        builder.append(littleEndian: cluster?.high ?? 0)
+        builder.append(littleEndian: cluster?.low ?? 0)
+        builder.append(littleEndian: UInt8(voters.count))
+        for voter in voters { builder.append(littleEndian: voter.rawValue) }
+        let offer = versions.offer
+        builder.append(littleEndian: UInt16(offer.count + (serverID.isExtended ? MemoryLayout<UInt64>.size : 0)))
+        builder.append(offer.span.bytes)
+        if serverID.isExtended { builder.append(littleEndian: UInt64(serverID.rawValue)) }
+    }
+
+    /// Decodes the output of `append` from this version or a later one. Returns nil if the bytes are malformed.
+    ///
+    /// - Parameter lowest: the versions in the header of the greeting.
+    init?(_ bytes: RawSpan, lowest: PeerVersions) {
+        var reader = ByteReader(bytes)
+        do throws(ByteReader.EndOfBytes) {
+            let replica = ReplicaID(rawValue: try reader.integer())
+            let incarnation = Identifier128(high: try reader.integer(), low: try reader.integer())
+            let hasCluster = try reader.integer(UInt8.self)
+            let cluster = Identifier128(high: try reader.integer(), low: try reader.integer())
+            guard replica != .none, hasCluster == 1 || hasCluster == 0 && cluster == .none else { return nil }
+            self.cluster = hasCluster == 1 ? cluster : nil
+            identity = ReplicaIdentity(replica: replica, incarnation: Incarnation(incarnation))
+            let voterCount = Int(try reader.integer(UInt8.self))
+            guard voterCount <= Membership.memberCountMax else { return nil }
+            voters = []
+            for _ in 0..<voterCount { voters.append(ReplicaID(rawValue: try reader.integer())) }
+            let byteCount = Int(try reader.integer(UInt16.self))
+            let offer = try reader.bytes(byteCount)
+            guard byteCount <= PeerInfo.offerByteCountMax, let versions = PeerVersions(lowest: lowest, offer: offer),
+                let serverID = PeerInfo.serverID(of: replica, inOffer: offer)
+            else { return nil }
+            self.versions = versions
+            self.serverID = serverID
+        } catch {
+            return nil
+        }
+        if reader.remaining != 0 { return nil }
+    }
+
+    /// Nil if the offer has an ID with another replica number.
+    private static func serverID(of replica: ReplicaID, inOffer offer: RawSpan) -> ServerID? {
+        guard offer.byteCount >= PeerVersions.offerByteCount + MemoryLayout<UInt64>.size else {
+            return ServerID(replica)
+        }
+        let id = ServerID(exactly: Int(truncatingIfNeeded: offer.integer(at: PeerVersions.offerByteCount, UInt64.self)))
+        return id?.replica == replica ? id : nil
+    }
+}

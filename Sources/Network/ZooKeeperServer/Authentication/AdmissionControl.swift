@@ -1,0 +1,128 @@
+internal import Logging
+internal import Login
+internal import NIOCore
+internal import NIOPosix
+internal import Synchronization
+internal import TLS
+internal import ZooKeeperWire
+
+/// Limits the resources of unauthenticated connections, and runs the slow part of authentication off the event loop.
+///
+/// Thread: the server's event loop.
+final class AdmissionControl {
+    private struct Check {
+        var connection: ClientConnection
+        var work: @Sendable () -> LoginOutcome
+        var header: RequestHeader
+    }
+
+    static let budgetSpent = "too many recent authentication failures from this address"
+
+    let protection: Protection
+    private(set) var unauthenticated: UnauthenticatedConnections<ClientConnection>
+    var failures = FailureBudget()
+    private var waiting: [Check] = []
+    private var running: Check?
+    private let completionTarget: CompletionTarget
+    private var reloading: RepeatedTask?
+    private var lookAt: Int64 = 0
+
+    init(_ settings: SecuritySettings, _ protection: Protection, eventLoop: any EventLoop) {
+        self.protection = protection
+        unauthenticated = UnauthenticatedConnections(
+            countMax: settings.unauthenticatedCountMax, perAddressMax: settings.unauthenticatedPerAddressMax)
+        completionTarget = CompletionTarget(eventLoop)
+    }
+
+    func start(_ server: ZooKeeperServer) {
+        reloading = protection.clientKeys?.watch(on: server.eventLoop, logger: server.logger) { keys in
+            for connection in server.connections.all where connection.login.certificate.map(keys.hasRevoked) == true {
+                connection.reject("certificate revoked", holder: connection.login.certificate?.holder)
+            }
+        }
+    }
+
+    func stop() {
+        reloading.take()?.cancel()
+        completionTarget.eventLoop.withLock { $0 = nil }
+    }
+
+    func passTime(_ server: ZooKeeperServer) {
+        let milliseconds = server.configuration.connectTimeoutMilliseconds
+        for entry in unauthenticated.entries.prefix(while: { server.now - $0.since >= Int64(milliseconds) * 1_000_000 })
+        {
+            entry.connection.reject("the TLS handshake or authentication did not complete within \(milliseconds) ms")
+        }
+        guard server.now >= lookAt else { return }
+        lookAt = server.now + 1_000_000_000
+        failures.forget(at: server.now)
+        protection.jaas?.scheduleReload(logger: server.logger)
+        protection.users?.scheduleReload(logger: server.logger)
+    }
+
+    // MARK: Unauthenticated connections
+
+    /// Registers a connection that starts a TLS handshake or an authentication, or that must authenticate.
+    ///
+    /// - Returns: false if the connection was closed instead.
+    func admit(_ connection: ClientConnection) -> Bool {
+        let (address, now) = (connection.identities.address, connection.server.now)
+        guard !failures.isSpent(by: address, at: now) else {
+            connection.reject(Self.budgetSpent)
+            return false
+        }
+        if connection.login.isStranger { return true }
+        let loser = unauthenticated.add(connection, from: address, at: now)
+        connection.login.isStranger = loser !== connection
+        loser?.reject(
+            "too many unauthenticated connections (aviary.maxStrangers, aviary.maxStrangersPerAddress)")
+        return loser !== connection
+    }
+
+    /// Unregisters a connection that has authenticated or closed.
+    func release(_ connection: ClientConnection, hasFailed: Bool) {
+        guard connection.login.isStranger else { return }
+        connection.login.isStranger = false
+        unauthenticated.remove(connection)
+        waiting.removeAll { $0.connection === connection }
+        if hasFailed { failures.noteFailure(of: connection.identities.address, at: connection.server.now) }
+    }
+
+    // MARK: Checks
+
+    /// Verifies credentials on another thread, one check at a time. Meanwhile the connection counts as unauthenticated
+    /// and processes no request.
+    func check(_ connection: ClientConnection, _ header: RequestHeader, _ work: @escaping @Sendable () -> LoginOutcome)
+    {
+        waiting.append(Check(connection: connection, work: work, header: header))
+        beginNext(connection.server)
+    }
+
+    private func beginNext(_ server: ZooKeeperServer) {
+        guard running == nil else { return }
+        // Addresses with fewer recent failures go first, so that password guessing does not delay other clients.
+        let debts = waiting.map { failures.debtNanoseconds(of: $0.connection.identities.address, at: server.now) }
+        guard let index = debts.min().flatMap(debts.firstIndex) else { return }
+        let check = waiting.remove(at: index)
+        running = check
+        let bound = NIOLoopBound(self, eventLoop: server.eventLoop)
+        NIOThreadPool.singleton.submit { [completionTarget, work = check.work] _ in
+            let outcome = work()
+            completionTarget.eventLoop.withLock { $0?.execute { bound.value.ended(outcome) } }
+        }
+    }
+
+    private func ended(_ outcome: LoginOutcome) {
+        guard let check = running.take() else { return }
+        check.connection.server.noteTime()
+        check.connection.checked(check.header, outcome)
+        beginNext(check.connection.server)
+    }
+}
+
+/// The event loop that receives the results of checks; nil after `stop`, when the loop may no longer exist.
+private final class CompletionTarget: Sendable {
+    let eventLoop: Mutex<(any EventLoop)?>
+
+    init(_ eventLoop: any EventLoop) { self.eventLoop = Mutex(eventLoop) }
+}

@@ -1,0 +1,63 @@
+/// The connections that are in a TLS handshake, are authenticating, or have yet to complete a required authentication.
+///
+/// Their number is limited, in total and per address. At a limit, a new connection evicts the oldest one only if that
+/// has had two seconds. Silent connections therefore cannot lock clients out, and a burst cannot evict connections that
+/// are nearly done.
+struct UnauthenticatedConnections<Connection: AnyObject> {
+    struct Entry {
+        var connection: Connection
+        var address: [UInt8]
+        /// Nanoseconds of the monotonic clock.
+        var since: Int64
+    }
+
+    private static var patienceNanoseconds: Int64 { 2_000_000_000 }
+
+    let countMax: Int
+    let perAddressMax: Int
+    /// The oldest first.
+    private(set) var entries: [Entry] = []
+
+    /// - Returns: the connection to close to stay within the limits: an older one, the new one, or nil. It is not in
+    ///   the list.
+    mutating func add(_ connection: Connection, from address: [UInt8], at now: Int64) -> Connection? {
+        let isAddressFull = entries.count >= perAddressMax && entries.count { $0.address == address } >= perAddressMax
+        var loser: Connection?
+        if isAddressFull || entries.count >= countMax {
+            guard let oldest = entries.firstIndex(where: { !isAddressFull || $0.address == address }),
+                now - entries[oldest].since >= Self.patienceNanoseconds
+            else { return connection }
+            loser = entries.remove(at: oldest).connection
+        }
+        entries.append(Entry(connection: connection, address: address, since: now))
+        return loser
+    }
+
+    mutating func remove(_ connection: Connection) {
+        if let index = entries.firstIndex(where: { $0.connection === connection }) { entries.remove(at: index) }
+    }
+}
+
+/// Rate-limits authentication failures per address: a burst of 100, then 10 per second.
+struct FailureBudget {
+    private static let nanosecondsEach: Int64 = 100_000_000
+    private static let burstCount: Int64 = 100
+    private static let addressCountMax = 65_536
+
+    /// When each address will have its full budget again.
+    private var forgivenAt: [[UInt8]: Int64] = [:]
+
+    func debtNanoseconds(of address: [UInt8], at now: Int64) -> Int64 { max((forgivenAt[address] ?? now) - now, 0) }
+
+    func isSpent(by address: [UInt8], at now: Int64) -> Bool {
+        debtNanoseconds(of: address, at: now) >= Self.burstCount * Self.nanosecondsEach
+    }
+
+    mutating func noteFailure(of address: [UInt8], at now: Int64) {
+        guard !isSpent(by: address, at: now), forgivenAt.count < Self.addressCountMax || forgivenAt[address] != nil
+        else { return }
+        forgivenAt[address] = now + debtNanoseconds(of: address, at: now) + Self.nanosecondsEach
+    }
+
+    mutating func forget(at now: Int64) { forgivenAt = forgivenAt.filter { $0.value > now } }
+}

@@ -1,0 +1,96 @@
+package import PosixIO
+internal import Synchronization
+package import SystemPackage
+
+/// Counts the process crashes since the store's pages were last verified. The count is in a file next to the store.
+///
+/// If the disk cannot read a page, or LMDB trips over a corrupt one, access through the map kills the process, and the
+/// next process repeats that. An ordinary read returns an error instead. So after a few crashes, startup reads all
+/// pages before mapping them, and rebuilds a corrupt store. This covers every kind of crash and needs no signal
+/// handler, which an embedded store must leave to its host.
+///
+/// Most crashes have other causes, and reading all pages is slow. A crash before the run's first checkpoint therefore
+/// counts 4, any other crash counts 1, and the threshold is 8. That means two consecutive crashes during startup, or
+/// eight crashes before the scrub that follows the first one completes.
+///
+/// Invariant: while the process runs, the file holds the count that applies if the process crashes now. The file is not
+/// synced, because a count lost in a machine crash does not matter.
+package final class StoreCrashCounter: Sendable {
+    private struct State {
+        /// The count from earlier runs.
+        var earlier: Int
+        /// The weight of this run if it crashes now.
+        var own = 0
+    }
+
+    private let path: FilePath
+    private let fileSystem: any FileSystem
+    private let state: Mutex<State>
+
+    private static let name = "deaths"
+    private static let byteCountMax = 64
+    private static let weightBeforeCheckpoint = 4
+    private static let weight = 1
+    private static let weightMax = 8
+    /// Records an I/O error. Versions 0.1 and 0.2 read it as `weightMax`.
+    private static let weightOfIOError = 100
+
+    /// Reads the count from a store's directory. An unreadable file counts as 0.
+    package init(in directory: FilePath, fileSystem: any FileSystem) {
+        path = directory.appending(Self.name)
+        self.fileSystem = fileSystem
+        let bytes = (try? fileSystem.readFile(path, byteCountMax: Self.byteCountMax)) ?? []
+        let digits = String(decoding: bytes.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
+        let number = max(Int(digits) ?? 0, 0)
+        let hadIOError = (Self.weightOfIOError...Self.weightOfIOError + Self.weightBeforeCheckpoint).contains(number)
+        state = Mutex(State(earlier: hadIOError ? Self.weightOfIOError : min(number, Self.weightMax)))
+    }
+
+    /// Whether all pages must be checked before they are mapped.
+    package var needsFullPageCheck: Bool { state.withLock { $0.earlier >= Self.weightMax } }
+
+    /// Call this just before mapping the file.
+    package func runBegins() { change { $0.own = Self.weightBeforeCheckpoint } }
+
+    /// Call this after a durable checkpoint, which shows that this run makes progress.
+    package func checkpointWasWritten() {
+        change { if $0.own > 0 { $0.own = Self.weight } }
+    }
+
+    /// Call this after all pages were verified, which shows that they caused no earlier crash.
+    package func pagesWereVerified() { change { $0.earlier = 0 } }
+
+    /// Call this when corruption is found. The next start then checks all pages, however this run ends.
+    package func corruptionWasFound() { change { $0.earlier = max($0.earlier, Self.weightMax) } }
+
+    /// The disk fails writes to this file, so the next start must rebuild it even if all its pages can be read.
+    package func recordIOError() { change { $0.earlier = Self.weightOfIOError } }
+
+    /// Whether an I/O error was recorded. The record is cleared, so that a start after a failed rebuild tries the old file again.
+    package func takeIOError() -> Bool {
+        guard state.withLock({ $0.earlier == Self.weightOfIOError }) else { return false }
+        change { $0.earlier = Self.weightMax }
+        return true
+    }
+
+    /// Call this when the file is closed cleanly.
+    package func runEnds() { change { $0.own = 0 } }
+
+    private func change(_ body: (inout State) -> Void) {
+        state.withLock { state in
+            let before = state.earlier + state.own
+            body(&state)
+            let sum = state.earlier + state.own
+            if sum != before { write(sum) }
+        }
+    }
+
+    /// Ignores errors: a failed write only loses one count, which is no reason to stop serving.
+    private func write(_ sum: Int) {
+        let digits = String(sum)
+        let text = String(repeating: "0", count: 3 - digits.utf8.count) + digits + "\n"
+        let bytes = Array(text.utf8)
+        guard let file = try? fileSystem.open(path, [.write, .ensure]) else { return }
+        try? file.write(unsafe bytes.span.bytes, at: 0)
+    }
+}
