@@ -11,7 +11,7 @@ package struct ClusterSettings: Equatable, Sendable {
     package var members: [ConfiguredServer]
     /// Nil only if every member is on loopback or authenticates with a certificate.
     package var secret: PeerSecret?
-    /// `--initialize`: the operator asserts that this cluster never existed before; see the article *Formation*.
+    /// `--initialize`: the operator asserts that this cluster never existed before; see the article *Bootstrap*.
     package var isInitializing = false
     /// The members with all their ports, and the policy.
     package var servers: ServerList?

@@ -21,7 +21,7 @@ package import CoreTypes
 /// A formerly standalone directory already has a cluster ID. It creates the record whatever its server ID, and is the
 /// sole voter until the others have caught up.
 ///
-/// A replica adopts one record, and never another. The article *Formation* has the safety argument.
+/// A replica adopts one record, and never another. The article *Bootstrap* has the safety argument.
 ///
 /// - Important: The caller must follow three rules. Authenticate a peer before calling `connected`. After a peer
 ///   reconnects, pass in no more facts from its earlier connections. Send facts only for a `send` effect, and never

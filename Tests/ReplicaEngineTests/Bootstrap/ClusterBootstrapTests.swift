@@ -5,7 +5,7 @@ import Testing
 @testable import ReplicaEngine
 
 @Suite("Bootstrap")
-struct FormationTests {
+struct ClusterBootstrapTests {
     private static func number(_ replica: UInt8) -> ReplicaID { ReplicaID(rawValue: replica) }
 
     private static func identity(_ replica: UInt8, _ incarnation: UInt64 = 1) -> ReplicaIdentity {

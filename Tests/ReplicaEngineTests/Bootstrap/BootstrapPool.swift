@@ -36,7 +36,7 @@ final class BootstrapPool {
     private let aloneReplica: Int?
     private static let aloneCluster = ClusterID(Identifier128(high: 99, low: 0))
     private var formations: [ClusterBootstrap] = []
-    private var numberOfFormation: [ClusterBootstrap: Int] = [:]
+    private var numberOfBootstrap: [ClusterBootstrap: Int] = [:]
     private var records: [BootstrapRecord] = []
     private var results: [Step: (formation: Int, effects: [Effect])] = [:]
 
@@ -104,9 +104,9 @@ final class BootstrapPool {
     }
 
     private func number(of formation: ClusterBootstrap) -> Int {
-        if let number = numberOfFormation[formation] { return number }
+        if let number = numberOfBootstrap[formation] { return number }
         formations.append(formation)
-        numberOfFormation[formation] = formations.count - 1
+        numberOfBootstrap[formation] = formations.count - 1
         return formations.count - 1
     }
 

@@ -2,7 +2,7 @@ import CoreTypes
 import Testing
 
 @Suite("Bootstrap, in every order of events")
-struct FormationExplorerTests {
+struct BootstrapExplorerTests {
     @Test("three replicas form one cluster in every order of connections, reads and writes")
     func withoutFaults() {
         let explorer = BootstrapExplorer(BootstrapWorld(crashes: 0, wipes: 0))
