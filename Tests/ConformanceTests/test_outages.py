@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import socket
 import struct
 import subprocess
 import urllib.error
@@ -75,6 +76,12 @@ def test_a_sole_voter_with_an_empty_disk_serves_no_second_tree(tmp_path):
         observer.kill()
         pair.start(voter)
         assert write(voter, "/new") == {"new"}
+
+
+def test_a_peer_port_in_use_is_not_blamed_on_the_client_port(cluster):
+    with socket.create_server(("127.0.0.1", cluster[1].peer_port)):
+        message = cluster[1].refuse(status=69)
+    assert f"cannot listen for peers on 127.0.0.1:{cluster[1].peer_port}: Address already in use" in message
 
 
 def tear(server, value):

@@ -1,6 +1,7 @@
 import Logging
 import NIOCore
 import NIOPosix
+import PeerTransport
 import PosixIO
 import ReplicaEngine
 import SystemPackage
@@ -106,9 +107,10 @@ struct ServerService {
         } catch let error as IOError {
             throw StartFailure(.unavailable, unavailable(socketErrorText(error)))
         } catch let error as NIOConnectionError {
-            throw StartFailure(
-                .unavailable,
-                unavailable(error.connectionErrors.first.map { socketErrorText($0.error) } ?? "the host is unknown"))
+            throw StartFailure(.unavailable, unavailable(socketErrorText(error)))
+        } catch let error as PeerTransportError {
+            guard case .cannotListen = error else { throw error }
+            throw StartFailure(.unavailable, "\(error); free that port, or correct this server's server.N line")
         }
     }
 

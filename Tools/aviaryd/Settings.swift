@@ -1,6 +1,7 @@
 import DurableLog
 import Glibc
 import NIOCore
+import PeerTransport
 import PosixIO
 import ReplicaEngine
 import SystemPackage

@@ -98,7 +98,10 @@ final class EmbeddedReplica {
                 "replica \(configuration.replica) is already in this network; give each store a unique number")
         } catch {
             #if Network
-            if let error = error as? PeerTransportError { throw AviaryError(.badArguments, "\(error)") }
+            if let error = error as? PeerTransportError {
+                if case .cannotListen = error { throw AviaryError(.system, "\(error)") }
+                throw AviaryError(.badArguments, "\(error)")
+            }
             #endif
             throw AviaryError(
                 .system,

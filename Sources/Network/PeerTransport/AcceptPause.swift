@@ -22,7 +22,7 @@ package final class AcceptPause: ChannelInboundHandler {
         }
         if NIODeadline.now() >= quietUntil {
             quietUntil = .now() + .minutes(1)
-            logger.warning("cannot accept connections, retrying", metadata: ["reason": "\(peerErrorText(error))"])
+            logger.warning("cannot accept connections, retrying", metadata: ["reason": "\(socketErrorText(error))"])
         }
         try? options.setOption(.autoRead, value: false)
         // This fails harmlessly if the listener has been closed in the meantime.

@@ -80,7 +80,7 @@ extension PeerTransport {
         switch result {
         case .success(let addresses): if peer.address == place { peer.places.found(addresses) }
         case .failure(let error):
-            noteUnreachable(peer, "cannot resolve the host name: \(error)")
+            noteUnreachable(peer, "cannot resolve the host name: \(socketErrorText(error))")
         }
         guard peer.awaitsLookup, !isStopped else { return }
         peer.awaitsLookup = false
@@ -110,7 +110,7 @@ extension PeerTransport {
         bootstrap.connect(to: address).assumeIsolated().whenComplete { result in
             peer.isConnecting = false
             guard case .failure(let error) = result else { return }
-            self.noteUnreachable(peer, "cannot connect: \(peerErrorText(error))")
+            self.noteUnreachable(peer, "cannot connect: \(socketErrorText(error))")
             peer.places.failed()
             self.redial(peer)
         }

@@ -108,7 +108,10 @@ package final class PeerTransport {
             return eventLoop.makeFailedFuture(error)
         }
         isStarted = true
-        return listen().assumeIsolated().map { listener in
+        let listening = listen().flatMapErrorThrowing { [listenAddress] in
+            throw PeerTransportError.cannotListen(address: "\(listenAddress)", reason: socketErrorText($0))
+        }
+        return listening.assumeIsolated().map { listener in
             self.listener = listener
             if self.isStopped {
                 listener.close(promise: nil)

@@ -40,6 +40,7 @@ package enum PeerTransportError: Error, Equatable, Sendable, CustomStringConvert
     /// This replica's ID is 0 or is also listed as a peer, or a peer's ID is 0.
     case ownNumber
     case isRunning
+    case cannotListen(address: String, reason: String)
 
     package var description: String {
         switch self {
@@ -48,8 +49,9 @@ package enum PeerTransportError: Error, Equatable, Sendable, CustomStringConvert
                 + "the port could impersonate a server. Give all servers the same secret file."
         case .secretTooShort(let byteCount, let least):
             "the shared secret is too short: it has \(byteCount) bytes, and at least \(least) are required"
-        case .ownNumber: "invalid server ID: it must be from 1 to 254, and differ from the IDs of all other servers"
+        case .ownNumber: "invalid server ID: it must differ from the IDs of all other servers"
         case .isRunning: "the peer transport was already started"
+        case .cannotListen(let address, let reason): "cannot listen for peers on \(address): \(reason)"
         }
     }
 }

@@ -4,7 +4,6 @@ package import NIOCore
 import NIOPosix
 import PeerTransport
 package import ReplicaEngine
-import SystemPackage
 
 /// A handle to a listening server, for use outside its event loop.
 package final class RunningServer: Sendable {
@@ -210,12 +209,6 @@ package final class RunningServer: Sendable {
     package func endWait() {
         eventLoop.execute { [server] in server.value.endWait(nil) }
     }
-}
-
-/// Describes a socket error for an operator, without the names of NIO's functions and types.
-package func socketErrorText(_ error: any Error) -> String {
-    if let failure = error as? IOError { return "\(Errno(rawValue: failure.errnoCode))" }
-    return String("\(error)".trimmingPrefix("SocketAddressError.UnknownHost: "))
 }
 
 /// A failure to listen on the TLS client port.

@@ -2,6 +2,7 @@ import ControlSocket
 import CoreTypes
 import Logging
 import NIOCore
+import PeerTransport
 import ReplicaEngine
 
 /// Requests from `aviaryctl` over the control socket; the article *ControlSocket* lists the commands.

@@ -1,13 +1,4 @@
-import NIOCore
 import PeerWire
-import SystemPackage
-
-/// Describes a socket error for an operator, without the names of NIO's functions.
-func peerErrorText(_ error: any Error) -> String {
-    if let failure = error as? IOError { return "\(Errno(rawValue: failure.errnoCode))" }
-    if let failure = error as? ChannelError, case .connectTimeout = failure { return "Connection timed out" }
-    return "\(error)"
-}
 
 /// The reason why a connection ended.
 enum ConnectionEnd: Equatable {

@@ -115,7 +115,7 @@ final class PeerConnection: ChannelInboundHandler {
 
     func channelInactive(context: ChannelHandlerContext) { end(.closed) }
 
-    func errorCaught(context: ChannelHandlerContext, error: any Error) { end(.failed(peerErrorText(error))) }
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { end(.failed(socketErrorText(error))) }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var incoming = unwrapInboundIn(data)

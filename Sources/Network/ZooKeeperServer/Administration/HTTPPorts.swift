@@ -2,6 +2,7 @@ import CoreTypes
 import HTTPPort
 import Logging
 import NIOCore
+import PeerTransport
 internal import TLS
 
 /// The admin port and the metrics ports, and the tasks that reload their certificates.
