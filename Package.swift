@@ -175,7 +175,8 @@ let tools: [Target] = [
     .executableTarget(
         name: "aviaryd",
         dependencies: [
-            "CoreTypes", "PosixIO", "DurableLog", "ReplicaEngine", "PeerTransport", "ZooKeeperServer", nioCore, nioPosix, logging,
+            "CoreTypes", "PosixIO", "DurableLog", "ReplicaEngine", "PeerTransport", "ZooKeeperServer", nioCore,
+            nioPosix, logging,
             "ToolOutput", argumentParser, unixSignals, system,
         ],
         path: "Tools/aviaryd", swiftSettings: standard),

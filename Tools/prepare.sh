@@ -15,7 +15,7 @@ need_swift() {
 need_packages() {
     local missing=() package
     if ! command -v dpkg-query >/dev/null; then
-        say "this is no Debian: install by hand what corresponds to $*"
+        say "this is not Debian: install the equivalents of these packages by hand: $*"
         return 1
     fi
     for package in "$@"; do
@@ -67,6 +67,6 @@ need_python() {
         cp "$requirements" "$folder/installed.txt"
         return 0
     fi
-    say "could not install the packages of $requirements into $folder: they come from PyPI; is it within reach?"
+    say "could not install the packages of $requirements into $folder: they come from PyPI; check the network connection"
     return 1
 }
