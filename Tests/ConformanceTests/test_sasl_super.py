@@ -62,15 +62,22 @@ def test_permissions_are_zookeepers(settings, tmp_path):
         assert aviaryctl("store", "dump", server.data, "--json").count('"by super"') == 2
 
 
-def test_only_a_write_of_super_activates_version_5(settings, tmp_path):
-    with Cluster(tmp_path, 3, settings=settings) as cluster:
-        follower = cluster.start().followers()[0]
-        wait_until(lambda: "commands 4" in (follower.data / "identity").read_text(), 10, "all members are connected")
-        with connect(follower, "other") as other, connect(follower, "super") as reader:
+def test_only_a_write_of_super_ends_a_standalone_servers_rollback(settings, tmp_path):
+    with Aviary(tmp_path / "aviary") as server:
+        server.settings |= settings
+        with connect(server.start(), "other") as other, connect(server, "super") as reader:
             assert other.create("/all", acl=ACLS["/all"]).error == reader.get("/all").error == 0
             reader.close_session()
-        assert not any(is_at_version_5(replica) for replica in cluster)
-        with connect(follower, "super") as writer:
+        assert not is_at_version_5(server)
+        with connect(server, "super") as writer:
             assert writer.set("/all", b"by super").error == 0
+        assert is_at_version_5(server)
+
+
+def test_super_writes_through_a_follower(settings, tmp_path):
+    with Cluster(tmp_path, 3, settings=settings) as cluster:
+        follower = cluster.start().followers()[0]
         wait_until(lambda: all(is_at_version_5(replica) for replica in cluster), 10, "version 5 is active")
+        with connect(follower, "other") as other, connect(follower, "super") as writer:
+            assert other.create("/all", acl=ACLS["/all"]).error == writer.set("/all", b"by super").error == 0
         cluster.check_no_crash()

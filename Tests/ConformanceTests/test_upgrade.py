@@ -11,7 +11,6 @@ from support.disturbances import Disturbance, Load, judge
 from support.server import wait_until
 
 CLIENTS_EACH = 4
-RELEASE_0_1 = "37eb02b"
 
 
 @pytest.fixture
@@ -51,10 +50,8 @@ def test_one_server_after_another(cluster, former, tmp_path, report):
         first, second, third = cluster.followers() + [cluster.leader()]
         steps = [(first, None), (first, former), (second, None), (first, None), (second, former), (third, None), (second, None)]
         disturbances = [exchange(cluster, replica, program) for replica, program in steps]
-        # 0.2 already has the current command version.
-        if former.parent.name == RELEASE_0_1:
-            for replica in cluster:
-                replica.wait_for_output("command version activated|version [0-9]+ of the commands is in force")
+        for replica in cluster:
+            replica.wait_for_output("command version activated")
         time.sleep(1)
         load.stop()
         judge(cluster, load, disturbances, report)

@@ -217,7 +217,9 @@ struct Settings {
         let highest = server.sessionTimeoutMillisecondsMax ?? 20 * server.tickTimeMilliseconds
         if lowest > highest {
             throw StartFailure(
-                .usage, "the minimum session timeout (\(lowest) ms) is greater than the maximum (\(highest) ms)")
+                .usage,
+                "the minimum session timeout (\(lowest) ms) is greater than the maximum (\(highest) ms); "
+                    + "lower minSessionTimeout or raise maxSessionTimeout")
         }
         do {
             _ = try SocketAddress.makeAddressResolvingHost(server.clientAddress, port: server.clientPort)

@@ -13,8 +13,7 @@ upgrade() {
         swift build -c release --package-path "$former/source" --product aviaryd || { fail "build of aviaryd of $1"; return; }
         mv "$former/source/.build/release/aviaryd" "$former" && rm -rf "$former/source"
     fi
-    # No format has changed since 0.2, so a rollback to it stays possible after the last server.
-    [ "$1" = $release_0_1 ] || tests=("${tests[0]}::test_one_server_after_another" Tests/ConformanceTests/test_upgrade_from_0_2.py)
+    [ "$1" = $release_0_1 ] || tests+=(Tests/ConformanceTests/test_upgrade_from_0_2.py)
     blackbox "upgrade from $1" .build/release --former "$former/aviaryd" "${tests[@]}"
 }
 

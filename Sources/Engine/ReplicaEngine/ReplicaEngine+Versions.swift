@@ -27,12 +27,11 @@ extension ReplicaEngine {
     /// active version.
     var commandVersionToPropose: UInt16 {
         guard options.commandVersionMax > commandVersion else { return commandVersion }
-        let wanted = needsVersionToSkipACLs ? CommandVersion.fifth : wantedCommandVersion
-        if !isClustered { return max(min(wanted, options.commandVersionMax), commandVersion) }
+        guard isClustered else {
+            let wanted = needsVersionToSkipACLs ? CommandVersion.fifth : wantedCommandVersion
+            return max(min(wanted, options.commandVersionMax), commandVersion)
+        }
         var common = options.commandVersionMax
-        // Few clusters need version 5, and the others keep the option of a rollback to release 0.2.
-        if common == CommandVersion.fifth, wanted < common { common = CommandVersion.fourth }
-        guard common > commandVersion else { return commandVersion }
         for scheduled in consensus.memberships {
             for member in scheduled.membership.members where member.identity.replica != options.replica {
                 // The first proposal decides whether a new tree skips ACL checks, so it cannot wait for absent members.

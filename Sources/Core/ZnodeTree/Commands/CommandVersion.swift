@@ -10,7 +10,7 @@ package enum CommandVersion {
     package static let third: UInt16 = 3
     /// Allows the schemes `x509`, `sasl` and `user` in ACLs.
     package static let fourth: UInt16 = 4
-    /// ACL checks can be skipped, and the SASL user `super` matches every `sasl` entry.
+    /// ACL checks can be skipped, the SASL user `super` matches every `sasl` entry, and server IDs can be 0 or above 254.
     package static let fifth: UInt16 = 5
 
     /// Whether the result of a command may depend on the rule for the SASL user `super`.
