@@ -218,3 +218,16 @@ def test_an_untrusted_tree_is_not_served(tmp_path, fault, reason):
             erase(victim)
         victim.launch().wait_for_output(f"read-only mode is unavailable.*({reason})", seconds=30)
         assert isro(victim) == "null" and is_turned_away(victim, read_only=True)
+
+
+def test_a_server_that_is_to_check_acls_does_not_serve_a_tree_that_skips_them(tmp_path):
+    with Cluster(tmp_path, 2, settings=SETTINGS | {"skipACL": "yes"}) as cluster:
+        server, other = cluster.start()
+        with Wire(server.port) as wire:
+            wire.connect()
+            assert wire.create("/private", acl=[(31, "digest", "app:hash")]).error == wire.get("/private").error == 0
+        other.kill()
+        assert server.stop() == 0
+        del server.settings["skipACL"]
+        server.launch().wait_for_output("read-only mode is unavailable.*skips ACL checks", seconds=30)
+        assert is_turned_away(server, read_only=True)

@@ -1,4 +1,4 @@
-"""Release 0.2 has the same formats as this version, but another TLS library."""
+"""Release 0.2 has another TLS library, and ignores some settings that this version honors."""
 
 import pathlib
 
@@ -16,7 +16,7 @@ def former(request):
     return pathlib.Path(request.config.getoption("--former")).resolve()
 
 
-def test_upgrade_and_full_rollback_with_tls_and_a_secret(former, keys, tmp_path):
+def test_upgrade_and_rollback_with_tls_and_a_secret(former, keys, tmp_path):
     """At every step all three servers are connected, and the restarted one has every write."""
     secret = tmp_path / "secret"
     secret.write_text("0123456789abcdef")
@@ -26,7 +26,8 @@ def test_upgrade_and_full_rollback_with_tls_and_a_secret(former, keys, tmp_path)
             replica.settings["aviary.tlsDirectory"] = keys.server(replica.number)
             replica.program = former
         cluster.start()
-        steps = [(replica, program) for program in (None, former) for replica in cluster]
+        one, two, three = cluster
+        steps = [(one, None), (two, None), (one, former), (two, former), (three, None), (one, None), (two, None)]
         for step, (replica, program) in enumerate(steps):
             assert replica.stop() == 0
             replica.program = program
@@ -68,20 +69,16 @@ def test_skip_acl_needs_the_opt_in_and_the_last_upgrade(former, tmp_path):
         for replica in cluster:
             replica.program = former
         assert write_error(cluster.start()[1]) == -102
-        for replica in cluster:
-            upgrade(replica, {"skipACL": "yes"})
-        assert [write_error(replica) for replica in cluster] == [-102] * 3
-        cluster[1].wait_for_output("skipACL=yes is ignored")
-
-        # The rollback is still possible, and holds the opt-in back.
-        assert cluster[3].stop() == 0
-        cluster[3].program = former
-        cluster.start(cluster[3])
         for number in (1, 2):
-            upgrade(cluster[number], {"aviary.allowSkipACL": "true"})
+            upgrade(cluster[number], {"skipACL": "yes", "aviary.allowSkipACL": "true"})
         cluster[1].wait_for_output("skipACL=yes is not active")
         assert [write_error(replica) for replica in cluster] == [-102] * 3
-        upgrade(cluster[3], {"aviary.allowSkipACL": "true"})
+        for replica in cluster:
+            upgrade(replica, {"skipACL": "yes", "aviary.allowSkipACL": "false"})
+        cluster[1].wait_for_output("command version activated")
+        assert [write_error(replica) for replica in cluster] == [-102] * 3
+        for replica in cluster:
+            upgrade(replica, {"aviary.allowSkipACL": "true"})
         wait_until(lambda: [write_error(replica) for replica in cluster] == [0] * 3, 20, "ACL checks are skipped")
         cluster.check_no_crash()
 

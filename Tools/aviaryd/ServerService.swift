@@ -31,7 +31,7 @@ struct ServerService {
     /// Serves, unless a cluster knows this server as a member that the configuration does not name.
     private func serveUnlessMember(on eventLoop: any EventLoop) async throws {
         let directory = FilePath(settings.dataDirectory)
-        if settings.onlyServer != nil { try SecondTreeRecord(in: directory).refuseIfPresent() }
+        try SecondTreeRecord(in: directory).refuseIfPresent()
         guard let watch = await watchForFormerCluster(on: eventLoop) else {
             return try await serve(on: eventLoop, watch: nil)
         }

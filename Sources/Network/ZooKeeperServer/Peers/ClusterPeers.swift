@@ -94,11 +94,9 @@ final class ClusterPeers {
     /// Sets the closure to call after peer messages were received.
     func connect(onInput: @escaping () -> Void) { self.onInput = onInput }
 
-    /// Reports the members of other clusters that dial this server while it is the only voter of its own.
+    /// Reports the members of other clusters that dial this server, until its own cluster gains a second voter.
     func reportOtherClusters(to report: @escaping (PeerInfo) -> Void) {
-        transport?.onOtherCluster = { [member] facts in
-            if member.configured.voters == [member.identity.replica] { report(facts) }
-        }
+        if member.configured.voters.count == 1 { transport?.onOtherCluster = report }
     }
 
     func stop() -> EventLoopFuture<Void> {
@@ -202,7 +200,10 @@ extension ClusterPeers: PeerNetwork {
         member.followServers()
     }
 
-    func follow(_ addresses: [ReplicaID: PeerAddress]) { transport?.follow(addresses) }
+    func follow(_ addresses: [ReplicaID: PeerAddress]) {
+        if member.configured.voters.count > 1 { transport?.onOtherCluster = nil }
+        transport?.follow(addresses)
+    }
 
     func disconnect(_ replica: ReplicaID, reason: String) { transport?.disconnect(replica, reason: reason) }
 }

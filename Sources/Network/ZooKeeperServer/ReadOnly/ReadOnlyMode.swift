@@ -69,7 +69,10 @@ final class ReadOnlyMode {
 
     private func isTreeServable(_ server: ZooKeeperServer) -> Bool {
         let openRoot = server.rootClosing == nil ? nil : "aviary.closedRoot has not taken effect yet"
-        let doubt = trust.doubt(server.engine) ?? openRoot
+        let openTree =
+            server.engine.aclStatus == .skippedByLeader
+            ? "the tree skips ACL checks, but this server is configured to check them" : nil
+        let doubt = trust.doubt(server.engine) ?? openRoot ?? openTree
         if let doubt, doubt != loggedDoubt {
             server.logger.warning(
                 "read-only mode is unavailable", metadata: ["reason": "\(doubt)", "remedy": "restore the quorum"])
