@@ -1,5 +1,6 @@
 import CoreTypes
 import PosixIO
+import TestDoubles
 import Testing
 
 @testable import DurableLog

@@ -1,6 +1,7 @@
 import CoreTypes
 import PosixIO
 import SystemPackage
+import TestDoubles
 import Testing
 
 @testable import DurableLog

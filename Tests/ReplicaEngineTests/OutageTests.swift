@@ -2,6 +2,7 @@ import CoreTypes
 import PeerWire
 import PosixIO
 import SystemPackage
+import TestDoubles
 import Testing
 import ZnodeTree
 

@@ -2,6 +2,7 @@ import CoreTypes
 import PosixIO
 import SnapshotFile
 import SystemPackage
+import TestDoubles
 import Testing
 
 /// Format version 1 as first released. These bytes must always remain readable.

@@ -3,6 +3,7 @@ import PosixIO
 import SnapshotFile
 import Synchronization
 import SystemPackage
+import TestDoubles
 import Testing
 
 @Suite("A snapshot file")

@@ -1,5 +1,5 @@
 internal import CoreTypes
-package import PosixIO
+internal import PosixIO
 package import TestDoubles
 
 /// Returns the crash states to test for one disk image.

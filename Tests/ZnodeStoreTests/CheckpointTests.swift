@@ -1,5 +1,6 @@
 import CoreTypes
 import LMDB
+import TestDoubles
 import TestSupport
 import Testing
 import ZnodeTree

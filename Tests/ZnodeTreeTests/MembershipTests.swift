@@ -1,4 +1,5 @@
 import CoreTypes
+import TestDoubles
 import Testing
 import ZooKeeperWire
 

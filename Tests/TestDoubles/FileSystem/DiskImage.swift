@@ -1,4 +1,4 @@
-package import PosixIO
+internal import PosixIO
 package import SystemPackage
 
 /// An in-memory disk with the live and the durable state of its files and names. It is a value type, so a test can keep

@@ -1,4 +1,4 @@
-package import PosixIO
+internal import PosixIO
 internal import Synchronization
 internal import SystemPackage
 

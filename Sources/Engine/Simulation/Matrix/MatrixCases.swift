@@ -2,6 +2,7 @@ import CoreTypes
 import DurableLog
 import PosixIO
 import SystemPackage
+import TestDoubles
 import ZnodeTree
 
 /// Generates cases. A case depends only on the seed, the row and its number.

@@ -2,6 +2,7 @@ import CoreTypes
 import DurableLog
 import PosixIO
 import SystemPackage
+import TestDoubles
 
 /// The required behavior of a cluster with damaged disks. It is derived only from the damage, not from the engine.
 enum MatrixExpectation: String, CaseIterable {

@@ -1,6 +1,7 @@
 import CoreTypes
 import PosixIO
 import ReplicaEngine
+import TestDoubles
 
 /// Fault injection.
 extension World {
