@@ -1,6 +1,7 @@
 import Consensus
 import CoreTypes
 import DurableLog
+import TestDoubles
 import Testing
 import ZnodeTree
 
@@ -76,6 +77,31 @@ struct InstallationTests {
         cluster.wait("a session") { away.session != .none && away.sessionEvents.last == .opened }
         away.create("/led", data: [1])
         cluster.wait("its write") { cluster.replicas.allSatisfy { $0.has("/led") } }
+    }
+
+    @Test("after losing its store, does not apply a value that it accepted before the snapshot")
+    func supersededValue() throws {
+        let cluster = try TestCluster.serving(adjust: Self.shortLogs)
+        let away = try #require(cluster.leader)
+        let other = try #require(cluster.replicas.first { $0 !== away })
+        cluster.pass(milliseconds: 100)
+        cluster.isolated = [away.identity.replica]
+        away.create("/never-chosen")
+        cluster.wait("a new leader") { cluster.leader != nil }
+        other.open()
+        cluster.pass(milliseconds: 200)
+        Self.write(500, by: other, in: cluster)
+        cluster.isolated = []
+        cluster.wait("the snapshot", milliseconds: 20_000) { isHere(away) }
+        other.create("/after")
+        cluster.pass(milliseconds: 2_000)
+        try #require(away.has("/after") && away.engine?.counters.installations == 1)
+
+        away.revert(to: away.disk.image, ModelZnodeBase())
+        try away.start(now: cluster.now)
+        #expect(!away.has("/never-chosen"))
+        cluster.wait("another snapshot", milliseconds: 20_000) { isHere(away) }
+        cluster.expectAgreement()
     }
 
     @Test("installs a snapshot even if every third message of the transfer is lost")

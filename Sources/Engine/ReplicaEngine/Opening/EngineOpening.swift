@@ -148,6 +148,7 @@ struct EngineOpening {
         report.checkpointSlot = tree.appliedSlot
         let base = known == nil ? try directory.restoredBase(in: &tree) : nil
         var (log, recovered) = try openLog(directory, known, after: tree.appliedSlot, mayBegin: base != nil)
+        recovered.applyBase()
         report.log = recovered.report
         do throws(EngineError) {
             if endsInstallation, recovered.baseSlot > tree.appliedSlot {

@@ -31,6 +31,15 @@ package struct RecoveredLog: Sendable {
     /// The highest slot that the log has reached. The store in the same data directory is never ahead of it. This holds
     /// even if the last base record is corrupt, because later group headers repeat the base's slot.
     package var reachedSlot: Slot { max(highestSlot, baseSlot) }
+
+    /// Accounts for an installed snapshot, which matters when the store is older than the base.
+    ///
+    /// Every slot through the base is chosen. But the replica never learned which values were chosen there, so a value
+    /// that it merely accepted in such a slot may be another one, and must not be applied.
+    package mutating func applyBase() {
+        chosenThrough = max(chosenThrough, baseSlot)
+        accepted.removeAll { [baseSlot] in $0.slot <= baseSlot && !$0.isChosen }
+    }
 }
 
 /// The findings and actions of recovery.
