@@ -20,7 +20,7 @@ struct SweepCommand: ParsableCommand {
     var servers = "aviaryd,zookeeper"
     @Option(help: "Workload to run, without @RATE.")
     var workload = "set/16x64"
-    @Option(name: .customLong("Upper bound for the p99 latency."), help: "The bound.")
+    @Option(name: .customLong("p99-milliseconds"), help: "Upper bound for the p99 latency.")
     var p99Milliseconds = 5.0
     @Option(help: "Number of evenly spaced rates to try.")
     var steps = 6
