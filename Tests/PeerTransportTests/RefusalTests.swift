@@ -104,7 +104,7 @@ struct RefusalTests {
                 $0.facts.cluster = Identifier128(high: 5, low: 5)
             }
             try await other.wait("a refusal") { $0.counters.refused >= 1 }
-            #expect(other.log.count(of: "replica 3 belongs to another cluster") == 1)
+            #expect(other.log.count(of: "server 3 belongs to another cluster") == 1)
             try await other.stop()
         }
     }

@@ -5,7 +5,8 @@ internal import ZnodeTree
 
 /// The driver's state for one session of this process.
 final class LocalSession: @unchecked Sendable {
-    // Only the driver accesses this state. The exception is the `id` of a non-renewable session, which never changes.
+    // Only the driver accesses this state, on one thread at a time. The exception is the `id` of a non-renewable
+    // session, which never changes.
     private(set) var id: SessionID
     private(set) var attachment: AttachmentID
 

@@ -294,21 +294,8 @@ final class ClientSession: @unchecked Sendable {
             .whenFailure { [self] error in
                 guard phase == .connecting else { return }
                 phase = .waiting
-                tryAgain(server, Self.reason(for: error))
+                tryAgain(server, connectionFailureReason(error))
             }
-    }
-
-    /// Describes a connection error for users, without SwiftNIO's type and function names.
-    static func reason(for error: any Error) -> String {
-        if let failure = error as? NIOConnectionError {
-            guard let first = failure.connectionErrors.first else { return "cannot resolve \(failure.host)" }
-            return reason(for: first.error)
-        }
-        if case .connectTimeout? = error as? ChannelError { return "the connection attempt timed out" }
-        let text = "\(error)"
-        // An `IOError` is described as "function(labels:): the system's message) (errno: N)".
-        guard error is IOError, let separator = text.firstRange(of: ": ") else { return text }
-        return String(text[separator.upperBound...].prefix { $0 != ")" })
     }
 
     private func tryAgain(_ server: ServerAddress?, _ reason: String) {

@@ -25,7 +25,7 @@ final class FrameHandler: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        session.lost(context.channel, ClientSession.reason(for: error))
+        session.lost(context.channel, connectionFailureReason(error))
         context.close(promise: nil)
     }
 

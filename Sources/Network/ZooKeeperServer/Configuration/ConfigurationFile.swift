@@ -193,6 +193,10 @@ package struct ConfigurationFile: Equatable, Sendable {
         }
         if entry.key == "initLimit", let ticks = Int(entry.value) { server.initLimit = ticks }
         if entry.key == "syncLimit", let ticks = Int(entry.value) { server.syncLimit = ticks }
+        take(entry, as: key)
+    }
+
+    private mutating func take(_ entry: PropertiesText.Entry, as key: ConfigurationKey) {
         switch key {
         case .dataDirectory: dataDirectory = text(entry, "the directory for the store, for example /var/lib/aviary")
         case .logDirectory: logDirectory = text(entry, "the directory for the transaction log")
