@@ -54,8 +54,9 @@ public struct Cluster: Sendable {
         /// The lease duration for linearizable reads, from 50 to 1000 ms. Zero disables leases. Nil keeps the current
         /// setting.
         public var leaseMilliseconds: Int?
-        /// Whether to apply the change even if the new voters do not form a healthy quorum. Removed replicas accept no
-        /// writes, but must stay open until the new voters form one.
+        /// Whether to apply the change even if the new voters do not form a healthy quorum, which risks an outage.
+        /// Replicas that the change removes accept no writes, but must keep running until the new voters have formed a
+        /// quorum.
         public var risksOutage = false
 
         /// Creates a change that adds and removes members.
@@ -116,8 +117,9 @@ public struct Cluster: Sendable {
         }
     }
 
-    /// Plans a change, retrying for up to two seconds, because a newly opened replica has not yet reported that it is
-    /// up to date.
+    /// Validates a change and plans its steps. If the engine refuses the change for a reason other than invalid
+    /// arguments, this retries for up to two seconds, because a newly opened replica needs a moment to report that it
+    /// is up to date.
     private func plan(_ change: Change) async throws(AviaryError) -> ServerChangePlan {
         try requireReplica()
         let deadline = ContinuousClock.now + .seconds(2)

@@ -27,9 +27,10 @@ public struct ClusterStatus: Hashable, Sendable {
     public var connectedReplicas: [Int]
     /// The approximate staleness of local reads, in milliseconds.
     ///
-    /// This is the age of the latest quorum confirmation of the leader for which this replica has applied all earlier
-    /// writes. A read may miss writes that other replicas made within this period. If the value exceeds a session's
-    /// timeout, the cluster may have expired that session.
+    /// A quorum regularly confirms that the leader still leads. This value is the age of the latest such confirmation
+    /// that this replica has caught up with, meaning that it has applied all writes made before the confirmation. A
+    /// read may miss writes made through other replicas since then. If the value exceeds a session's timeout, the
+    /// cluster may have expired that session.
     public var unconfirmedMilliseconds: Int
 }
 

@@ -66,8 +66,8 @@ public final class GuestSession: CoordinationStore {
     /// Whether reads can be stale, because other replicas also accept writes.
     public var readsMayBeOld: Bool { session.store.readsMayBeOld }
 
-    /// Watches a znode. Changes to znodes that the session may not read are not reported. In that case, a one-time
-    /// watch ends with `notAuthorized`.
+    /// Watches a znode. Changes to znodes that the session may not read are not reported. If such a change triggers a
+    /// one-time watch, the watch ends with `notAuthorized`.
     public func watch(_ path: String, _ scope: WatchScope) async throws(AviaryError) -> ZnodeEvents {
         try await store.watch(path, scope, for: session.local)
     }

@@ -55,7 +55,8 @@ extension MetadataStore {
         try children(of: path, after: after, limit, includingData, as: Identities.owner)
     }
 
-    /// Checks only the parent's ACL, so an ACL-checked session must be given only the names from the page.
+    /// Returns one page of children on behalf of `identities`. Only the parent's ACL is checked, not the children's.
+    /// The caller must therefore give an ACL-checked session only the children's names, and not their Stats or data.
     func children(of path: String, after: String?, _ limit: Int, _ includingData: Bool, as identities: [UInt8])
         throws(AviaryError) -> ChildrenPage
     {
@@ -65,18 +66,20 @@ extension MetadataStore {
                 of: path, after: after, limit, includingData, identities, partCountMax: Self.partCountMax)
             if let page { return page }
         }
-        // Concurrent creates and deletes keep invalidating the page. Read it in one part, which blocks them.
+        // The page was read in several parts, and on every attempt a child was created or deleted between two parts.
+        // Read the whole page under one acquisition of the tree lock instead, which blocks writes until it is done.
         let page = try page(of: path, after: after, limit, includingData, identities, partCountMax: .max)
         return page ?? ChildrenPage(children: [], isLast: true, parentStat: NodeStat(Stat()))
     }
 
-    /// The number of children read per acquisition of the tree lock, which takes about two milliseconds.
+    /// The maximum number of children to read per acquisition of the tree lock. Reading this many takes about two
+    /// milliseconds.
     private static let partCountMax = 4_096
     private static let tryCountMax = 3
 
-    /// Reads a page in parts.
+    /// Reads one page of children in parts of at most `partCountMax` children, releasing the tree lock between parts.
     ///
-    /// - Returns: nil if children were created or deleted between two parts.
+    /// - Returns: nil if children were created or deleted between two parts, which makes the page inconsistent.
     private func page(
         of path: String, after: String?, _ limit: Int, _ includesData: Bool, _ identities: [UInt8], partCountMax: Int
     ) throws(AviaryError) -> ChildrenPage? {
@@ -164,7 +167,7 @@ private struct FoundChildren {
     private struct Entry {
         var stat: Stat
         var name: Range<Int>
-        /// Nil if the data is null or was not requested.
+        /// The position of the child's data in `bytes`, or nil if the data is null or was not requested.
         var data: Range<Int>?
     }
 
@@ -180,7 +183,9 @@ private struct FoundChildren {
         self.includesData = includesData
     }
 
-    /// - Returns: false if the page is full.
+    /// Copies one child into the page being collected.
+    ///
+    /// - Returns: false if the page is already full, in which case the child is not added.
     mutating func add(_ child: borrowing ChildView) -> Bool {
         guard entries.count < limit else {
             isLast = false

@@ -94,9 +94,10 @@ extension MetadataStore {
         }
     }
 
-    /// Submits a command to the engine and waits for its result, which is the reply without its header.
+    /// Submits a command to the engine and waits for its result, which is the ZooKeeper reply without its header.
     ///
-    /// This is inlined because a task that resumes on another core takes a cache miss for each of its async frames.
+    /// This is inlined to avoid one async frame: a task that resumes on another core takes a cache miss for each of its
+    /// async frames.
     @inline(__always)
     func write(
         _ operation: OpCode, _ path: String, mode: NodeMode? = nil, in session: LocalSession,

@@ -33,7 +33,7 @@ public final class MetadataStore: Sendable {
     let driver: EngineDriver
     let tree: SharedTree
     let options: StoreOptions
-    /// The hidden session that the store's own writes run in.
+    /// The store's built-in session, which is hidden from the caller. Writes made directly on the store run in it.
     let own: LocalSession
     /// Whether the store is part of a cluster, so that writes depend on peers that may be unavailable.
     let isReplica: Bool
@@ -56,12 +56,13 @@ public final class MetadataStore: Sendable {
 
     deinit { drop() }
 
-    /// Closes the store in the background unless it is already closed. The next `open` of the directory waits for that.
+    /// Closes the store in the background unless it is already closed. The next `open` of the directory waits until the
+    /// store has finished closing.
     private func drop() {
         guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
         let holder = DroppedStores.Holder(directory)
-        // Register before stopping, so that an `open` that finds the directory locked also finds the holder to wait
-        // for.
+        // Register this store as closing before stopping its driver. An `open` that finds the directory still locked
+        // then also finds `holder`, and can wait on it for the lock to be released.
         DroppedStores.add(holder)
         if !driver.stop({ _ in holder.end() }) { holder.end() }
         holder.setThread(driver.takeThread())

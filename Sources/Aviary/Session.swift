@@ -83,7 +83,8 @@ extension MetadataStore {
     func openSession(timeoutMilliseconds: Int, as identities: [UInt8]) async throws(AviaryError) -> Session {
         let milliseconds = UInt32(clamping: max(timeoutMilliseconds, 1))
         let result = await LimitedCall.run { [driver] late in
-            // The caller has stopped waiting, so it will never close this session.
+            // The session was opened after the caller timed out or was cancelled. The caller will never close the
+            // session, so close it here.
             guard let session = try? late.get() else { return }
             _ = driver.perform { engine, gateway in gateway.close(session, on: engine) }
         } _: { [driver] () -> Result<LocalSession, AviaryError> in

@@ -44,10 +44,12 @@ public struct StoreOptions: Sendable {
 }
 
 extension StoreOptions {
-    /// A command, including its path and ACL, must fit into one group of the transaction log.
+    /// The upper limit for `dataByteCountMax`. A command must fit into one group of the transaction log, so 4 KiB of
+    /// the largest command is reserved for the path and the ACL.
     private static let dataByteCountCeiling = Limits.embeddedWriteByteCountMax - 4_096
     private static let storeByteCountLeast = 1_048_576
-    /// Larger values are clamped to these, which are effectively infinite.
+    /// Upper bounds for the interval options and for `checkpointByteCount`. Larger values are clamped to these bounds,
+    /// which are effectively infinite.
     private static let secondsMax = 100 * 365 * 86_400
     private static let checkpointByteCountMax = 1 << 40
 

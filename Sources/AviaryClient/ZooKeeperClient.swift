@@ -84,7 +84,7 @@ public final class ZooKeeperClient: Sendable {
             credentials: options.credentials, keys: keys, loop: loop, logger: logger)
         session.start()
         let client = ZooKeeperClient(session, servers, options)
-        // The first response arrives only after the session is open.
+        // Wait for the session to open by sending a read. The server answers it only after the session is open.
         let outcome = await session.call(.exists, isRead: true, ClientCall.body("/", watch: false))
         if case .reply(let error, _, _) = outcome, error != .authFailed, error != .sessionClosedRequireSASLAuth {
             return client
@@ -274,15 +274,16 @@ public final class ZooKeeperClient: Sendable {
         transaction.encode(into: bytes)
         try checkSize(bytes, "transaction")
         let outcome = await session.call(.multi, isRead: false, [UInt8](copying: bytes.bytes))
-        // A failed multi has an error code, and also results that identify the operation that failed.
+        // The reply to a failed multi has an error code, and also per-operation results. Prefer the results, because
+        // they identify the operation that failed.
         var body = ResultBody(copying: RawSpan())
         if case .reply(_, let results, _) = outcome { body = results }
         if body.bytes.byteCount == 0 { body = try outcome.body("transaction") }
         return await complete(try transaction.outcomes(body))
     }
 
-    /// Fetches the Stats of created znodes, which ZooKeeper 3.8 omits. A znode that the same transaction deleted keeps
-    /// an empty Stat.
+    /// Fills in the Stats of the znodes that a transaction created, because ZooKeeper 3.8 omits them from the reply. A
+    /// znode that the same transaction also deleted cannot be read, so its Stat stays empty.
     private func complete(_ outcomes: [Transaction.Outcome]) async -> [Transaction.Outcome] {
         var outcomes = outcomes
         for (index, outcome) in outcomes.enumerated() {

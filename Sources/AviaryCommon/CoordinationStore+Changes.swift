@@ -39,8 +39,8 @@ extension CoordinationStore {
     /// - Throws: the same errors as `create`.
     @discardableResult
     public func createIfMissing(_ path: String, _ data: [UInt8]? = []) async throws(AviaryError) -> Bool {
-        // A stale read could show a znode that another replica has deleted, so use this shortcut only if reads are
-        // current.
+        // Checking for the znode first avoids a write. Do so only if reads cannot be stale, because a stale read could
+        // show a znode that was already deleted through another replica.
         if !readsMayBeOld, try await exists(path) != nil { return false }
         do throws(AviaryError) {
             try await create(path, data, withParents: true)
@@ -128,7 +128,8 @@ extension CoordinationStore {
                 count += try await commit(transaction).count
             } catch {
                 guard error.code == .noNode || error.code == .notEmpty else { throw error }
-                // Some children have children of their own, or another writer is changing the subtree.
+                // Deleting the children in one transaction failed, because some have children of their own or another
+                // writer is changing the subtree. Delete them recursively, one by one.
                 for name in names { count += try await deleteAll(path.appendingName(name)) }
             }
             if count == former { return count }

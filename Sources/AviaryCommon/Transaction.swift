@@ -116,7 +116,8 @@ extension Transaction {
             case .check: outcomes.append(.checked)
             default:
                 let error = ErrorCode(rawValue: try reader.int32())
-                // Operations before the failed one report OK. Those after it report that they were not attempted.
+                // In a failed multi, operations before the failed one report OK, and those after it report that they
+                // were not attempted. The first error is therefore the real cause.
                 if error != .ok && failure == nil {
                     failure = AviaryError(error, path: operation.path, mode: operation.mode)
                 }

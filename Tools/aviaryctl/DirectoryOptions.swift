@@ -49,7 +49,8 @@ struct PointInTimeOptions: ParsableArguments {
         }
     }
 
-    /// Writes a snapshot of the selected point in time, and reports any data that it lacks.
+    /// Writes a snapshot of the selected point in time, and prints which writes are missing from it because they were
+    /// lost or are not known to be committed.
     func write(_ directory: StoppedDirectory, to file: FilePath) throws(EngineError) -> PointInTimeSnapshot.Written {
         let past = PointInTimeSnapshot(
             of: directory, at: moment, from: base.map { FilePath($0) }, to: file, isLossy: lossy)
@@ -71,11 +72,11 @@ struct PointInTimeOptions: ParsableArguments {
 }
 
 extension ExitCode {
-    /// EX_DATAERR.
+    /// The exit code for corrupt or invalid data (`EX_DATAERR` in sysexits.h).
     static let damaged = ExitCode(65)
-    /// EX_IOERR: a repair is impossible without losing data.
+    /// The exit code when a repair is impossible without losing data (`EX_IOERR` in sysexits.h).
     static let lossy = ExitCode(74)
-    /// EX_UNAVAILABLE.
+    /// The exit code when no server responds or the cluster is unavailable (`EX_UNAVAILABLE` in sysexits.h).
     static let unavailable = ExitCode(69)
 
     /// The exit code for an engine error.

@@ -58,8 +58,9 @@ struct EditCommand: AsyncParsableCommand {
         }
     }
 
-    /// Accepts only a sole voter's directory. Opening any other would bootstrap a new cluster, or make a replica
-    /// diverge.
+    /// Fails unless the directory has been started before and belongs to a standalone server or to the only voter of
+    /// its cluster. Opening a directory that was never started would bootstrap a new cluster, and editing one replica
+    /// of a larger cluster would make it diverge from its peers.
     private static func requireSoleVoter(_ place: DirectoryOptions) throws {
         do throws(EngineError) {
             let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)

@@ -132,7 +132,8 @@ private struct ZnodeLine: Decodable {
     /// The imported Stat, or nil if the line has no zxids and the znode gets a new Stat.
     var stat: ImportedStat? {
         guard let czxid else { return nil }
-        // `cversion` counts both creations and deletions of children.
+        // The store records the number of child creations. `cversion` is creations plus deletions, and the child count
+        // is creations minus deletions, so their sum is twice the number of creations.
         let createCount = ((cversion ?? 0) &+ (children ?? 0)) / 2
         return ImportedStat(
             czxid: Zxid(rawValue: czxid), mzxid: Zxid(rawValue: mzxid ?? czxid), pzxid: Zxid(rawValue: pzxid ?? czxid),

@@ -18,14 +18,15 @@ struct LiveImport {
     let client: ZooKeeperClient
     let mirror: MirroredTree
 
-    /// The result of one pass.
+    /// The result of one pass, that is, one scan of the source ensemble's whole tree.
     struct Pass {
         private(set) var changeCount = 0
         /// The first few changed paths.
         private(set) var examples: [String] = []
         var ephemeralCount = 0
-        /// The zxid and time of the most recently modified znode. Other timestamps are ignored, because one from a
-        /// wrong clock would distort the new cluster's time.
+        /// The `mzxid` and `mtime` of the znode with the highest `mzxid`. The time comes from this znode and is not the
+        /// maximum of all timestamps, because one timestamp from a wrong clock would then distort the new cluster's
+        /// time.
         var lastZxid = Zxid.zero
         var lastTime = WallClockTime.zero
 
@@ -38,7 +39,7 @@ struct LiveImport {
     private static let requestCountMax = 256
     /// How long to wait for unresponsive servers.
     private static let responseTimeout = Duration.seconds(60)
-    /// Not copied, because it lists the old ensemble's servers.
+    /// The paths that are not copied. `/zookeeper/config` lists the servers of the old ensemble.
     private static let skipped: Set<String> = ["/zookeeper/config"]
     /// Never deleted from the copy: every Aviary tree has these znodes, even if the source does not.
     private static let kept: Set<String> = ["/zookeeper", "/zookeeper/config", "/zookeeper/quota"]
@@ -48,13 +49,15 @@ struct LiveImport {
         var path: String
         /// Nil if the znode no longer exists.
         var stat: NodeStat?
-        /// Each of these is nil if the copy is already up to date.
+        /// The znode's data. This, `access` and `children` are each nil if they were not fetched, because the local
+        /// copy already has the current value.
         var data: [UInt8]??
         var access: [AccessRule]?
         var children: [String]?
     }
 
-    /// The copy's state of one znode, which determines what to fetch.
+    /// The local copy's version of one znode. Comparing it with the source ensemble's Stat determines which parts to
+    /// fetch.
     private struct Known {
         var path: String
         var node: MirroredTree.Node?
@@ -64,7 +67,7 @@ struct LiveImport {
     /// Scans the whole tree once.
     func run(onProgress: (UInt64) -> Void) async throws -> Pass {
         var (pass, waiting, doneCount) = (Pass(), ["/"], UInt64(0))
-        // A follower can lag behind acknowledged writes.
+        // Sync first, because the connected server may be a follower that lags behind acknowledged writes.
         try await MetadataStore.withTimeout(Self.responseTimeout) { try await client.sync() }
         while !waiting.isEmpty {
             var batch: [Known] = []
@@ -87,8 +90,9 @@ struct LiveImport {
         return pass
     }
 
-    /// Fetches the parts of a znode that changed. The Stat is read first, so that the next pass detects any later
-    /// change.
+    /// Fetches the parts of a znode (data, ACL, children) that differ from the local copy. The Stat is read before the
+    /// ACL and the children. If they change in between, the stored Stat is out of date, so the next pass fetches them
+    /// again.
     private static func ask(_ client: ZooKeeperClient, _ known: Known) async throws -> Answer {
         var answer = Answer(path: known.path)
         do throws(any Error) {
@@ -123,13 +127,15 @@ struct LiveImport {
         node.czxid.rawValue == UInt64(bitPattern: stat.createdZxid)
     }
 
-    /// Every creation or deletion of a child changes `pzxid` and `cversion`.
+    /// Returns whether a znode's children are unchanged since it was copied. Comparing the Stats is enough, because
+    /// every creation or deletion of a child changes `pzxid` and `cversion`.
     private static func hasSameChildren(_ node: MirroredTree.Node?, _ stat: NodeStat) -> Bool {
         guard let node else { return false }
         return node.pzxid.rawValue == UInt64(bitPattern: stat.childrenZxid) && node.createCount == createCount(stat)
     }
 
-    /// Converts `cversion`, which counts creations and deletions, to the number of creations that ZooKeeper stores.
+    /// Returns the number of child creations, which is the counter that ZooKeeper stores. A Stat's `cversion` is
+    /// creations plus deletions, and its child count is creations minus deletions.
     private static func createCount(_ stat: NodeStat) -> Int32 {
         Int32(truncatingIfNeeded: (Int64(stat.childrenVersion) + Int64(stat.childCount)) / 2)
     }
@@ -149,7 +155,8 @@ struct LiveImport {
         }
         let owner = ZnodeOwner(rawValue: UInt64(bitPattern: stat.ephemeralOwner))
         guard !owner.isEphemeral else {
-            // Ephemeral znodes are not copied, but this one may have replaced a persistent znode.
+            // Ephemeral znodes are not copied. If the local copy has a znode at this path, that was a persistent znode
+            // that has since been replaced by the ephemeral one, so delete it.
             if known != nil {
                 pass.changed(answer.path)
                 try mirror.delete(path)
@@ -211,7 +218,8 @@ extension LiveImport {
         return poll(&input, 1, 0) > 0
     }
 
-    /// Scans until the cutover is requested, and then until a pass finds no change.
+    /// Scans the source tree repeatedly until the operator requests the cutover, and then until a scan finds no change.
+    /// Returns that last scan.
     func follow() async throws -> Pass {
         var (isTold, number) = (false, 0)
         while true {

@@ -224,7 +224,8 @@ extension LoggedCommand {
     }
 }
 
-/// Statistics about groups, which show how many writes shared each sync.
+/// Statistics about the transaction log's groups. A group is the set of records that one sync carries, so these show
+/// how many writes shared each sync.
 struct GroupStatistics {
     private(set) var count: UInt64 = 0
     private(set) var byteCount: UInt64 = 0

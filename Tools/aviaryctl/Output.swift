@@ -21,15 +21,18 @@ func hexadecimal(_ number: UInt64) -> String { "0x" + String(number, radix: 16) 
 /// A buffered line writer for standard output.
 struct LineBuffer {
     private var bytes: [UInt8] = []
-    /// False once the reader has closed the pipe.
+    /// Whether standard output still accepts data. False once the reading process has closed the pipe.
     private(set) var isOpen = true
 
-    /// A closed pipe (`aviaryctl ... | head`) must not kill the process before it has cleaned up.
+    /// Ignores SIGPIPE, once per process. Otherwise a closed pipe (`aviaryctl ... | head`) would kill the process
+    /// before it has cleaned up.
     private static let ignoresBrokenPipes: Void = { signal(SIGPIPE, SIG_IGN) }()
 
     init() { Self.ignoresBrokenPipes }
 
-    /// - Returns: false once the reader has closed the pipe.
+    /// Buffers one line for standard output.
+    ///
+    /// - Returns: false once the reading process has closed the pipe, so that the caller can stop.
     mutating func add(_ line: String) -> Bool {
         bytes += line.utf8
         bytes.append(UInt8(ascii: "\n"))

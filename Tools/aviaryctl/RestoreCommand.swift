@@ -78,7 +78,8 @@ struct RestoreCommand: ParsableCommand {
 
     func run() throws {
         let isNew = access(directory, F_OK) != 0
-        // The scratch directory inside it has been removed by the time this runs.
+        // A dry run may create the target directory to hold its scratch directory. Remove the target again if it did
+        // not exist before. `rmdir` suffices, because the scratch directory has been removed by the time this runs.
         defer { if isDryRun, isNew { rmdir(directory) } }
         do throws(EngineError) {
             guard isSourceDirectory else { return try restore(source) }

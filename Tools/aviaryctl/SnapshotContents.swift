@@ -11,6 +11,8 @@ import ZnodeTree
 struct ZnodeSource {
     let path: String
 
+    /// Opens the tree of the snapshot or data directory for reading.
+    ///
     /// - Parameter name: part of the name of the scratch directory in which a snapshot is unpacked.
     func open(scratch: String, name: String) throws(EngineError) -> StoppedTree {
         if StoppedDirectory.isThere(path) {

@@ -26,8 +26,8 @@ struct StoreCommand: ParsableCommand {
     /// Replays the transaction log and runs `body` on the resulting tree. An error is printed and converted to an exit
     /// code.
     ///
-    /// - Parameter allowsEarlierState: whether to run `body` on an earlier state if replay stops at a corrupt slot that peers
-    ///   have.
+    /// - Parameter allowsEarlierState: whether to run `body` even if replay stops at a slot that is corrupt on this
+    ///   server but that its peers have. `body` then sees the tree as it was before that slot.
     static func run(
         _ place: DirectoryOptions, allowsEarlierState: Bool = true, _ body: (StoppedTree) throws -> Void
     ) throws {

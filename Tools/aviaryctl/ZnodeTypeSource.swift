@@ -12,7 +12,8 @@ struct ZnodeTypeSource {
     private let scratch: String
     private var admin: (server: ZooKeeperAdminServer, authorization: String)?
 
-    /// Checks what it can now, so that a mistake does not surface only at the cutover. A snapshot file may appear later.
+    /// Validates the source as far as possible before the import starts, so that a mistake does not surface only at the
+    /// cutover. A missing file causes only a warning, because the operator may create the snapshot later.
     init(_ source: String, logSource: String?, scratch: String, credentials: [(scheme: String, secret: String)]) throws
     {
         self.source = source
@@ -34,7 +35,8 @@ struct ZnodeTypeSource {
         admin = (server, "digest \(login.secret)")
     }
 
-    /// Giving up discards the whole copy, so an operator at a terminal may try again.
+    /// Reads which znodes are containers or have a TTL. A failure aborts the import and discards all copied znodes, so
+    /// an operator at a terminal is first offered a retry.
     func read() throws -> ZnodeTypes {
         while true {
             do {
@@ -62,7 +64,7 @@ struct ZnodeTypeSource {
 }
 
 extension ZnodeTypes.Report {
-    /// Nil if the type of every znode is known.
+    /// A warning that some znodes may have lost their container or TTL type. Nil if the type of every znode is known.
     var warning: String? {
         guard unknownCount > 0 else { return nil }
         let examples = unknownExamples.map { shown($0) }.joined(separator: ", ")

@@ -10,7 +10,8 @@ struct ZooKeeperAdminServer {
     /// The server's `admin.commandURL`.
     private let commandPath: String
 
-    /// ZooKeeper writes the whole snapshot before it responds.
+    /// How long to wait for data from the AdminServer. This is long because ZooKeeper writes the whole snapshot before
+    /// it responds.
     private static let timeoutSeconds = 600
     private static let headByteCountMax = 65_536
 
@@ -32,10 +33,13 @@ struct ZooKeeperAdminServer {
         commandPath = parts.count > 1 ? "/" + parts.dropFirst().joined(separator: "/") : "/commands"
     }
 
-    /// Does not test the credentials: only a snapshot would, and ZooKeeper limits their rate.
+    /// Checks that the AdminServer responds. This does not test the credentials: only a snapshot request would test
+    /// them, and ZooKeeper limits the rate of snapshot requests.
     func checkReachable() throws { try get("ruok", authorization: nil) { _ in } }
 
-    /// - Parameter authorization: a scheme, a space and the credentials.
+    /// Downloads a snapshot from ZooKeeper's AdminServer into a file.
+    ///
+    /// - Parameter authorization: the value of the HTTP `Authorization` header: a scheme, a space and the credentials.
     func downloadSnapshot(to path: FilePath, authorization: String) throws {
         let file = try FileDescriptor.open(
             path, .writeOnly, options: [.create, .truncate], permissions: .ownerReadWrite)
@@ -91,7 +95,7 @@ struct ZooKeeperAdminServer {
         throw unreachable("\(failure)")
     }
 
-    /// Empty at the end of the response.
+    /// Reads the next part of the HTTP response. Returns no bytes at the end of the response.
     private func receive(_ socket: FileDescriptor) throws(AviaryError) -> ArraySlice<UInt8> {
         var piece = [UInt8](repeating: 0, count: 65_536)
         do {

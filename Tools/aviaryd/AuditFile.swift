@@ -21,6 +21,8 @@ final class AuditFile: Sendable {
         Glibc.open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0o600)
     }
 
+    /// Appends one line to the audit log.
+    ///
     /// - Returns: false if the write failed. The caller must then log the line elsewhere.
     func append(line: String) -> Bool {
         let bytes = Array((line + "\n").utf8)

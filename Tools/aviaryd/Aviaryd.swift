@@ -61,7 +61,8 @@ struct Aviaryd: AsyncParsableCommand {
         let output = LogOutput(format: messages.logFormat, level: messages.logLevel)
         LoggingSystem.bootstrap { _ in output }
         let logger = Logger(label: "aviaryd")
-        // Hooks for certificate and log rotation send SIGHUP. Nothing needs it: the server watches those files itself.
+        // Ignore SIGHUP, which would otherwise terminate the server. Scripts that rotate certificates or logs often
+        // send it, but the server detects changes to those files by itself.
         signal(SIGHUP, SIG_IGN)
         // Many systems set a soft limit of 1024 file descriptors and a far higher hard limit.
         DescriptorLimit.raise()

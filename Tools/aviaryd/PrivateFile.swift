@@ -5,14 +5,15 @@ enum PrivateFile {
     /// - Throws: if the file is unreadable, is not a regular file, is accessible to other users, or is longer than
     ///   `byteCountMax`.
     static func read(_ path: String, byteCountMax: Int) throws(TextFileError) -> [UInt8] {
-        // Non-blocking, in case the path is a pipe.
+        // Open without blocking, because opening a named pipe would otherwise wait for a writer.
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
         guard descriptor >= 0 else { throw TextFileError(reason: String(cString: strerror(errno))) }
         defer { close(descriptor) }
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw TextFileError(reason: String(cString: strerror(errno))) }
         guard status.st_mode & S_IFMT == S_IFREG else { throw TextFileError(reason: "it is not a regular file") }
-        // Orchestrators mount secrets as root-owned, group-readable files, and this process cannot change their mode.
+        // Also accept a root-owned, group-readable file. Container orchestrators mount secrets that way, and this
+        // process cannot change their mode.
         let isMounted = status.st_uid == 0 && geteuid() != 0 && status.st_mode & 0o037 == 0
         guard status.st_mode & 0o077 == 0 || isMounted else {
             let mode = String(status.st_mode & 0o777, radix: 8)

@@ -1,9 +1,12 @@
 import PosixIO
 import SystemPackage
 
-/// The file `second-tree`, which marks a standalone directory that was started in place of a cluster member's.
+/// The marker file `second-tree`, which keeps a server from starting on a data directory that was created by mistake.
 ///
-/// Without it, a supervisor's restart would serve that tree again. Only its presence counts; it holds one line for the operator.
+/// The file is written when a server has started alone on an empty directory, and then learns that it is a member of an
+/// existing cluster. Its directory holds a second tree, independent of the cluster's. The server exits, but without the
+/// file it would serve that tree again when a supervisor restarts it. Only the file's presence counts; it holds one
+/// line of explanation for the operator.
 struct SecondTreeRecord {
     private let path: FilePath
 

@@ -28,7 +28,9 @@ struct ServerService {
         try outcome.get()
     }
 
-    /// Serves, unless a cluster knows this server as a member that the configuration does not name.
+    /// Runs the server, but throws if a member of an existing cluster connects to it although the configuration lists
+    /// only this server. This server then belongs to that cluster and has lost its data, so it would serve a second,
+    /// empty tree.
     private func serveUnlessMember(on eventLoop: any EventLoop) async throws {
         let directory = FilePath(settings.dataDirectory)
         try SecondTreeRecord(in: directory).refuseIfPresent()
@@ -49,7 +51,8 @@ struct ServerService {
         throw StartFailure(.configuration, reason)
     }
 
-    /// Nil unless the data directory is empty and the configuration has a single `server.N` line.
+    /// Starts listening for members of a cluster that this server may have belonged to before it lost its data. Returns
+    /// nil unless the data directory is empty, the configuration has a single `server.N` line, and listening succeeds.
     private func watchForFormerCluster(on eventLoop: any EventLoop) async -> FormerClusterWatch? {
         guard let own = settings.onlyServer else { return nil }
         switch try? DataDirectory.state(in: FilePath(settings.dataDirectory), RealFileSystem()) {
@@ -80,7 +83,8 @@ struct ServerService {
         do {
             try await server.stop()
         } catch let error as EngineError {
-            // An engine that stopped because of a failure repeats its reason here.
+            // If the replica had already stopped because of a failure, `stop` throws that same failure, which is
+            // reported below. Throw here only if the shutdown itself failed.
             if reason == nil { throw StartFailure(error) }
         }
         if let reason { throw StartFailure(.disk, "the replica stopped: \(reason)") }

@@ -23,7 +23,8 @@ extension Settings {
             sources.secret = try secret(options, file)
         }
         if sources.servers.count == 1 {
-            // A standalone server starts even if its secret is unreadable.
+            // Ignore errors from reading the peer secret, because a standalone server must start even if that file is
+            // unreadable.
             onlyServer = (sources.servers[0].member, try? secret(options, file))
         }
         do throws(ConfigurationError) {
@@ -59,9 +60,11 @@ extension Settings {
         }
     }
 
-    /// This server's line, which the validation of the TLS settings needs before the cluster can be validated.
+    /// Returns this server's `server.N` entry before the cluster settings are validated. The validation of the TLS
+    /// settings runs first and needs the entry.
     ///
-    /// If the server's ID is unknown, the first line stands in, so that `readCluster` reports the real cause.
+    /// If this server's ID is unknown, returns the first entry. That avoids a misleading TLS error, and `readCluster`
+    /// later reports the real problem with the ID.
     static func presumedOwnEntry(
         _ options: ClusterOptions, place: StorageOptions, file: ConfigurationFile
     ) throws(StartFailure) -> ServerEntry? {
@@ -76,8 +79,9 @@ extension Settings {
 
     /// Whether the only configured server is a cluster of one, which `reconfig` can grow, rather than a standalone server.
     ///
-    /// An existing directory keeps its mode unless the operator gives `--initialize`. An empty one may replace the disk of a first
-    /// server whose cluster has grown since; `FormerClusterWatch` guards against that.
+    /// An existing data directory stays standalone or clustered, as it was, unless the operator gives `--initialize`.
+    /// An empty directory is a risk: this could be the first server of a cluster that has since grown, restarted with a
+    /// new disk and its original configuration. `FormerClusterWatch` detects that case.
     private mutating func isClusterOfOne(
         _ entry: ServerEntry, _ options: ClusterOptions, _ file: ConfigurationFile?
     ) -> Bool {
@@ -177,7 +181,8 @@ extension Settings {
         warnings.append(ConfigurationNote(file: own.file, line: own.line, text: text))
     }
 
-    /// Takes the TLS port after the second `;` of this server's line. It is never served without TLS.
+    /// Applies the TLS client port and address that follow the second `;` of this server's `server.N` line. Throws if
+    /// TLS is not configured for that port, because the port must never be served without TLS.
     private mutating func takeSecurePlace(_ own: ServerEntry) throws(StartFailure) {
         guard let port = own.secureClientPort else { return }
         func failure(_ text: String) -> StartFailure {

@@ -12,11 +12,11 @@ struct Settings {
     var dataDirectory: String
     var server: ServerConfiguration
     var protection = Protection()
-    /// The configuration's `server.N` line, if it has exactly one.
+    /// The server and the peer secret, if the configuration has exactly one `server.N` line. Otherwise nil.
     var onlyServer: (member: ConfiguredServer, secret: PeerSecret?)?
     var engine: EngineOptions
     var isUnsafe: Bool
-    /// Nil for a standalone server.
+    /// The cluster settings, or nil for a standalone server.
     var cluster: ClusterSettings?
     var warnings: [ConfigurationNote] = []
     /// Whether the server listens only on loopback because no client address was configured.
@@ -80,7 +80,9 @@ struct Settings {
         }
     }
 
-    /// Refuses unsupported settings, unless a server already ran in the directory: an upgrade must not stop it.
+    /// Checks that the directories exist if `datadir.autocreate` is false, and rejects unsupported settings. If a
+    /// server has already run in the data directory, unsupported settings cause only warnings, so that an upgrade does
+    /// not keep an existing server from starting.
     private mutating func checkDirectories(against file: ConfigurationFile) throws(StartFailure) {
         let directories: [String] = [dataDirectory, server.logDirectory]
         let missing = directories.first { access($0, F_OK) != 0 && errno == ENOENT }
@@ -99,7 +101,8 @@ struct Settings {
         }
     }
 
-    /// True for an unreadable directory too, which the engine reports better.
+    /// Whether a server has run in the data directory before. Also true if the directory cannot be read, so that
+    /// startup continues until the engine opens it and reports a more precise error.
     private var hasServedBefore: Bool {
         do throws(EngineError) {
             guard case .founded? = try DataDirectory.state(in: FilePath(dataDirectory), RealFileSystem()) else {
@@ -119,7 +122,9 @@ struct Settings {
                 "quorum.auth.serverRequireSasl is true, and the servers would not authenticate each other: they do not "
                     + "use SASL; set aviary.peerSecretFile or sslQuorum")
         }
-        // This server's own entry only sets where it listens. The other servers get its host from the server list.
+        // If the configuration asks to listen for peers on all addresses, replace the host in this server's own entry
+        // with the wildcard address. That is safe, because the entry only sets where this server listens. The other
+        // servers get its host from the server list.
         guard file?.listensForPeersEverywhere == true,
             let own = settings.members.firstIndex(where: { $0.replica == settings.ownReplica }),
             !settings.members[own].isOnLoopback
@@ -127,13 +132,15 @@ struct Settings {
         cluster?.members[own].host = Settings.wildcardAddress
     }
 
-    /// All addresses: `::` if a socket on it can be opened and accepts IPv4 as well.
+    /// The address for listening on all interfaces: `::` if the system supports IPv6 and such a socket also accepts
+    /// IPv4 connections, otherwise `0.0.0.0`.
     private static var wildcardAddress: String {
         let onlyIPv6 = try? TextFile.read("/proc/sys/net/ipv6/bindv6only")
         return onlyIPv6?.hasPrefix("0") == true ? "::" : "0.0.0.0"
     }
 
-    /// Nil if there is neither a configuration file nor a system property.
+    /// Reads and validates the configuration file and the system properties. Returns nil if there is neither a file nor
+    /// a property.
     private static func read(
         _ place: StorageOptions, _ cluster: ClusterOptions, forcesAdminPort: Bool
     ) throws(StartFailure) -> ConfigurationFile? {

@@ -115,7 +115,7 @@ extension ClusterConfiguration {
 }
 
 extension ServerID {
-    /// For a number that has been validated.
+    /// Creates a server ID from a member number that has already been validated. Crashes if the number is negative.
     fileprivate init(checked number: Int) {
         guard let id = ServerID(exactly: number) else { invariantBroken("a negative server ID", #fileID, #line) }
         self = id

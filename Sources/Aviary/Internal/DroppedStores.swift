@@ -6,8 +6,9 @@ internal import Synchronization
 enum DroppedStores {
     final class Holder: Sendable {
         fileprivate let directory: String
-        /// The sequence number of the `open` call. An `open` waits only for lower numbers, which prevents deadlock. A
-        /// released store has number 0 and never waits.
+        /// The sequence number of the `open` call that this holder represents, or 0 for a store that was released
+        /// without `close`. An `open` waits only for holders with lower numbers, so two `open` calls cannot deadlock by
+        /// waiting for each other.
         fileprivate let number: UInt64
         private let thread = Mutex<DedicatedThread?>(nil)
         private let isOver = Atomic<Bool>(false)
@@ -24,7 +25,10 @@ enum DroppedStores {
 
         fileprivate var hasEnded: Bool { isOver.load(ordering: .acquiring) }
 
-        /// - Parameter thread: a thread that exits soon after the holder ends.
+        /// Records the thread to join when this holder is removed from the list.
+        ///
+        /// - Parameter thread: the dropped store's thread, which exits soon after the directory is released, or nil if
+        ///   there is no thread to join.
         func setThread(_ thread: DedicatedThread?) {
             self.thread.withLock { $0 = thread }
             isThreadKnown.store(true, ordering: .releasing)
@@ -40,7 +44,7 @@ enum DroppedStores {
 
     static func add(_ holder: Holder) { holders.withLock { $0.append(holder) } }
 
-    /// Removes the holders that have ended, and joins their threads.
+    /// Forgets the dropped stores that have released their directories, and joins their threads.
     static func removeEnded() {
         let ended = holders.withLock { holders in
             let ended = holders.filter(\.canBeRemoved)
@@ -50,7 +54,8 @@ enum DroppedStores {
         for holder in ended { holder.join() }
     }
 
-    /// Blocks until no earlier holder locks the directory.
+    /// Blocks until the directory has been released by every dropped store, and by every abandoned `open` call that
+    /// started before the waiting call.
     ///
     /// - Parameters:
     ///   - number: the sequence number of the waiting `open` call.

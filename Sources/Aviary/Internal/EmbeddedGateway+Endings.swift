@@ -7,8 +7,9 @@ internal import ReplicaEngine
 /// - A request that the engine accepted but was not seen to apply has an unknown outcome. It may be applied now or
 ///   later.
 extension EmbeddedGateway {
-    /// Called when the replica starts or finishes installing a snapshot from a peer. During the installation, the
-    /// engine drops accepted and new requests. Some of them were already sent to peers and may have been applied.
+    /// Called when the replica starts (`isServing` is false) or finishes installing a snapshot from a peer. During the
+    /// installation, the engine drops both its pending requests and new ones. Some pending requests were already sent
+    /// to peers and may have been applied, so their outcome is unknown.
     func servingChanged(_ isServing: Bool) {
         self.isServing = isServing
         guard !isServing else {
@@ -20,7 +21,8 @@ extension EmbeddedGateway {
             session.end(.unknown("this replica installed a snapshot from a peer before the result arrived"))
         }
         sessions.removeAll()
-        // Retrying is safe: if the first request did create a session, that session expires unused.
+        // Retry the pending requests to open a session after the installation. That is safe: if the dropped request did
+        // create a session, that session expires unused.
         postponed += openings.values
         openings.removeAll()
         endStreams(

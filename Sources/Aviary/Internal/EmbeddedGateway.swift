@@ -17,11 +17,13 @@ final class EmbeddedGateway: ClientGateway {
         var outcome: WriteOutcome
     }
 
-    /// The number of results delivered per batch. Delivering them one by one would cost a system call each, to wake the
-    /// task threads. Delivering them all at once would leave those threads idle until the last result.
+    /// The number of write results that are collected before their waiting tasks are resumed together. Resuming the
+    /// tasks one by one would cost a system call each, to wake a thread of Swift's task pool. Resuming them all at once
+    /// would leave those threads idle until the last write is applied.
     private static let deliveryCount = 16
-    /// The size of the first batch. It is smaller, to wake the task threads early. After only one result, they would be
-    /// asleep again before the next batch.
+    /// The number of write results that are collected before the first waiting tasks of a driver iteration are resumed.
+    /// It is smaller than `deliveryCount`, to wake the threads of Swift's task pool early. It is more than 1, because
+    /// after a single result those threads would be asleep again before the next results arrive.
     private static let firstDeliveryCount = 4
 
     /// The replica's cluster membership, or nil for a standalone store.
@@ -32,13 +34,14 @@ final class EmbeddedGateway: ClientGateway {
     /// Caches the session of the last result, because consecutive results usually belong to the same session.
     private var recent: LocalSession?
     var openings: [AttachmentID: SessionOpening] = [:]
-    /// Session requests to submit once the engine is serving again.
+    /// Requests to open a session, which are submitted once the replica has finished installing a snapshot.
     var postponed: [SessionOpening] = []
     /// False while the replica installs a snapshot from a peer.
     var isServing = true
-    /// Set when the engine resumes serving, because it has dropped the earlier requests.
+    /// Set when the replica has finished installing a snapshot. The engine dropped its pending requests during the
+    /// installation, so barriers and requests to open a session must be submitted again.
     var needsResubmit = false
-    /// Writes that wait for their session to be renewed.
+    /// Writes whose session has ended. They are submitted once a replacement session has been opened.
     private var held: [HeldWrite] = []
     var watches: [AttachmentID: LocalWatch] = [:]
     /// Results that have not been delivered yet. Only one thread uses this, so run-time exclusivity checks are disabled
@@ -127,7 +130,8 @@ final class EmbeddedGateway: ClientGateway {
         return true
     }
 
-    /// Whether any write or barrier is waiting for a result. Pending session requests do not count.
+    /// Whether any write or barrier (a `sync` call) is waiting for a result. Pending requests to open a session do not
+    /// count.
     var isAwaited: Bool {
         !held.isEmpty || !barriers.isEmpty || sessions.values.contains { !$0.waiting.isEmpty }
     }
@@ -185,8 +189,10 @@ final class EmbeddedGateway: ClientGateway {
         let unconfirmed = member == nil ? 0 : UInt64(engine.unconfirmedMilliseconds ?? 0)
         for session in sessions.values where !session.isAbandoned {
             engine.touch(session.id, at: tick)
-            // Signal the end before the cluster can expire the session and give its locks to another program. Opening
-            // the session needed a quorum, so its age also bounds the time since the last contact.
+            // Report the session as ended after two thirds of its timeout without contact with a quorum. The program
+            // then learns of it before the cluster can expire the session and give its locks to another program.
+            // Opening the session was itself contact with a quorum, so the time without contact is at most the
+            // session's age.
             guard let timeout = session.timeoutMilliseconds, timeout > 0 else { continue }
             let age = tick.rawValue - min(tick.rawValue, session.openedTick.rawValue)
             if min(unconfirmed, age) * 3 >= UInt64(timeout) * 2 { session.ending.signal() }
@@ -223,11 +229,12 @@ final class EmbeddedGateway: ClientGateway {
             let outcome = WriteOutcome.applied(error: result.error, body: ResultBody(copying: body))
             deliveries.append(Delivery(completion: completion, outcome: outcome))
             let isEnough = deliveries.count >= (resumedCount == 0 ? Self.firstDeliveryCount : Self.deliveryCount)
-            // A resumed writer could read changes whose events are still pending. So if there are watches, results wait
-            // until the end of the batch.
+            // A writer that is resumed now could read a change whose watch events have not been queued yet. So if there
+            // are watches, writers are resumed only after the whole batch of commands has been applied.
             if isEnough, watches.isEmpty { deliver() }
         }
-        // The session's end event was missed if this replica caught up by installing a snapshot.
+        // The result shows that the session has ended, so end it locally too. No session event reports the end if it
+        // was part of a snapshot that this replica installed to catch up.
         if result.error == .sessionExpired || result.error == .sessionMoved {
             sessions[result.attachment] = nil
             session.end(.sessionOver)
@@ -255,10 +262,11 @@ final class EmbeddedGateway: ClientGateway {
         case .refused:
             fail(openings.removeValue(forKey: event.attachment), .system)
         case .closed, .expired, .moved:
-            // The disk was full when the session request was retried.
+            // If this attachment was still waiting for its session to open, fail that request. The engine reports such
+            // an event when it retries a refused request to open a session and finds the disk full.
             fail(openings.removeValue(forKey: event.attachment), .diskFull)
-            // Commands are applied in order, so any command still unanswered follows the session's end and has no
-            // effect.
+            // Commands are applied in order, so any command of this session that is still unanswered is ordered after
+            // the end of the session. Such a command has no effect, so it can be reported as not applied.
             guard let session = sessions.removeValue(forKey: event.attachment) else { return }
             session.end(.sessionOver)
             guard session.identities != Identities.owner else { return }

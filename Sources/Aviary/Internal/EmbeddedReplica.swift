@@ -35,8 +35,9 @@ final class EmbeddedReplica {
         var options = options
         options.replica = configuration.ownID
         let logger = configuration.logger ?? Logger(label: "aviary", factory: { _ in SwiftLogNoOpLogHandler() })
-        // An empty directory could belong to the first replica of a cluster that has since grown. Bootstrapping would
-        // then create a second cluster.
+        // Refuse an empty directory if only one member is configured. The configuration could be that of the first
+        // replica of a cluster that has since grown, and the replica could have lost its data. Bootstrapping would then
+        // create a second, independent cluster.
         if configuration.members.count == 1,
             (try? DataDirectory.state(in: FilePath(directory), RealFileSystem())) == nil
         {

@@ -9,11 +9,11 @@ internal import ZnodeTree
 /// writers.
 ///
 /// The thread that holds `driverLock` is the driver, for one iteration at a time. The driver is one of two threads:
-/// - A single writer's own thread, if the disk is fast. It writes the WAL itself, which saves a hop to another thread
-///   and back. Each hop costs about a quarter of such a disk's sync (article *0003*).
-/// - Otherwise, the store's thread. On a fast disk it also writes the WAL, and requests that arrive meanwhile go into
-///   the next iteration. On a slow disk the WAL thread writes, and waits for more writers when that pays off
-///   (`GroupCommitController`).
+/// - The thread of the writing task, if there is only one writer and the disk is fast. It writes the WAL itself, which
+///   saves a hop to another thread and back. Each hop costs about a quarter of such a disk's sync (article *0003*).
+/// - Otherwise, the store's own background thread. On a fast disk it also writes the WAL, and requests that arrive
+///   meanwhile go into the next iteration. On a slow disk the WAL thread writes, and waits for more writers when that
+///   pays off (`GroupCommitController`).
 ///
 /// Invariant: no wakeup is lost. A thread first publishes its work, in the mailbox or with `EngineWake.raise`, and then
 /// tries to take the lock. If that fails, the holder still had the lock after the work was published, and every holder
@@ -30,10 +30,12 @@ final class EngineDriver: @unchecked Sendable {
     private let mailbox = Mailbox()
     private let wake: EngineWake
     private let thread = Mutex<DedicatedThread?>(nil)
-    /// Whether a writer may act as the driver. True if the last iteration had at most one write and the disk is fast.
+    /// Whether a task that submits a write may run the driver's iteration on its own thread, which saves a thread hop.
+    /// True if the last iteration had at most one write, the disk is fast and there is more than one core.
     private let isForWriters = Atomic<Bool>(false)
-    /// Set while a writer yields to other tasks. Writers must not drive during that time: tasks on one thread would
-    /// alternate, and each write would need its own sync.
+    /// Set while a writing task that acted as the driver yields to other tasks. No task may act as the driver during
+    /// that time. Otherwise, tasks that share a thread would take turns as the driver, and each write would need its
+    /// own sync instead of joining a batch.
     private let isWriterYielding = Atomic<Bool>(false)
 
     private let driverLock = Lock()
@@ -41,9 +43,11 @@ final class EngineDriver: @unchecked Sendable {
     /// The number of writers that were resumed in the last iteration and are expected to write again in the next.
     private var releasedCount = 0
     private var gathering = WriterGathering()
-    /// Whether the mailbox last contained a job or a stop request.
+    /// Whether the last drain of the mailbox found a job or a stop request. The driver then stops waiting for more
+    /// writes.
     private var isInterrupted = false
-    /// Whether the open slot is the first of this iteration, and how many commands it holds.
+    /// Whether the batch of commands being collected for the next slot is the first batch of this driver iteration.
+    /// `openCommandCount` is the number of commands in that batch.
     private var isFirstSlot = true
     private var openCommandCount = 0
     /// The value of `EngineWake.eventCount` at the start of the last iteration.
@@ -51,7 +55,8 @@ final class EngineDriver: @unchecked Sendable {
     private var tick = Tick(rawValue: 0)
     private var touchTick = Tick(rawValue: 0)
     private var writerIterationCount = 0
-    /// On a single core, a driving writer would prevent other writers from joining its batch.
+    /// Whether a writing task may ever act as the driver. This is false on a single core, where that task would keep
+    /// other writers from running and adding their writes to its batch.
     private let canWritersDrive = DedicatedThread.processorCount > 1
 
     /// The maximum sleep of the store's thread, which is also the timer resolution.
@@ -63,22 +68,29 @@ final class EngineDriver: @unchecked Sendable {
     private static let touchMilliseconds: UInt64 = 250
     /// How long closing waits for results that depend on other replicas.
     private static let drainMilliseconds: UInt64 = 10_000
-    /// The timeout of one leadership transfer, slightly longer than the engine's own, and the maximum number of
-    /// attempts.
+    /// How long a closing leader waits for one leadership transfer, which is slightly longer than the engine's own
+    /// timeout for the transfer. `leadershipTransferCountMax` is the maximum number of attempts.
     private static let leadershipTransferMilliseconds: UInt64 = 500
     private static let leadershipTransferCountMax = 3
-    /// The sync latency above which writers do not drive. Driving would block one of the few threads that run the
-    /// program's tasks, and thread hops are cheap compared with such a sync.
+    /// The disk sync latency above which a writing task does not act as the driver. It would block one of the few
+    /// threads that run the program's tasks for the whole sync, and handing the write to another thread is cheap
+    /// compared with such a slow sync.
     private static let fastSyncNanoseconds: UInt64 = 1_000_000
 
-    /// After this many writer-driven iterations, the writer yields to other tasks.
+    /// A writing task that acts as the driver never suspends. It therefore yields to other tasks after this many driver
+    /// iterations.
     private static let writerIterationCountMax = 16
-    /// The minimum number of commands per slot, and the approximate maximum number of slots per iteration.
+    /// The driver splits the writes of one iteration into several slots. This is the minimum number of commands at
+    /// which it ends a slot other than the first. `iterationSlotCountMax` is the approximate maximum number of slots
+    /// per iteration.
     private static let slotCommandCountMin = 16
     private static let iterationSlotCountMax = 8
-    /// The first slot of an iteration is smaller, because its results wake the task threads.
+    /// The number of commands in the first slot of a driver iteration. It is smaller than for later slots, so that the
+    /// first results are ready early and wake the threads of Swift's task pool.
     private static let firstSlotCommandCount = 4
-    /// When at most this many writers are missing, the driver starts no other work, because that would delay the group.
+    /// While the driver waits for writers to submit their next writes, it normally prepares the commands that have
+    /// arrived. It stops doing so when at most this many writers are missing, because the work would delay the sync
+    /// that their writes share.
     private static let nearlyCount = 4
 
     /// - Parameter wake: the signal that the engine's background threads raise.
@@ -101,9 +113,9 @@ final class EngineDriver: @unchecked Sendable {
 
     /// Submits a command. The driver, which may be the calling thread, resumes `completion`.
     ///
-    /// - Parameter mayDrive: whether the calling thread may block on the disk.
-    /// - Returns: whether the caller must call `yield`. A driving task never suspends, so it would starve other tasks
-    ///   on its thread.
+    /// - Parameter mayDrive: whether the calling thread may act as the driver, and therefore block on the disk.
+    /// - Returns: whether the caller must call `yield`. A task that acts as the driver never suspends, so without
+    ///   yielding it would starve other tasks on its thread.
     func submit(
         kind: Int32, session: LocalSession, completion: WriteCompletion, mayDrive: Bool = true,
         body: (ByteBuilder) -> Void
@@ -189,14 +201,16 @@ final class EngineDriver: @unchecked Sendable {
                 driverLock.unlock()
                 if goesOn || isWorkLeft { continue }
             } else {
-                // A writer is driving, and checks for new work when it finishes.
+                // A writing task holds `driverLock` and is acting as the driver. It checks for new work after it
+                // unlocks, so this thread can sleep.
                 mailbox.endPolling()
             }
             _ = wake.wait(nanoseconds: tickMilliseconds * 1_000_000)
         }
     }
 
-    /// Shuts the engine down. Keeps `driverLock` forever, so that no writer can drive afterwards.
+    /// Shuts the engine down. Never releases `driverLock`, so that no writing task can act as the driver of the closed
+    /// engine.
     private func end(_ stop: @Sendable (EngineError?) -> Void) {
         driverLock.lock()
         runIteration(writesLog: false)
@@ -220,7 +234,8 @@ final class EngineDriver: @unchecked Sendable {
     private func leaveCluster(_ member: ClusterMember) {
         gateway.closeSessions(on: engine)
         runUntil(milliseconds: Self.drainMilliseconds, member) {
-            // The members no longer answer a removed replica.
+            // Wait until all pending requests have results. Stop waiting if this replica was removed from the cluster
+            // and no longer keeps up with the leader: the members do not answer it, so the results will never arrive.
             !gateway.isAwaited || engine.isRemoved && engine.health(of: engine.identity.replica) != .current
         }
         runUntil(milliseconds: Self.drainMilliseconds, member) { !engine.isLeftOut || engine.hasReleasedLeavers }
@@ -251,7 +266,8 @@ final class EngineDriver: @unchecked Sendable {
 
     /// Runs one iteration of the driver.
     ///
-    /// - Parameter gathers: whether to wait for the writers that were resumed in the last iteration.
+    /// - Parameter gathers: whether to wait briefly for new writes from the tasks whose writes completed in the last
+    ///   iteration, so that the new writes share one sync.
     private func runIteration(writesLog: Bool, gathers: Bool = false) {
         seenEvents.store(wake.eventCount, ordering: .relaxed)
         replica?.takeMessages()
@@ -269,9 +285,10 @@ final class EngineDriver: @unchecked Sendable {
         passTime()
     }
 
-    /// Drains the mailbox.
+    /// Takes all work out of the mailbox, runs the jobs and submits the writes to the engine.
     ///
-    /// - Parameter count: the number of writes that the iteration waits for, including those drained now.
+    /// - Parameter count: the number of writes that the driver still expects before it syncs, including those drained
+    ///   now, or 0.
     /// - Returns: the number of writes drained.
     private func drainMailbox(awaiting count: Int) -> Int {
         mailbox.takeAll(into: &taken, awaiting: count)

@@ -16,11 +16,13 @@ final class Mailbox: @unchecked Sendable {
         case refused
         /// Rejected, because the command exceeds the size limit.
         case tooLarge
-        /// Queued. The caller must wake the store's thread or drive.
+        /// Queued. The driver is not polling the mailbox, so the caller must wake the store's thread or act as the
+        /// driver itself.
         case needsWaking
         /// Queued. The driver is polling and will see the write.
         case willBeSeen
-        /// Queued. The driver is polling, and this is the last write that it waits for.
+        /// Queued. The driver is polling the mailbox, and this is the last of the writes that it waits for before it
+        /// syncs the transaction log.
         case completesGroup
     }
 
@@ -72,7 +74,8 @@ final class Mailbox: @unchecked Sendable {
     /// The callback to run after the engine closes, or nil if no stop was requested.
     var stop: (@Sendable (EngineError?) -> Void)? { locked { $0.stop } }
 
-    /// Drains the mailbox and marks it as polled. The driver must then check it again before sleeping.
+    /// Drains the mailbox and marks it as polled, so that writers stop waking the driver. The driver must therefore
+    /// check the mailbox again before it sleeps.
     ///
     /// - Parameters:
     ///   - taken: an empty inbox, whose buffers are reused.
@@ -99,9 +102,10 @@ struct Inbox {
     var jobs: [@Sendable (ReplicaEngine, EmbeddedGateway) -> Void] = []
     /// Set once, when the store is closed. Nothing is queued afterwards.
     var stop: (@Sendable (EngineError?) -> Void)?
-    /// Whether the driver will check again before it sleeps, so that a new write need not wake it.
+    /// Whether the driver will check the mailbox again before it sleeps, so that a new write need not wake the driver.
     var isPolled = false
-    /// The number of writes that completes the driver's group, or 0 if the driver is not waiting.
+    /// The number of queued writes that the driver waits for before it syncs the transaction log, or 0 if the driver is
+    /// not waiting.
     var awaitedWriteCount = 0
 
     var isEmpty: Bool { writes.isEmpty && jobs.isEmpty }

@@ -31,7 +31,9 @@ final class Opening: Sendable {
         holder = DroppedStores.Holder(directory, number: number)
     }
 
-    /// - Parameter done: called once, from another thread.
+    /// Starts opening the store on a dedicated thread.
+    ///
+    /// - Parameter done: called once with the result, from another thread.
     func run(_ done: @escaping @Sendable (Opened) -> Void) {
         thread.withLock { thread in
             thread = DedicatedThread(name: "aviary-open") { [self] in
@@ -40,15 +42,17 @@ final class Opening: Sendable {
         }
     }
 
-    /// Records that the caller has stopped waiting, so that opening stops waiting for peers.
+    /// Records that the caller of `open` has timed out or was cancelled. The opening thread then stops waiting for
+    /// peers, and later `open` calls for this directory wait until that thread has released it.
     func giveUp() {
         isGivenUp.store(true, ordering: .relaxed)
         holder.setThread(nil)
         DroppedStores.add(holder)
     }
 
-    /// Called after an abandoned opening has finished. By then it has released the directory, or its store is
-    /// registered in `DroppedStores`.
+    /// Called when an `open` finishes after its caller has stopped waiting. Later `open` calls need no longer wait for
+    /// this one: it has either failed and released the directory, or produced a store that has its own entry in
+    /// `DroppedStores`.
     func lateEnded() { holder.end() }
 
     /// Waits for the opening thread to exit.
@@ -61,7 +65,8 @@ final class Opening: Sendable {
 
     private func open(_ done: @escaping @Sendable (Opened) -> Void) {
         DroppedStores.removeEnded()
-        // A store that was dropped a moment ago may still hold the directory, the peer port or its replica number.
+        // A store that the program released without `close` shuts down in the background. Wait for it, because it may
+        // still hold the directory lock, the peer port or its replica number in an in-process network.
         DroppedStores.wait(for: directory, before: number) { isGivenUp.load(ordering: .relaxed) }
         do throws(AviaryError) {
             if let cluster { try openReplica(of: cluster, done) } else { try openStandalone(done) }
@@ -131,8 +136,8 @@ final class Opening: Sendable {
     /// Opens the built-in session of a replica. It is an ordinary session, which the cluster expires if this process
     /// dies.
     ///
-    /// The leader orders the opening command and this replica applies it. Success therefore proves that the replica has
-    /// caught up with every write acknowledged earlier.
+    /// The leader orders the command that opens the session after all earlier writes, and this replica applies commands
+    /// in order. So once the session is open, the replica has caught up with every write acknowledged earlier.
     private func openOwnSession(
         _ driver: EngineDriver, _ cluster: ClusterConfiguration, until deadline: Tick
     ) -> Result<LocalSession, AviaryError> {

@@ -4,8 +4,9 @@ internal import ZooKeeperWire
 /// A command that is queued for the driver.
 struct WriteRequest {
     var kind: Int32
-    /// Unretained, to avoid contention between two threads on the reference count for every write. The waiting task or
-    /// the `LimitedCall` retains the session until `completion` is resumed.
+    /// The session that issued the write. The reference is unretained, so that the writer's thread and the driver do
+    /// not contend on the reference count for every write. This is safe because the waiting task or the `LimitedCall`
+    /// retains the session until `completion` is resumed.
     unowned(unsafe) var session: LocalSession
     /// The range of the command's body in the inbox's bytes.
     var bytes: Range<Int>
@@ -65,7 +66,8 @@ enum WriteCompletion {
     /// A waiter that can time out or be cancelled. Create it with `limited(_:)`.
     case retained(Unmanaged<LimitedCall<WriteOutcome>>)
 
-    /// Retains the call manually, so that a request is plain bytes and moves without reference counting.
+    /// Wraps a call that can time out or be cancelled. The call is retained here and released in `resume`, so that a
+    /// `WriteRequest` holds no managed reference and can be copied without reference counting.
     static func limited(_ call: LimitedCall<WriteOutcome>) -> WriteCompletion { .retained(.passRetained(call)) }
 
     func resume(returning outcome: WriteOutcome) {

@@ -11,11 +11,12 @@
 /// This type does not read the clock. `GroupCommitController` makes the same decision for the WAL thread on slower
 /// disks.
 struct WriterGathering: Equatable {
-    /// The number of remaining iterations that skip the wait.
+    /// The number of upcoming driver iterations that do not wait for more writes, because an earlier wait was wasted.
     private var pauseCount = 0
-    /// The back-off, in iterations, after the next wasted wait.
+    /// The number of driver iterations that will skip waiting for more writes if the next wait is wasted. A wait is
+    /// wasted if fewer than three quarters of the expected writers write again.
     private var nextPauseCount = Self.pauseCountMin
-    /// The moving average of the interval between two writers' arrivals.
+    /// The moving average of the time between two writes that arrive while the driver waits for the resumed writers.
     private var nanosecondsPerWriter: UInt64 = 1_000
 
     private static let pauseCountMin = 16
@@ -32,11 +33,13 @@ struct WriterGathering: Equatable {
         return false
     }
 
-    /// Returns the delay before the next poll: half the time that the missing writers are expected to need. The driver
-    /// thus polls rarely while many writers are missing, and notices the last one quickly.
+    /// Returns how long the driver pauses before it polls the mailbox again: half the time that the `count` missing
+    /// writers are expected to need to submit their writes. The driver thus polls rarely while many writers are
+    /// missing, and notices the last one quickly.
     func nanosecondsToNextPoll(missing count: Int) -> UInt64 { UInt64(max(count, 0)) * nanosecondsPerWriter / 2 }
 
-    /// Records the result of a wait.
+    /// Records the result of the driver's wait for the resumed writers, and backs off if fewer than three quarters of
+    /// them wrote again.
     ///
     /// - Parameters:
     ///   - count: the number of writers that have written again.

@@ -93,7 +93,9 @@ final class ClientSession: @unchecked Sendable {
 
     var ending: SessionEnding { endings.withLock { $0 } }
 
-    /// Also checks the clock, because a program that was suspended may call this before its timers fire.
+    /// Whether the session is known to be alive. This compares the clock with `safeUntil` instead of relying on
+    /// `ending` alone, because a program that was suspended may call this before the timer that signals `ending` has
+    /// fired.
     var isOpen: Bool {
         !ending.isOver && Int64(NIODeadline.now().uptimeNanoseconds) < safeUntil.load(ordering: .relaxed)
     }
@@ -119,7 +121,8 @@ final class ClientSession: @unchecked Sendable {
         }
     }
 
-    /// Sets a watch. The outcome is that of an `exists` request sent right after `addWatch`.
+    /// Sets a watch by sending `addWatch`, followed by an `exists` request that records the znode's current state.
+    /// Returns the watch's number for `unwatch`, and the outcome of the `exists` request.
     func watch(_ path: String, _ scope: WatchScope, _ feed: WatchStream) async -> (number: UInt64, CallOutcome) {
         let watch = callCount.wrappingAdd(1, ordering: .relaxed).newValue
         let outcome = await limited(isRead: true) { number, completion in
@@ -173,7 +176,8 @@ final class ClientSession: @unchecked Sendable {
             submit([
                 ClientCall(operation: .closeSession, body: []) { [self] outcome in
                     if case .reply = outcome { done(outcome) } else { done(.unknown) }
-                    // End now. Otherwise the server's closing of the connection would trigger a reconnect.
+                    // Mark the client as closed right away. The server closes the connection after `closeSession`,
+                    // which would otherwise trigger a reconnect.
                     end(.closed)
                 }
             ])
@@ -190,7 +194,8 @@ final class ClientSession: @unchecked Sendable {
         return await withTaskCancellationHandler {
             await withUnsafeContinuation { continuation in
                 begin(number) { continuation.resume(returning: $0) }
-                // Schedule this on the event loop, so that it runs after the request is submitted.
+                // Start the deadline's timer from the event loop, so that the request has been submitted before the
+                // timer can fire and look for it.
                 if let deadline { loop.execute { self.giveUp(number, after: deadline - .now) } }
             }
         } onCancel: {
@@ -264,7 +269,8 @@ final class ClientSession: @unchecked Sendable {
         }
     }
 
-    /// Builds the `addWatch` request for a path, in the mode that its watches currently need.
+    /// Builds the `addWatch` request for a path. The request is recursive if the program has set a subtree watch on
+    /// that path.
     private func setting(of path: String, isRead: Bool) -> ClientCall {
         let isRecursive = watches.isRecursive(path)
         return ClientCall(
@@ -371,13 +377,16 @@ final class ClientSession: @unchecked Sendable {
         write(to: channel)
     }
 
-    /// Records that a server answered the request that was sent at `sentAt`.
+    /// Records that a server answered the request that was sent at `sentAt`. The session was alive at that time, so
+    /// `isOpen` may stay true until two thirds of the session timeout after it.
     private func confirm(_ sentAt: NIODeadline) {
         let until = sentAt + .milliseconds(timeoutMilliseconds * 2 / 3)
         let nanoseconds = Int64(until.uptimeNanoseconds)
         let known = safeUntil.load(ordering: .relaxed)
         if known == .max || nanoseconds > known { safeUntil.store(nanoseconds, ordering: .relaxed) }
-        // Existing waiters keep the signalled `SessionEnding`. The client continues with a new one.
+        // If the session was reported as possibly ended but has now proved to be alive, make `isOpen` true again. A
+        // `SessionEnding` fires only once, so replace it. Tasks that were waiting on the old one still see that it
+        // fired.
         guard isRenewed, !isClosing, until > .now() else { return }
         endings.withLock { if $0.isOver { $0 = SessionEnding() } }
     }

@@ -5,8 +5,9 @@ internal import ZooKeeperWire
 /// The watches of one session. The client sets one persistent watch per path with `addWatch`, and filters its events
 /// for each of the program's watches.
 ///
-/// A server keeps one mode per path, the one requested last. A recursive watch reports the creation and deletion of
-/// children, but ZooKeeper sends no children-changed event for it. The client therefore synthesizes that event.
+/// A server keeps only one watch mode (recursive or not) per path, the one requested last. A recursive watch reports
+/// the creation and deletion of children, but ZooKeeper sends no children-changed event for it. The client therefore
+/// synthesizes that event for the program's other watches on the path.
 struct ClientWatches {
     private struct Watch {
         var path: String
@@ -42,11 +43,14 @@ struct ClientWatches {
         var isRecursive = false
         /// Whether the server has confirmed a recursive watch.
         var isRecursiveOnServer = false
-        /// The zxids up to which all changes have been reported. Nil before the first `exists` reply.
+        /// For each kind of change to this znode (existence, data, children), the zxid up to which the changes have
+        /// been reported to the program. Nil before the first `exists` reply.
         var reported: ReportedZxids?
-        /// Whether the znode existed at the zxid up to which creations and deletions have been reported.
+        /// Whether the znode existed as of `reported.existence`, the zxid up to which its creations and deletions have
+        /// been reported to the program.
         var existed = false
-        /// Whether the znode exists, according to the events since then.
+        /// Whether the znode exists according to the latest watch event or `exists` reply. This can differ from
+        /// `existed`, because events without a zxid (ZooKeeper before 3.9) update only this flag.
         var existsNow = false
     }
 
@@ -63,7 +67,10 @@ struct ClientWatches {
     /// Records that a server confirmed the watch on a path.
     mutating func isSet(_ path: String, isRecursive: Bool) { paths[path]?.isRecursiveOnServer = isRecursive }
 
-    /// - Returns: the path, if it has no watches left.
+    /// Removes a watch.
+    ///
+    /// - Returns: the watch's path if no other watch uses that path, so that the caller can remove the watch on the
+    ///   server. Otherwise nil.
     mutating func remove(_ number: UInt64) -> String? {
         guard let watch = watches.removeValue(forKey: number) else { return nil }
         if watches.values.contains(where: { $0.path == watch.path }) { return nil }
@@ -110,7 +117,10 @@ struct ClientWatches {
         }
     }
 
-    /// - Parameter isOld: whether the event may predate unconfirmed watches, which then do not receive it.
+    /// Delivers an event to every watch that it matches.
+    ///
+    /// - Parameter isOld: whether the event describes a change that was missed while disconnected. Watches that no
+    ///   server has confirmed yet do not receive it, because the change may have happened before they were set.
     private mutating func notify(_ event: ZnodeEvent, isOld: Bool = false) {
         for (number, watch) in watches where !watch.isOver && watch.wants(event) && (watch.isSet || !isOld) {
             if watch.scope == .nextChange || watch.scope == .nextChildrenChange { watches[number]?.isOver = true }
@@ -133,7 +143,8 @@ struct ClientWatches {
     /// - Returns: the paths to watch again and to check for missed changes.
     mutating func connectionChanged() -> [String] {
         for path in paths.keys { paths[path]?.isRecursiveOnServer = false }
-        // Changes in a subtree during the disconnection cannot be reconstructed.
+        // The client cannot find out which descendants changed while it was disconnected, so subtree watches end with
+        // `overflow`.
         for (number, watch) in watches where watch.scope == .subtree && watch.isSet && !watch.isOver {
             watches[number]?.isOver = true
             watch.feed.end(

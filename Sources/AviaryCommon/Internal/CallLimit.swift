@@ -33,8 +33,8 @@ package final class CallLimit: Sendable {
 
     package static var isOver: Bool { deadline.map { $0 <= .now } ?? false }
 
-    /// Whether there is a `deadline`. This keeps the caller from handling an instant, whose size is known only at run
-    /// time. That would add 0.2 µs to each write.
+    /// Whether the current task has a `deadline`. Use this instead of `deadline != nil` on the write path: the size of
+    /// a clock instant is known only at run time, and handling one in the caller would add 0.2 µs to each write.
     @inline(never)
     package static var isSet: Bool { current != nil && hasDeadline }
 

@@ -2,8 +2,8 @@ internal import Synchronization
 
 /// A call whose caller stops waiting at the deadline of `withTimeout`, or shortly after its task is cancelled.
 ///
-/// The operation itself continues, because peers may already have seen it. Its result goes either to the caller or to
-/// `late`, never to both.
+/// The operation itself is not cancelled, because peers may already have seen it. Its result goes either to the caller
+/// or, if the caller has stopped waiting, to the `late` closure of `run`, never to both.
 package final class LimitedCall<Value: Sendable>: Sendable {
     private enum State {
         case begun

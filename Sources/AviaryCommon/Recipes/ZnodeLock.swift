@@ -153,7 +153,9 @@ public struct ZnodeLock: Sendable {
         var contenders = try await contenders()
         func own() -> Int? { contenders.firstIndex { path.appendingName($0.name) == holding.path } }
         if own() == nil, holding.isHeld, store.readsMayBeOld {
-            // The session may be connected to another server, which is ahead of the one that serves this read.
+            // This contender's own znode is missing from the list, perhaps because the read was stale. The lock's
+            // session created the znode, and may be connected to a server that is ahead of the one that served the
+            // read. Sync and read again.
             try await store.sync()
             contenders = try await self.contenders()
         }
@@ -250,8 +252,8 @@ public struct ZnodeLock: Sendable {
 }
 
 extension CoordinationSession {
-    /// Runs a closure in a task that is cancelled when the session ends, unless `isWanted` says that the end was
-    /// intentional.
+    /// Runs a closure in a task that is cancelled when the session ends. The task is not cancelled if `isWanted`
+    /// returns true, which means that the caller ended the session on purpose.
     func run<Value: Sendable>(
         unless isWanted: @escaping @Sendable () -> Bool = { false },
         _ body: @escaping @Sendable () async throws -> Value
@@ -271,8 +273,8 @@ extension CoordinationSession {
 }
 
 extension CoordinationStore {
-    /// Acquires something that lasts as long as a new session. If the session expires first, retries with another
-    /// session.
+    /// Opens a new session and passes it to `take`, which acquires a lock or claims a job with an ephemeral znode of
+    /// that session. If the session expires before `take` returns, retries with another session.
     ///
     /// - Parameter path: the path to name in errors.
     func inNewSession<Value>(
@@ -288,7 +290,8 @@ extension CoordinationStore {
             } catch {
                 // Closing the session deletes its znodes, including any whose creation had an unknown outcome.
                 session?.closeSoon()
-                // After a partition, start again at the back of the queue.
+                // The session expired while waiting, for example during a partition. Retry with a new session, which
+                // loses this caller's place among the waiters.
                 if error.code == .sessionExpired, !Task.isCancelled, !CallLimit.isOver { continue }
                 let isGivenUp = error.code == .outcomeUnknown && (Task.isCancelled || CallLimit.isOver)
                 throw isGivenUp ? CallLimit.error(path.short) : error
@@ -298,7 +301,9 @@ extension CoordinationStore {
 }
 
 extension ZnodeEvents {
-    /// Waits until something may have changed. The wait also ends with the task's deadline or the session.
+    /// Waits for the next watch event. Also returns if the watch may have lost events, so the caller must read the
+    /// znodes again in either case. Throws if the task times out or is cancelled, `session` ends, or the store is
+    /// closed.
     func waitForOne(in session: (any CoordinationSession)?, _ name: String) async throws(AviaryError) {
         let result = await LimitedCall.run { [self] () -> Result<Bool, AviaryError> in
             let guardian = session.map { session in

@@ -107,7 +107,8 @@ public struct ZnodeQueue: Sendable {
         }
     }
 
-    /// The number of entries to list first. One of the first two is usually unclaimed.
+    /// The number of jobs to list in the first attempt to find an unclaimed one. A short list is enough, because one of
+    /// the first two jobs is usually unclaimed.
     private static let firstLookCount = 4
 
     private func takeFirst(in session: any CoordinationSession) async throws(AviaryError) -> Job? {
@@ -124,7 +125,9 @@ public struct ZnodeQueue: Sendable {
         }
     }
 
-    /// - Returns: nil if another worker claimed the job first.
+    /// Tries to claim the named job by creating an ephemeral znode for it.
+    ///
+    /// - Returns: nil if another worker has already claimed or completed the job.
     private func take(_ name: String, in session: any CoordinationSession) async throws(AviaryError) -> Job? {
         var transaction = Transaction()
         transaction.check(entries.appendingName(name))

@@ -6,8 +6,8 @@ package struct Configuration: Hashable, Sendable {
     /// Seeds the generator that randomizes election timeouts. The replica ID is mixed in, so replicas may share a seed.
     package var seed: UInt64
 
-    /// Whether other replicas may join later, even if there are none now. If so, a restart does not assume that every
-    /// accepted slot is chosen.
+    /// Whether other replicas may join later, even if there are none now. A replica that never has peers may assume
+    /// after a restart that every slot it accepted is chosen. If this is true, it does not make that assumption.
     package var mayGainPeers = false
     /// Election priority, 0 to 7. Each step below 7 adds `priorityStepMilliseconds` to this replica's election timeout.
     package var priority: UInt8 = 7
@@ -35,8 +35,8 @@ package struct Configuration: Hashable, Sendable {
     /// The maximum number of bytes that are proposed but not chosen. `propose` returns nil at the limit, but a single
     /// proposal always fits.
     package var windowByteCountMax = Limits.windowByteCountMax
-    /// A membership chosen in slot s becomes active in slot s plus this delay. It must be the same on every replica,
-    /// and must never change.
+    /// A membership chosen in slot s becomes active in slot s plus this delay. The delay must be the same on every
+    /// replica, and must never change.
     package var membershipDelaySlotCount = Limits.windowSlotCountMax
     /// The maximum number of unacknowledged slots in flight to one peer. The peer must fetch any slot that is chosen
     /// before it could be sent.
@@ -45,7 +45,8 @@ package struct Configuration: Hashable, Sendable {
     package var peerByteCountMax = 16 * 1_048_576
     /// The maximum number of slots requested in one fetch.
     package var fetchSlotCountMax = 256
-    /// The maximum number of reads that wait for confirmation. Further reads fail immediately.
+    /// The maximum number of read-index requests that wait for a quorum to confirm the leader. Further requests fail
+    /// immediately.
     package var pendingReadCountMax = 4_096
 
     package init(identity: ReplicaIdentity, seed: UInt64) {

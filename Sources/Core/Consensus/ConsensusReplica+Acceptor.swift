@@ -4,8 +4,9 @@ internal import CoreTypes
 extension ConsensusReplica {
     /// Handles phase 1a: promises the ballot for every slot, and reports the accepted values.
     ///
-    /// The records of all reported values were issued before the promise record. Waiting for the last issued record
-    /// therefore makes both the promise and the report durable.
+    /// The log records of all reported values were queued before the promise record, and records become durable in
+    /// order. The reply waits for the last queued record (`issued`), so both the promise and the reported values are
+    /// durable when it is sent.
     mutating func receivePrepare(
         _ ballot: Ballot, firstSlot: Slot, from sender: ReplicaIdentity, into effects: inout Effects
     ) {
@@ -42,7 +43,8 @@ extension ConsensusReplica {
             case .unknown:
                 uncertain = uncertain.drop { $0.slot < slot }
                 if let found = uncertain.first, found.slot == slot, let newest = found.newerBallotMax {
-                    // Report the lost record first, then the older value that survives.
+                    // This slot may have had a newer accept record, which is now unreadable. Report that lost record
+                    // first, with the highest ballot it can have had, and then the older value that is still intact.
                     let lost = found.isNewerTorn ? .torn : ValueDescriptor(byteCount: 0, checksum: 0, commandCount: 0)
                     promise.entries.append(PromiseEntry(slot: slot, ballot: newest, value: lost, isWhole: false))
                     promise.entries.append(
@@ -64,8 +66,9 @@ extension ConsensusReplica {
         return promise
     }
 
-    /// Records a ballot before the first record that uses it. The promise records alone then give the highest ballot of
-    /// any record, even after the other records have left the log.
+    /// Writes a promise record for `ballot` to the log, unless one at least as high was already written. Call it before
+    /// writing any other record that uses the ballot. The promise records alone then give the highest ballot of any
+    /// record, even after the other records have been removed from the log.
     mutating func recordBallot(_ ballot: Ballot, into effects: inout Effects) {
         guard ballot > recordedBallot else { return }
         recordedBallot = ballot
@@ -78,8 +81,8 @@ extension ConsensusReplica {
         guard accept.ballot >= promised else { return reject(to: sender.replica, into: &effects) }
         follow(accept.ballot, into: &effects)
         if accept.slot <= chosenThrough {
-            // Vote without writing a record, unless the local copy is corrupt. The article *Consensus* proves that this
-            // is safe.
+            // The slot is already known to be chosen, so acknowledge it without writing an accept record. A record is
+            // written only if the local copy of the value is corrupt. The article *Consensus* proves that this is safe.
             repair(accept.slot, accept.value, source: accept.ballot, into: &effects)
             acknowledge(accept.slot, accept.ballot, into: &effects)
         } else if accept.slot <= lastAcceptableSlot, window.contains(accept.slot) {
@@ -112,8 +115,9 @@ extension ConsensusReplica {
 
     /// Acknowledges a slot to the leader once its record is durable. Consecutive slots share one message.
     ///
-    /// The message waits for the last issued record, even if the slot's own record is earlier. The tokens of deferred
-    /// messages therefore never decrease, and the engine can keep the messages in a queue.
+    /// The message waits until the last queued log record is durable, even if the slot's own record is earlier.
+    /// Deferred messages therefore become ready in the order in which they were created, and the engine can keep them
+    /// in a FIFO queue.
     private mutating func acknowledge(_ slot: Slot, _ ballot: Ballot, into effects: inout Effects) {
         guard mayVote || isObserver(of: slot) else { return }
         let last = effects.sendAfterPersist.count - 1
@@ -133,17 +137,20 @@ extension ConsensusReplica {
     /// Whether this replica may acknowledge a slot as an observer. Such an acknowledgement serves flow control and is
     /// not counted as a vote.
     ///
-    /// The replica must be certain that it has no vote in the slot. Otherwise the leader could count a vote that the
-    /// replica forgets when a restart takes it back to before the slot that made it a voter.
+    /// The replica must be certain that it is not a voter for the slot. Otherwise the leader could count the
+    /// acknowledgement as a vote. The replica would not know of that vote if a restart took it back to before the slot
+    /// that made it a voter.
     ///
-    /// A replica that is waiting for its vote does not acknowledge, unless writes may be waiting because of its lease.
+    /// A replica that is listed as a voter but may not vote yet does not acknowledge, unless it has requested a lease.
+    /// In that case the leader may be delaying writes until this replica acknowledges them.
     private func isObserver(of slot: Slot) -> Bool {
         guard !isFenced, slot <= lastGovernedSlot, votesFrom.map({ slot < $0 }) ?? true else { return false }
         return leaseRequest != nil || !isVoterSomewhere(configuration.identity.replica)
     }
 
-    /// Called when this replica becomes a voter. Sends the current leader a promise, which all writes may be waiting
-    /// for, and acknowledges the values already accepted from that leader.
+    /// Called when this replica becomes a voter. Sends the current leader a promise, because the leader may be unable
+    /// to propose until a quorum of the new membership has promised. Also acknowledges the values already accepted from
+    /// that leader.
     mutating func beginVoting(into effects: inout Effects) {
         guard role == .follower, leader != .none, leader == promised.replica else { return }
         recordBallot(promised, into: &effects)

@@ -9,12 +9,13 @@ extension ConsensusReplica {
     ///
     /// The report is redundant while a leader is in contact. It matters after a reconfiguration: the voters that chose
     /// the last slots of the old membership may have no vote in the new one, and the new voters elect no leader until
-    /// they learn of it.
+    /// they learn of the new membership.
     package mutating func peerReportedChosen(through slot: Slot, from replica: ReplicaID, into effects: inout Effects) {
         guard Message.isPlausible(slot) else { return }
         if role == .leader, slot > leadership.promisedThrough, slot >= leadership.nextSlot {
-            // The voters whose promises this leader awaits have chosen slots without it. They may have lost their votes
-            // since, and would then never promise.
+            // This leader is still waiting for promises for the reported slot, yet the slot was chosen without it. The
+            // voters that chose it may have been removed since, and would then never promise. Step down instead of
+            // waiting forever.
             leaveRole(following: .none, ballot: promised, into: &effects)
             restartElectionWait()
         }
@@ -36,7 +37,9 @@ extension ConsensusReplica {
         effects.send.append(Envelope(to: receiver, .fetch(first: slots.first, last: slots.last)))
     }
 
-    /// The log has room again after values were dropped for lack of it, so the fetch in flight will not complete.
+    /// Sends the pending fetch request again. Called when the backlog of unsynced log records has dropped from its
+    /// limit. While the backlog was at the limit, the engine dropped fetch requests and received values, so the
+    /// original fetch may never complete.
     package mutating func repeatFetch(into effects: inout Effects) {
         guard catchUp.asked != nil else { return }
         catchUp.asked = nil
@@ -92,9 +95,9 @@ extension ConsensusReplica {
 
     /// Repairs a chosen, locally corrupt slot with a value that a peer accepted under `ballot`.
     ///
-    /// The slot's value was chosen in a ballot no higher than that of the local record. From that ballot on, every
-    /// proposal for the slot has the chosen value (*Paxos Made Simple*, P2c). So any value accepted under the local
-    /// record's ballot, or a higher one, is the chosen value.
+    /// The slot's value was chosen in a ballot no higher than that of the corrupt local record. From the ballot in
+    /// which a value is chosen onwards, every proposal for the slot has that value (*Paxos Made Simple*, P2c). So any
+    /// value accepted under the local record's ballot, or a higher one, is the chosen value.
     mutating func repair(
         _ slot: Slot, _ value: ValueDescriptor, acceptedUnder ballot: Ballot, into effects: inout Effects
     ) {
@@ -158,8 +161,9 @@ extension ConsensusReplica {
 
 /// Tracks the chosen values that this replica is missing, and the fetch in flight.
 struct CatchUp: Hashable, Sendable {
-    /// The announcement of the highest ballot so far. Every slot through `announcedThrough` is chosen. In those slots,
-    /// a value accepted under `announcedBallot` is the chosen value.
+    /// The highest ballot whose leader has announced its chosen prefix to this replica. That leader reported every slot
+    /// through `announcedThrough` as chosen. In those slots, a value accepted under `announcedBallot` is the chosen
+    /// value.
     var announcedBallot = Ballot.none
     var announcedThrough = Slot.none
     /// The highest slot that any replica has reported as chosen.
@@ -173,9 +177,10 @@ struct CatchUp: Hashable, Sendable {
     var asked: SlotRange?
     var askedPeer = ReplicaID.none
     var deadline = Tick(rawValue: 0)
-    /// How many more times data arriving from `askedPeer` may extend `deadline`. The count is bounded, because that
-    /// data need not be the response. The bound covers everything that can be queued ahead of the response
-    /// (`Limits.peerQueueByteCountMax`, sent in parts).
+    /// How many more times the fetch's `deadline` may be extended because data is still arriving from `askedPeer`. The
+    /// count is bounded, because that data need not be the response to the fetch. The bound is large enough for
+    /// everything that the peer can have queued ahead of the response (`Limits.peerQueueByteCountMax` bytes, sent in
+    /// parts).
     var patience = 0
 
     static let patienceMax = 1_024

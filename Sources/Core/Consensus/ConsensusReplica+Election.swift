@@ -60,13 +60,14 @@ extension ConsensusReplica {
         askForPreVotes(into: &effects)
     }
 
-    /// Whether another replica may still win an election. False after five election timeouts without a leader.
+    /// Whether this replica should still leave the election to a better-suited replica. False after five election
+    /// timeouts without a leader.
     private var mayOthersLead: Bool {
         now.rawValue < leaderTick.rawValue + 5 * electionTimeoutMilliseconds
     }
 
-    /// Steps down without a leadership transfer. A transfer is impossible when this replica is missing values and has
-    /// no space for them.
+    /// Steps down without a leadership transfer. Used when this leader is missing values and has no log space to store
+    /// them, which makes a transfer impossible.
     package mutating func resign(into effects: inout Effects) {
         guard role == .leader, peers.count > 1 else { return }
         leaveRole(following: .none, ballot: promised, into: &effects)
@@ -93,7 +94,8 @@ extension ConsensusReplica {
         }
     }
 
-    /// Whether the chosen prefix `slot` lags `other` by more than up-to-date replicas ever do.
+    /// Whether a chosen prefix that ends at `slot` lags one that ends at `other` by more than the membership delay.
+    /// Up-to-date replicas never differ by that much.
     func isFar(_ slot: Slot, behind other: Slot) -> Bool {
         slot.rawValue + UInt64(configuration.membershipDelaySlotCount) < other.rawValue
     }
@@ -101,13 +103,14 @@ extension ConsensusReplica {
     /// This replica's ballot in the round after the highest one seen.
     private var nextBallot: Ballot { Ballot(round: seen.round + 1, replica: configuration.identity.replica) }
 
-    /// The most that one message can raise the highest known round.
+    /// The most by which one message can raise the highest ballot round that this replica has seen.
     static let roundStepMax: UInt64 = 1 << 32
 
-    /// Keeps a faulty peer from using up all rounds with one message, after which no replica could be elected.
+    /// Limits how far one message can raise the highest ballot round seen. Otherwise a faulty peer could use up all
+    /// round numbers with one message, after which no replica could be elected.
     ///
-    /// - Returns: false if the ballot is too far ahead, and its message must be dropped. A real ballot is reached after a few
-    ///   retransmissions, because each message still raises `seen` by one step.
+    /// - Returns: false if the ballot is too far ahead, and its message must be dropped. A legitimate ballot gets
+    ///   through after a few retransmissions, because each dropped message still raises `seen` by `roundStepMax`.
     mutating func approach(_ ballot: Ballot) -> Bool {
         let limit = seen.round + Self.roundStepMax
         guard ballot.round > limit else { return true }
@@ -124,14 +127,14 @@ extension ConsensusReplica {
         _ ballot: Ballot, chosenThrough slot: Slot, from sender: ReplicaIdentity, into effects: inout Effects
     ) {
         guard ballot.replica == sender.replica else { return }
-        // This replica may get its vote only by applying slots that the requester knows, so it must fetch them even
-        // without a leader.
+        // This replica may not vote yet. To become a voter it may have to apply slots that the requester knows to be
+        // chosen, so it must fetch those slots even when there is no leader.
         if !mayVote, slot > announcedThrough {
             catchUp.target = slot
             requestMissing(preferring: sender.replica, into: &effects)
         }
-        // A replica that is about to become a voter also replies. It gets its vote once a leader has filled the
-        // preceding slots.
+        // Only a replica whose log has failed stays silent. A replica that is about to become a voter does reply,
+        // because it may vote once a leader has filled the slots before the new membership becomes active.
         guard !isFenced else { return }
         let isLeaderAlive =
             role == .leader
@@ -163,8 +166,8 @@ extension ConsensusReplica {
     // MARK: Phase 1
 
     /// Starts phase 1 with a ballot higher than any seen. The replica promises the ballot itself, and sends `prepare`
-    /// only after that promise is durable. After a restart it therefore knows that the ballot is taken, and no ballot
-    /// is led in two process runs.
+    /// only after that promise is durable. After a restart it therefore knows that it has used the ballot, and never
+    /// leads the same ballot again.
     package mutating func campaign(into effects: inout Effects) {
         guard mayVote else { return }
         let ballot = nextBallot
@@ -202,12 +205,14 @@ extension ConsensusReplica {
     ) {
         guard promise.ballot == leadership.ballot, role == .candidate || role == .leader else { return }
         let known = leadership.replies.firstIndex { $0.identity == sender }
-        // A quorum of promises may not be enough to decide a slot.
+        // A leader may still need promises after it has a quorum of them: if some report corrupt records, the quorum
+        // may not determine the value of a slot inherited from earlier ballots. `isDecided` is true once every
+        // inherited slot has been proposed again.
         let isDecided = isServing && leadership.nextSlot > leadership.inheritedThrough
         if isDecided, known != nil || leadership.promisedThrough.rawValue == .max { return }
         if let known {
-            // Replace the earlier promise. The sender cannot have accepted a lower ballot since, but it may have lost
-            // or learned values.
+            // Replace this sender's earlier promise. The sender cannot have accepted a value under a lower ballot since
+            // then, but it may have lost values to corruption or learned chosen ones.
             leadership.replies[known].promise = promise
         } else {
             leadership.replies.append(PromiseReply(identity: sender, promise: promise))
@@ -228,9 +233,9 @@ extension ConsensusReplica {
         let wasLeader = role == .leader
         leaveRole(following: .none, ballot: self.promised, into: &effects)
         if wasLeader {
-            // Either another replica leads now, or a replica has returned that promised itself a higher ballot and
-            // never led it. In the second case there is no leader, although the peers still follow this replica, so
-            // skip the full election timeout.
+            // Either another replica leads now, or the rejection comes from a replica that promised a higher ballot in
+            // its own failed campaign and has now reconnected. In the second case the cluster has no leader, although
+            // the other peers still follow this replica, so start an election without waiting for the full timeout.
             isLeaderLost = true
             shortenElectionWait()
         } else {
@@ -248,7 +253,8 @@ extension ConsensusReplica {
         isLeaderLost = false
         lastContact = now
         leaderTick = now
-        // The wait was shortened, or the timeout has changed since it was drawn.
+        // Draw a new election timeout if the current one is outside the normal range. That happens if it was shortened
+        // after the leader was lost, or if the base timeout has changed since it was drawn.
         let longest = electionTimeoutMilliseconds + handicapMilliseconds + configuration.electionJitterMilliseconds
         if !(electionTimeoutMilliseconds...longest).contains(electionWaitMilliseconds) { restartElectionWait() }
     }

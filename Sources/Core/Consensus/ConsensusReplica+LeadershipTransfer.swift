@@ -65,12 +65,12 @@ extension ConsensusReplica {
         memberships.last?.membership.voterIndex(of: identity) != nil
     }
 
-    /// The best target for a leadership transfer: the voter in recent contact that has acknowledged the most. The
+    /// The best target for a leadership transfer: the voter in recent contact that has acknowledged the most slots. The
     /// target of the last failed transfer ranks last.
     ///
-    /// A leader without a vote falls back to the voters in `barredLeaders` if there is no other voter, or if a transfer to
-    /// another voter has failed. Only a voter can change the membership, and only such a change gives other replicas a
-    /// vote.
+    /// The voters in `barredLeaders` are normally excluded. A leader that is no longer a voter falls back to them if
+    /// there is no other voter, or if a transfer to another voter has failed. Some voter must take over, because only a
+    /// voter can change the membership, and only a membership change can make other replicas voters.
     private var mostAdvancedPeer: ReplicaID? {
         let since = now.rawValue - min(now.rawValue, electionTimeoutMilliseconds)
         let heard = peers.indices.filter {

@@ -70,10 +70,10 @@ extension ConsensusReplica {
 
     /// Records a chosen value above the chosen prefix.
     ///
-    /// The record uses the ballot under which the sender holds the value, which is at least a ballot in which the value
-    /// was chosen. This replica accepts no lower ballot afterwards. Recovery picks the record with the highest ballot,
-    /// so it finds this value whatever was accepted here before, and a value that was not chosen can never supersede
-    /// it.
+    /// The log record uses the ballot under which the sender holds the value, which is at least as high as a ballot in
+    /// which the value was chosen. This replica accepts no lower ballot afterwards. Recovery after a restart picks the
+    /// slot's record with the highest ballot, so it finds this value whatever was accepted here before, and a value
+    /// that was not chosen can never supersede it.
     private mutating func learnValue(_ learn: ChosenValue, into effects: inout Effects) {
         if learn.ballot > promised { leaveRole(following: .none, ballot: learn.ballot, into: &effects) }
         let entry = window[learn.slot]
@@ -85,7 +85,8 @@ extension ConsensusReplica {
             window[learn.slot].isChosen = true
             return
         }
-        // A corrupt record may have any ballot up to `promised`, and the intact record must supersede it.
+        // If the slot has a corrupt record, that record may have any ballot up to `promised`. Write the new record
+        // under `promised`, so that recovery prefers it to the corrupt one.
         let ballot = entry.state == .faulty || entry.state == .unknown ? promised : learn.ballot
         recordBallot(ballot, into: &effects)
         let token = issue(
@@ -116,8 +117,9 @@ extension ConsensusReplica {
         let (couldVote, governed) = (mayVote, lastGovernedSlot)
         appliedThrough = slot
         dropOldMemberships()
-        // Every vote is sent after this record is durable. A restart must not take this replica back to before its
-        // first vote: it could then not help to elect the leader from which it would have to learn that it is a voter.
+        // If this replica has just become a voter, log the chosen prefix first; its votes are sent only after that
+        // record is durable. Otherwise a restart could take it back to a state in which it does not know that it is a
+        // voter. It would then need a leader to tell it so, but could not help to elect one.
         if !couldVote, mayVote {
             recordChosen(into: &effects)
             beginVoting(into: &effects)

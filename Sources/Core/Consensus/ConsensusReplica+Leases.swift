@@ -1,8 +1,8 @@
 package import CoreTypes
 internal import DequeModule
 
-/// The holder's record of a lease. The lease belongs to the ballot that the holder follows or leads, and ends with that
-/// ballot.
+/// The holder's record of a lease. The lease is valid only under the ballot that the holder currently follows or leads,
+/// and is dropped when that ballot changes.
 struct HeldLease: Hashable, Sendable {
     /// The last slot that the leader had proposed when it granted the lease.
     var floor: Slot
@@ -18,12 +18,13 @@ struct LeaseRequest: Hashable, Sendable {
 /// The leader's record of a lease that it granted.
 struct GrantedLease: Hashable, Sendable {
     var holder: ReplicaIdentity
-    /// The holder's reads wait for every slot through this one.
+    /// The last slot that the lease holder is known to have heard of. The holder's reads wait for every slot through
+    /// this one, so the leader may commit those slots without waiting for the lease to expire.
     var heardThrough: Slot
     /// The last slot that the leader had proposed at the latest renewal.
     var floor: Slot
-    /// The first tick after the last renewal, or nil until that tick. The tick before the renewal is unusable, because
-    /// it may be arbitrarily old.
+    /// The time from which the leader measures the lease: the first clock tick after the last renewal, or nil until
+    /// that tick. The tick before the renewal may be arbitrarily old, so using it could end the lease too early.
     var since: Tick?
     /// Whether the leader refused a renewal because the holder was lagging.
     var isLagging = false
@@ -59,15 +60,16 @@ extension ConsensusReplica {
             while last > slot, window[last].ballot != promised { last = last.previous }
             slot = max(slot, last)
         }
-        // The voters of the next slot must be the voters that confirmed the leader.
+        // Use the lease only if the slot's membership is known and is the one that was active when the lease was
+        // granted. The voters of the next slot must be the voters that confirmed the leader for this lease.
         return slot < lastGovernedSlot && rules[0].firstSlot <= lease.floor.next ? slot : nil
     }
 
-    /// Whether `renewLease` would send a request now. It does so three times per lease duration.
+    /// Whether `renewLease` would send a request now. A renewal is due three times per lease duration.
     package var isLeaseDue: Bool {
         guard leaseMilliseconds > 0, leader != .none, !isFenced else { return false }
-        // A replica that lags far behind cannot use a lease, and could not acknowledge the slots that its lease would
-        // delay.
+        // A replica that lags far behind requests no lease. It could not use one, and it could not acknowledge new
+        // slots, so the leader would delay them until the lease expired.
         guard announcedThrough < lastGovernedSlot else { return false }
         return leaseRequest.map { now >= $0.tick.adding(milliseconds: leaseMilliseconds / 3) } ?? true
     }
@@ -107,9 +109,11 @@ extension ConsensusReplica {
             if hasRunOut(since: former.since, leaseMilliseconds) {
                 if former.isLagging, !hasRunOut(since: former.since, Self.banFactor * leaseMilliseconds) { return }
             } else {
+                // Refuse the renewal if the holder has not acknowledged the slots proposed before its previous renewal.
                 // A holder that kept renewing without acknowledging slots would block all writes forever.
                 guard former.heardThrough >= former.floor else { return leadership.leases[index].isLagging = true }
-                // The response may be lost. The previous lease would then continue with its older floor.
+                // The message that grants this renewal may be lost. The holder would then keep using its previous
+                // lease, under which reads wait for fewer slots. So keep the previous `heardThrough`.
                 given.heardThrough = former.heardThrough
             }
             leadership.leases.remove(at: index)
@@ -126,8 +130,8 @@ extension ConsensusReplica {
         }
     }
 
-    /// Starts the timers of the promises and renewals received since the last tick, and commits the slots whose wait
-    /// has ended.
+    /// Starts the lease-expiry timers for the promises and lease renewals received since the last tick. Then commits
+    /// the slots that were waiting only for a lease to expire.
     mutating func leaseTick(into effects: inout Effects) {
         if leadership.promisesTick == nil { leadership.promisesTick = now }
         guard hasLeases else { return }
@@ -137,8 +141,8 @@ extension ConsensusReplica {
         advanceChosen(into: &effects)
     }
 
-    /// When `leaseTick` must run next: immediately if a timer needs starting, otherwise when a wait that blocks the
-    /// next slot ends.
+    /// When `leaseTick` must run next: immediately if a lease-expiry timer has not been started, otherwise at the next
+    /// expiry of a lease that may be delaying the first unchosen slot.
     var leaseDeadline: Tick {
         guard let promisesTick = leadership.promisesTick else { return now }
         let (slot, never) = (firstOpenSlot, Tick(rawValue: .max))

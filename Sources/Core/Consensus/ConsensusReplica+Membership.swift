@@ -6,8 +6,10 @@ package import CoreTypes
 /// ahead of its applied prefix than that delay, so a leader knows the membership of every slot that it proposes
 /// (Lamport, *Paxos Made Simple*, §3, where the delay is called alpha).
 extension ConsensusReplica {
-    /// The capacity that the window needs. It must hold the slots that an acceptor accepts ahead of the chosen prefix,
-    /// and the slots recovered from disk, where the recorded prefix lags by up to one membership delay.
+    /// The number of slots that `window`, the in-memory buffer of slots after the chosen prefix, must hold. It needs
+    /// room for the slots that an acceptor accepts ahead of the chosen prefix. It also needs room for the slots
+    /// recovered from disk, where the chosen prefix recorded in the log lags the real one by up to one membership
+    /// delay.
     static func windowSlotCount(configuration: Configuration, recovered: RecoveredState) -> Int {
         let regular = 4 * configuration.membershipDelaySlotCount
         let last = recovered.accepted.last?.slot ?? recovered.chosenThrough
@@ -104,8 +106,8 @@ extension ConsensusReplica {
         if memberships.count < before { membershipsDidChange() }
     }
 
-    /// Whether this replica may promise and vote. It must be a voter in some membership. A replica that joins or
-    /// rejoins as a voter must also have applied every slot before its first vote.
+    /// Whether this replica may promise and vote. It must be a voter in a current or scheduled membership. A replica
+    /// that joins or rejoins as a voter must also have applied every slot before the first slot on which it votes.
     package var mayVote: Bool {
         guard !isFenced, let first = votesFrom else { return false }
         return first == .none || appliedThrough.next >= first
@@ -113,8 +115,9 @@ extension ConsensusReplica {
 
     /// Whether this replica starts an election when there is no leader.
     ///
-    /// It must know the membership of the next slot. A replica that has lost its store knows only an old one, in which it may
-    /// even be the sole voter; its ballot would depose the real leader, and it could not propose.
+    /// It must know the membership of the next slot. A replica that has lost its store knows only an old membership, in
+    /// which it may even be the sole voter. If it campaigned, its ballot would depose the real leader, and it could not
+    /// propose anything itself.
     var mayLead: Bool { mayVote && knowsNextMembership && !barredLeaders.contains(configuration.identity.replica) }
 
     var knowsNextMembership: Bool { chosenThrough < lastGovernedSlot }
@@ -133,7 +136,7 @@ extension ConsensusReplica {
                     if identity == own { set |= 1 << UInt64(place) }
                     continue
                 }
-                // Fast path: usually there is one membership, and its indices match those of `peers`.
+                // Fast path: usually there is only one membership, and a member has the same index in it as in `peers`.
                 let isSamePlace = place < peers.count && peers[place].replica == identity.replica
                 guard let index = isSamePlace ? place : peerIndex(of: identity.replica), isIn(index),
                     peers[index].incarnation == identity.incarnation

@@ -17,8 +17,8 @@ extension ConsensusReplica {
         else { return nil }
         let byteCount = leadership.byteCount + Int(value.byteCount)
         guard byteCount <= configuration.windowByteCountMax || leadership.byteCount == 0 else { return nil }
-        // Phase 1 should have found this value. Some replica broke its promise, and there is no way to tell whose state
-        // is correct.
+        // The next free slot already has a chosen value, which phase 1 should have reported. So some replica broke its
+        // promise, and there is no way to tell whose state is correct. Report a divergence.
         guard !window[slot].isChosen else {
             effects.divergences.append(slot)
             return nil
@@ -115,8 +115,8 @@ extension ConsensusReplica {
         if role == .leader { chooseLeased() }
         while window.lastUsed > chosenThrough, window[chosenThrough.next].isChosen {
             if role == .leader, chosenThrough.next >= leadership.firstSlot {
-                // A leader does not advance past a slot that it has not proposed, because that would leave a gap in its
-                // ballot.
+                // A leader does not advance its chosen prefix past a slot that it has not proposed yet, even if it
+                // knows the chosen value. That would leave a gap in the sequence of slots proposed under its ballot.
                 guard chosenThrough.next < leadership.nextSlot else { break }
                 leadership.byteCount -= Int(window[chosenThrough.next].value.byteCount)
             }
@@ -166,8 +166,8 @@ extension ConsensusReplica {
         }
     }
 
-    /// Records the chosen prefix if the last such record lags by more than half a window. A standalone replica needs no
-    /// record, because every slot that it accepts is chosen.
+    /// Writes the end of the chosen prefix to the log if the last such record lags by more than half of
+    /// `membershipDelaySlotCount`. A standalone replica needs no record, because every slot that it accepts is chosen.
     mutating func recordChosenIfDue(into effects: inout Effects) {
         guard peers.count > 1 || configuration.mayGainPeers,
             chosenThrough.rawValue - recordedChosen.rawValue > UInt64(configuration.membershipDelaySlotCount / 2)

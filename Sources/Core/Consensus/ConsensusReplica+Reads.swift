@@ -6,7 +6,7 @@ struct PendingRead: Hashable, Sendable {
     var token: ReadToken
     /// The replica that made the request, or `none` for a local request.
     var requester: ReplicaID
-    /// The heartbeat round that must be confirmed; 0 until one starts.
+    /// The heartbeat round that a quorum must answer before this request is answered; 0 until such a round starts.
     var round: UInt64
     /// The end of the chosen prefix when the round started.
     var slot: Slot
@@ -84,7 +84,7 @@ extension ConsensusReplica {
     /// A quorum of heartbeat replies shows only that no higher ballot has a leader. A membership that became active
     /// while this replica was offline may have chosen more slots under a lower ballot, unknown to the quorum that
     /// elected this leader. So no read may rely on this leader until a quorum of the new membership has promised, and
-    /// the slots that it reports are chosen here too.
+    /// the slots reported in those promises are chosen here too.
     var knowsWhatWasChosen: Bool {
         leadership.isServing && leadership.promisedThrough.rawValue == .max
             && leadership.nextSlot > leadership.inheritedThrough && chosenThrough >= leadership.inheritedThrough
@@ -94,7 +94,8 @@ extension ConsensusReplica {
     /// could have chosen that slot without it.
     private var mayConfirmReads: Bool { knowsWhatWasChosen && knowsNextMembership }
 
-    /// Starts a heartbeat round for the requests that have none, unless a round for reads is in flight.
+    /// Starts a heartbeat round for the read requests that are not assigned to one yet. Does nothing while an earlier
+    /// round for reads is unconfirmed and has not timed out.
     mutating func startReadRound(into effects: inout Effects) {
         guard role == .leader, mayConfirmReads, let last = reads.last, last.round == 0 else { return }
         guard leadership.readRound <= leadership.confirmedRound || now >= leadership.readRoundDeadline else { return }
@@ -112,8 +113,10 @@ extension ConsensusReplica {
     mutating func answerReads(into effects: inout Effects) {
         while let read = reads.first, read.round > 0, read.round <= leadership.confirmedRound {
             reads.removeFirst()
-            // If the membership of `read.slot` has been dropped since, its voters were not part of the confirmation.
-            // They may have had another leader when the round started.
+            // `read.slot` ended the chosen prefix when the heartbeat round started. If the membership of the slot after
+            // it has been replaced since, the old voters were not counted when the round was confirmed, and they may
+            // have followed another leader when it started. In that case answer with the current chosen prefix, or fail
+            // the read.
             let isOfSameVoters = rules[0].firstSlot <= read.slot.next
             answer(read, slot: isOfSameVoters ? read.slot : mayConfirmReads ? chosenThrough : nil, into: &effects)
         }

@@ -23,9 +23,9 @@ extension ConsensusReplica {
         return membership.isQuorum(set)
     }
 
-    /// Becomes the leader. Every slot below `first` is known to be chosen by a replica that promised, and is fetched
-    /// like any missing slot. From `first` on, the leader proposes again every slot for which a promise reported a
-    /// value.
+    /// Becomes the leader. For every slot below `first`, some replica that promised knows it to be chosen, so the
+    /// leader fetches it like any missing slot. From `first` on, the leader proposes again every slot for which a
+    /// promise reported a value. These are called the inherited slots.
     private mutating func lead(from first: Slot, into effects: inout Effects) {
         role = .leader
         leader = configuration.identity.replica
@@ -59,10 +59,11 @@ extension ConsensusReplica {
         leadership.promisedThrough = through
     }
 
-    /// Proposes the inherited slots in order. Stops at the end of the window, or at the first slot that cannot be
-    /// decided yet.
+    /// Proposes again, in order, the slots inherited from earlier ballots. Stops at the end of the proposal window, or
+    /// at the first slot whose value cannot be determined yet.
     ///
-    /// - Parameter held: a value whose bytes the engine holds during this step only.
+    /// - Parameter held: an accepted value that a peer has just sent in response to `fetchAccepted`. The engine holds
+    ///   its bytes during this step only.
     mutating func recover(held: HeldValue? = nil, into effects: inout Effects) {
         guard role == .leader else { return }
         while leadership.nextSlot <= leadership.inheritedThrough {
@@ -113,13 +114,15 @@ extension ConsensusReplica {
         return UndecidedSlot(slot: slot, missingVoters: missing.map(\.identity.replica))
     }
 
-    /// Whether the replicas without a vote have had time to send the value of a slot. They make no promises, so the leader
-    /// cannot tell one that lacks the value from one that is down.
+    /// Whether the non-voting replicas have had time to answer the leader's request for the value of a slot. They send
+    /// no promises, and stay silent if they lack the value, so the leader cannot tell that case from one that is down.
+    /// It waits for two election timeouts instead.
     private func hasHeardNonVoters(about slot: Slot, _ membership: Membership) -> Bool {
         if peers.count == membership.voterMask.nonzeroBitCount { return true }
         guard slot <= leadership.nonVotersAskedThrough, !peers.contains(where: { isValueArriving(from: $0.replica) })
         else { return false }
-        // A value that arrived before recovery reached its slot was dropped, and must be requested again.
+        // A non-voter may already have sent this slot's value while the leader was still recovering an earlier slot.
+        // Such a value was dropped, so the wait counts from when this slot was requested again.
         let mayBeHeld = slot <= leadership.highestHeldSlot
         guard !mayBeHeld || leadership.heldSlot == slot else { return false }
         let since = mayBeHeld ? leadership.heldSince : leadership.nonVotersAskedSince
@@ -138,19 +141,20 @@ extension ConsensusReplica {
         guard case .propose(_, let holder) = decision, leadership.silentHolders.contains(holder) else {
             return decision
         }
-        // The holder is unresponsive. Rather than block all writes on it, check whether a quorum shows that its value
-        // was never chosen.
+        // The replica that reported the value's bytes does not send them. Rather than block all writes on that replica,
+        // treat the bytes as lost and check whether a quorum of promises shows that the value was never chosen.
         let other = RecoveryDecision.make(
             slot: slot, replies: replies, membership: membership, silent: leadership.silentHolders)
         return other == .wait ? decision : other
     }
 
-    /// Requests the bytes of a slot, and of the following slots, which are probably missing too.
+    /// Requests the accepted value of a slot that this new leader must propose again but has no bytes for. Also
+    /// requests the following slots, which are probably missing too.
     ///
-    /// The request goes to the holder and to every voter that answered "unknown". If there is no holder, it also goes
-    /// to the non-voters. If a replica knows the slot to be chosen, the leader fetches the chosen value from it. A
-    /// repeated request goes to every voter that reported the bytes, because the holder may have lost its data
-    /// directory since.
+    /// The request goes to `holder`, a replica whose promise reported the value intact, and to every voter whose
+    /// promise reported the slot as "unknown". If there is no holder, it also goes to the non-voters. If a replica
+    /// knows the slot to be chosen, the leader fetches the chosen value from it. A repeated request goes to every voter
+    /// that reported the bytes, because the holder may have lost its data directory since.
     private mutating func askForHeld(_ slot: Slot, holder: ReplicaIdentity?, into effects: inout Effects) {
         let asked = holder?.replica ?? .none
         noteSilence(of: holder, about: slot)
@@ -185,8 +189,9 @@ extension ConsensusReplica {
         }
     }
 
-    /// Marks a holder as unresponsive if it has sent nothing for an election timeout and no value is arriving from it.
-    /// The leader stops waiting for such a holder when the other promises can decide the slot.
+    /// Marks `holder`, the replica that was asked for a slot's value, as unresponsive if the leader has waited an
+    /// election timeout and no value is arriving from it. The leader stops waiting for such a replica when the other
+    /// promises are enough to decide the slot.
     private mutating func noteSilence(of holder: ReplicaIdentity?, about slot: Slot) {
         if leadership.heldSlot != slot {
             leadership.heldSlot = slot
@@ -225,8 +230,8 @@ extension ConsensusReplica {
             slot = slot.next
         }
         if isDamaged, promised.replica == sender.replica, mayVote {
-            // The value was intact when this replica promised. Send an updated promise, so that the leader decides the
-            // slot again.
+            // A requested value is corrupt here, although this replica's promise may have reported it as intact. Send
+            // an updated promise, so that the leader reconsiders which value to propose in that slot.
             let promise = makePromise(promised, firstSlot: first)
             effects.sendAfterPersist.append(
                 DeferredEnvelope(after: issued, Envelope(to: sender.replica, .promise(promise))))
@@ -242,8 +247,8 @@ extension ConsensusReplica {
         recover(held: HeldValue(slot: slot, ballot: ballot, value: value), into: &effects)
     }
 
-    /// Handles a promise that arrived after this replica became the leader. It may decide a waiting slot, or complete
-    /// the quorum of a new membership.
+    /// Handles a promise that arrived after this replica became the leader. The promise may determine the value of an
+    /// inherited slot that could not be decided so far, or complete the quorum of a new membership.
     mutating func takeLatePromise(_ promise: Promise, into effects: inout Effects) {
         updatePromisedThrough()
         leadership.inheritedThrough = max(leadership.inheritedThrough, promise.lastSlot)
@@ -257,8 +262,9 @@ extension ConsensusReplica {
     /// But a quorum accepted the value, so a new phase 1 finds it. If a replica does know the slots and is merely slow,
     /// the new ballot does no harm.
     mutating func isCatchUpStalled() -> Bool {
-        // A serving leader inherits more slots when new voters promise. A proposed slot that waits for a lease is not
-        // missing.
+        // Count time as stalled only while the leader is recovering slots inherited from earlier ballots. A serving
+        // leader can inherit more slots when new voters promise. A slot that is already proposed and may only be
+        // waiting for a lease to expire does not count as missing.
         let isInheriting = !leadership.isServing || leadership.nextSlot <= leadership.inheritedThrough
         let isHeldBack = hasLeases && firstOpenSlot == chosenThrough.next && firstOpenSlot < leadership.nextSlot
         if leadership.learnedThrough != chosenThrough || !isInheriting || isHeldBack {
@@ -275,8 +281,8 @@ extension ConsensusReplica {
             appliedThrough >= leadership.inheritedThrough
         else { return }
         leadership.isServing = true
-        // The entries are no longer needed. After the inherited slots the promises report nothing, with or without
-        // them.
+        // Free the values reported in the promises. They concern only the inherited slots, which are now all chosen, so
+        // later decisions are the same without them.
         for index in leadership.replies.indices {
             leadership.replies[index].promise.entries = []
             leadership.replies[index].promise.unknown = []

@@ -56,7 +56,7 @@ extension ConsensusReplica {
         if isCatchUpStalled() { return campaign(into: &effects) }
         if now >= leadership.heartbeatDeadline {
             sendHeartbeats(into: &effects)
-            // The leader's own answer may already be a quorum.
+            // The leader counts as having answered its own heartbeat, which may already be a quorum.
             confirmRounds(into: &effects)
         }
         if leadership.promisedThrough.rawValue < .max || leadership.nextSlot <= leadership.inheritedThrough,
@@ -71,7 +71,8 @@ extension ConsensusReplica {
     }
 
     /// Retransmits accepts that were presumably lost. This applies to a peer that answers heartbeats, but has
-    /// acknowledged nothing for a long time or has not acknowledged the slot that blocks all others.
+    /// acknowledged nothing for four retransmit intervals, or has not acknowledged the first unchosen slot, which
+    /// blocks all later ones.
     private mutating func resend(into effects: inout Effects) {
         let wait = 4 * configuration.retransmitMilliseconds
         if leadership.stalledSlot != firstOpenSlot {
@@ -86,8 +87,9 @@ extension ConsensusReplica {
         for index in peers.indices where index != ownIndex {
             let isSilent =
                 !peers[index].sent.isEmpty && now.rawValue >= peers[index].progressTick.rawValue + wait
-            // The missing slots may still be in transit. But if the peer has acknowledged the last slot sent, they were
-            // lost or not accepted.
+            // While data is still being sent to the peer, its unacknowledged slots may be in transit, so they are not
+            // all sent again. But if the peer has acknowledged the last slot sent, any slots it skipped were lost or
+            // not accepted.
             let isSending =
                 !peers[index].sent.isEmpty
                 && peers[index].sendingTick.map { $0.rawValue + wait > now.rawValue } ?? false
@@ -103,9 +105,10 @@ extension ConsensusReplica {
         }
     }
 
-    /// Sends a peer the unchosen slots that it skipped. A connection preserves order, so those slots are no longer in
-    /// transit, and the connection may be busy with later slots for a long time. Each slot is resent only once, because
-    /// it may be in transit after that.
+    /// Resends the unchosen slots that a peer has not acknowledged although it has acknowledged later ones. A
+    /// connection preserves order, so the skipped slots are no longer in transit. They are resent now because the
+    /// connection may stay busy with later slots for a long time. Each slot is resent only once, because the second
+    /// copy may then be in transit.
     private mutating func fillHoles(of index: Int, into effects: inout Effects) {
         guard let end = peers[index].sent.first?.slot else { return }
         var slot = max(firstOpenSlot, peers[index].filledThrough.next)
@@ -142,8 +145,8 @@ extension ConsensusReplica {
         }
     }
 
-    /// Extends the failure-detection timers after this replica has not read messages for `milliseconds` since the last
-    /// tick. Silence during that time says nothing about the peers.
+    /// Extends the failure-detection timers by `milliseconds`, a period since the last tick during which this replica
+    /// did not read messages. Hearing nothing from the peers in that period does not show that they have failed.
     package mutating func discountSilence(milliseconds: UInt64) {
         lastContact = lastContact.adding(milliseconds: milliseconds)
         leaderTick = leaderTick.adding(milliseconds: milliseconds)
@@ -180,8 +183,9 @@ extension ConsensusReplica {
 
     private mutating func sendHeartbeat(to index: Int, into effects: inout Effects) {
         peers[index].announcedThrough = chosenThrough
-        // Until this leader knows every chosen value, a client may have seen newer state elsewhere. So it confirms no
-        // peer as up to date.
+        // `confirmedTick` tells the peer how recently its state is known to have been current. Send 0 until this leader
+        // knows every value chosen under earlier ballots, because until then a client may have seen newer state
+        // elsewhere.
         let heartbeat = Heartbeat(
             ballot: leadership.ballot, round: leadership.round, chosenThrough: chosenThrough,
             confirmedTick: knowsWhatWasChosen ? peers[index].confirmedTick : Tick(rawValue: 0))
@@ -237,8 +241,9 @@ extension ConsensusReplica {
 
     // MARK: Flushing
 
-    /// Called after the last input before the engine executes the effects. Sends the information that no other message
-    /// has carried.
+    /// Called after the last input of an event-loop iteration, before the engine executes the effects. A leader then
+    /// does its deferred work: it starts a heartbeat round for waiting reads, and announces the chosen prefix to the
+    /// peers that did not receive it with another message.
     package mutating func flush(into effects: inout Effects) {
         guard role == .leader else { return }
         fillToMembership(into: &effects)

@@ -5,16 +5,16 @@ extension ConsensusReplica {
     /// Called when part of a large message has been received from a peer or sent to it.
     ///
     /// Incoming bytes count as contact, like a complete message, so that the sender is not presumed dead during a long
-    /// transfer. Progress also postpones retries. The awaited message may be the one in transit, and a retry would only
-    /// add to the same queue.
+    /// transfer. Progress also postpones retries, because the awaited response may be the message in transit, and a
+    /// retry would only queue more data on the same connection.
     package mutating func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID) {
         guard let index = peerIndex(of: replica), index != ownIndex else { return }
         switch direction {
         case .outgoing: peers[index].sendingTick = now
         case .incoming:
             peers[index].arrivingTick = now
-            // Count the bytes only after a complete message in this ballot, because they do not show which leader the
-            // peer follows.
+            // Count partial data as contact with the peer only if a complete message has already arrived from it in
+            // this ballot. Partial data alone does not show which leader the peer follows.
             if peers[index].lastHeard != nil { peers[index].lastHeard = now }
             if role == .follower, leader == replica, !isLeaderLost { lastContact = now }
             if catchUp.asked != nil, catchUp.askedPeer == replica, catchUp.patience > 0 {

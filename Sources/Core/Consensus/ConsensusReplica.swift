@@ -32,8 +32,8 @@ package struct ConsensusReplica: Hashable, Sendable {
 
     // MARK: Acceptor
 
-    /// The highest ballot promised or followed. It may be ahead of the disk, as long as no message that depends on its
-    /// durability has been sent.
+    /// The highest ballot promised or followed. It may be higher than the ballot recorded on disk, as long as no
+    /// message that depends on its durability has been sent.
     ///
     /// Invariant: it never decreases, and no value is accepted under a lower ballot.
     package internal(set) var promised: Ballot
@@ -56,12 +56,12 @@ package struct ConsensusReplica: Hashable, Sendable {
     package var lastAcceptedSlot: Slot { max(window.lastUsed, chosenThrough) }
     /// Every slot through this one is in the state machine. Invariant: at most `chosenThrough`.
     package internal(set) var appliedThrough: Slot
-    /// `chosenThrough` in the last chosen record.
+    /// The end of the chosen prefix as last written to the log in a `chosen` record.
     var recordedChosen: Slot
     /// The first slot whose value this replica can send to others.
     package internal(set) var firstRetainedSlot: Slot
-    /// The entries recovered at startup that a lost record may have superseded, in slot order. An entry matters only
-    /// while its slot is still in the state `unknown`.
+    /// The accepted values read from disk at startup for slots in which a newer record may have been lost, in slot
+    /// order. An entry matters only while its slot is still in the state `unknown`.
     var uncertain: [RecoveredEntry] = []
     var catchUp = CatchUp()
 
@@ -109,7 +109,8 @@ package struct ConsensusReplica: Hashable, Sendable {
     /// Pre-candidate only: the ballot of the current pre-vote.
     var preVoteBallot = Ballot.none
     var leadership = Leadership()
-    /// A time on the local clock at or after which a quorum confirmed the current leader, which may be this replica.
+    /// A lower bound, on the local clock, for the last time that a quorum confirmed the current leader by answering its
+    /// heartbeats. The leader may be this replica.
     package internal(set) var confirmedTick: Tick?
 
     /// When the chosen prefix is next recorded in the log.

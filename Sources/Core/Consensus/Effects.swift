@@ -117,14 +117,14 @@ package struct Effects: Sendable {
     /// Messages that do not depend on durability. They may be sent immediately, before or while the records are
     /// written.
     package var send: [Envelope] = []
-    /// Messages that state or imply that a record is durable. Their tokens never decrease, so the engine can keep them
-    /// in a queue.
+    /// Messages that state or imply that a log record is durable. Their `after` tokens never decrease, so the engine
+    /// can keep the messages in a FIFO queue.
     package var sendAfterPersist: [DeferredEnvelope] = []
     /// If set, every slot through this one is now chosen. The engine applies them in order, each with the value of the
     /// last accept record issued for it. These slots need not be durable locally yet.
     package var chosenThrough: Slot?
-    /// If set, the role has changed, and this is the latest one. A new ballot shows that leadership was lost and won
-    /// again.
+    /// If set, the replica's role has changed, and this is the latest role. If a leader is reported as leader again
+    /// with a new ballot, it has lost and regained leadership in between.
     package var role: RoleState?
     /// Values to send to peers that are behind.
     package var serve: [ServeRequest] = []

@@ -14,7 +14,8 @@ struct Leadership: Hashable, Sendable {
 
     /// The first slot of this ballot. A member of the phase 1 quorum knew every earlier slot to be chosen.
     var firstSlot = Slot(rawValue: 1)
-    /// The last slot in which phase 1 found anything.
+    /// The last slot for which any promise reported anything. The slots from `firstSlot` through this one are inherited
+    /// from earlier ballots, and must be proposed again before the leader serves.
     var inheritedThrough = Slot.none
     /// The next slot to propose in. Invariant: every slot from `firstSlot` to the one before holds a value under
     /// `ballot`.
@@ -23,27 +24,31 @@ struct Leadership: Hashable, Sendable {
     var promisedThrough = Slot.none
     /// The leader's own accept records of this ballot are durable through this slot.
     var ownDurable = Slot.none
-    /// The end of the chosen prefix when it last advanced, and the time since which it has made no progress.
+    /// Used to detect that a new leader's catch-up has stalled: `learnedThrough` is the end of the chosen prefix at the
+    /// last check, and `learnedTick` is the time since which it has not advanced.
     var learnedThrough = Slot.none
     var learnedTick = Tick(rawValue: 0)
     /// Bytes proposed and not chosen.
     var byteCount = 0
-    /// Whether every inherited slot is chosen and applied. Invariant: never reset within a ballot.
+    /// Whether every slot inherited from earlier ballots is chosen and applied, so that the leader may serve clients.
+    /// Invariant: never reset within a ballot.
     var isServing = false
-    /// The holder that was last asked for bytes, the time of the retry, and the last slot requested.
+    /// The state of the last `fetchAccepted` request for inherited values whose bytes the leader lacks: the replica
+    /// that was asked, the time of the next retry, and the last slot requested.
     var heldHolder = ReplicaID.none
     var heldDeadline = Tick(rawValue: 0)
     var heldAskedThrough = Slot.none
-    /// The slot whose bytes are missing, and the time since which the leader has been waiting for them.
+    /// The inherited slot whose value the leader is waiting to receive from a peer, and the time at which the wait
+    /// began.
     var heldSlot = Slot.none
     var heldSince = Tick(rawValue: 0)
-    /// The last slot that the replicas without a vote were asked about, and when they were first asked.
+    /// The last slot whose accepted value was requested from the non-voting replicas, and when it was first requested.
     var nonVotersAskedThrough = Slot.none
     var nonVotersAskedSince = Tick(rawValue: 0)
-    /// The highest slot for which any replica has sent a value.
+    /// The highest slot for which any replica has sent a value in response to `fetchAccepted`.
     var highestHeldSlot = Slot.none
-    /// The holders that reported the bytes of a slot but did not send them in time. They are presumably down or
-    /// disconnected.
+    /// The replicas whose promises reported a value as intact, but that did not send it in time when asked. They are
+    /// presumably down or disconnected.
     var silentHolders: [ReplicaIdentity] = []
 
     // MARK: Heartbeats and reads
@@ -56,7 +61,8 @@ struct Leadership: Hashable, Sendable {
     var readRound: UInt64 = 0
     var readRoundDeadline = Tick(rawValue: 0)
     var heartbeatDeadline = Tick(rawValue: 0)
-    /// The leader's clock at the start of round `echoRound`; compare `Peer.echoTick`.
+    /// The leader's clock at the start of heartbeat round `echoRound`. Once a quorum has answered that round, this
+    /// becomes the leader's `confirmedTick`. `Peer.echoTick` does the same for each peer's clock.
     var echoTick = Tick(rawValue: 0)
     var echoRound: UInt64 = 0
     /// The first unchosen slot at the last tick, and the time since which it has been the first.
@@ -67,7 +73,8 @@ struct Leadership: Hashable, Sendable {
 
     // MARK: Leases
 
-    /// The first tick after the last promise arrived, or nil until that tick. No lease of a lower ballot began later.
+    /// The first clock tick after the last promise arrived, or nil until that tick. Every lease granted under a lower
+    /// ballot began before this time, so the leader measures from here when it waits for those leases to expire.
     var promisesTick: Tick?
     /// The last lease granted to each incarnation in this ballot.
     var leases: [GrantedLease] = []
@@ -82,7 +89,8 @@ struct Leadership: Hashable, Sendable {
     var isTransferSent = false
 }
 
-/// A value that a new leader requested, and whose bytes the engine holds during one step.
+/// An accepted value that a peer sent at a new leader's request. The engine holds its bytes only during the step that
+/// handles the message.
 struct HeldValue: Hashable, Sendable {
     var slot: Slot
     var ballot: Ballot
@@ -100,7 +108,7 @@ struct QuorumRule: Hashable, Sendable {
     var firstSlot: Slot
     var voterMask: UInt64
     var quorumCount: Int
-    /// This replica's bit; 0 when it has no vote under its incarnation.
+    /// This replica's bit in `voterMask`; 0 if its current incarnation is not a voter in this membership.
     var ownBit: UInt64
     var leaseMilliseconds: UInt16
 }

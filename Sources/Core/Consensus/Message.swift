@@ -5,8 +5,8 @@ package struct PromiseEntry: Hashable, Sendable {
     package var slot: Slot
     package var ballot: Ballot
     package var value: ValueDescriptor
-    /// False if the value was accepted but its bytes are lost ("faulty"). That is never equivalent to having accepted
-    /// nothing.
+    /// False if the value was accepted but its bytes are corrupt ("faulty"). A leader must not treat that as if nothing
+    /// had been accepted, because the value may have been chosen.
     package var isWhole: Bool
 
     package init(slot: Slot, ballot: Ballot, value: ValueDescriptor, isWhole: Bool) {
@@ -62,7 +62,9 @@ package struct Heartbeat: Hashable, Sendable {
     /// Increases with each round of heartbeats in a ballot.
     package var round: UInt64
     package var chosenThrough: Slot
-    /// A tick of the receiver's own clock: a quorum confirmed the leader after the receiver had sent this tick.
+    /// A clock reading that the receiver sent in an earlier heartbeat reply. A quorum has confirmed the leader since
+    /// that reading was taken, so the receiver learns on its own clock how recent the confirmation is. 0 if there is
+    /// none.
     package var confirmedTick: Tick
 
     package init(ballot: Ballot, round: UInt64, chosenThrough: Slot, confirmedTick: Tick) {
@@ -76,7 +78,8 @@ package struct Heartbeat: Hashable, Sendable {
 /// A value that is known to be chosen. The engine attaches its bytes.
 package struct ChosenValue: Hashable, Sendable {
     package var slot: Slot
-    /// The ballot under which the sender holds the value. It is at least a ballot in which the value was chosen.
+    /// The ballot under which the sender holds the value. It is at least as high as a ballot in which the value was
+    /// chosen.
     package var ballot: Ballot
     package var value: ValueDescriptor
     /// True for the last value of the response to a fetch.
@@ -143,7 +146,8 @@ package enum Message: Hashable, Sendable {
 
     /// A follower asks for the slot that a linearizable read must have seen.
     case readIndex(token: ReadToken, ballot: Ballot)
-    /// `slot` is nil when the receiver does not lead `ballot`.
+    /// The response to `readIndex`. `slot` is nil if the request failed, for example because the replica that was asked
+    /// does not lead `ballot`.
     case readIndexReply(token: ReadToken, ballot: Ballot, slot: Slot?)
     /// A follower asks for a lease.
     case askLease(token: ReadToken, ballot: Ballot)

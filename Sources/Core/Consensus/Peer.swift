@@ -43,7 +43,8 @@ struct Peer: Hashable, Sendable {
     var answeredRound: UInt64 = 0
     /// The latest reading of the peer's clock that the peer has reported.
     var latestTick = Tick(rawValue: 0)
-    /// `latestTick` at the start of round `echoRound`. It becomes `confirmedTick` when that round is confirmed.
+    /// The peer's last reported clock reading (`latestTick`) at the start of heartbeat round `echoRound`. It becomes
+    /// `confirmedTick` once a quorum has answered that round.
     var echoTick = Tick(rawValue: 0)
     var echoRound: UInt64 = 0
     /// A time on the peer's clock after which a quorum confirmed the leader.

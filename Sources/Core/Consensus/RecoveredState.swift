@@ -8,9 +8,10 @@ package struct RecoveredEntry: Hashable, Sendable {
     /// False if the record's header is intact but its bytes are corrupt. The descriptor is then known, but the value is
     /// lost.
     package var isWhole: Bool
-    /// If set, a later record with at most this ballot may have been accepted and lost.
+    /// If set, the slot may have had a newer accept record that is now unreadable, and this is the highest ballot that
+    /// record can have had.
     package var newerBallotMax: Ballot?
-    /// The later record was lost to a torn write.
+    /// Whether the newer record described by `newerBallotMax` was lost to a torn write.
     package var isNewerTorn = false
 
     package init(slot: Slot, ballot: Ballot, value: ValueDescriptor, isWhole: Bool = true) {
@@ -42,8 +43,9 @@ package struct RecoveredState: Hashable, Sendable {
     /// The slots from `firstRetainedSlot` through `chosenThrough` that must be fetched from a peer, because their bytes
     /// are corrupt or a lost record may have superseded their record.
     ///
-    /// An unreadable record may have belonged to any slot. A record that follows it in the log is safe, because it was
-    /// written later and its ballot is not lower.
+    /// An unreadable record may have belonged to any slot, so it casts doubt on the records before it in the log. It
+    /// cannot have superseded a record that follows it, because that record was written later and its ballot is not
+    /// lower.
     package var damaged: [SlotRange] = []
     /// Details of the slots in `damaged`, in ascending order. A slot that is missing from this list may never have had
     /// a record.
@@ -73,9 +75,9 @@ package struct ReplicaIdentity: Hashable, Sendable {
 /// value that survives.
 package struct DamagedSlot: Hashable, Sendable {
     package var slot: Slot
-    /// An upper bound on the ballot under which the value was accepted locally, and therefore at least a ballot in
-    /// which it was chosen. Nil if unknown, because the value may have come with a snapshot and never been accepted
-    /// here.
+    /// An upper bound on the ballot under which the value was accepted locally. It is therefore at least as high as a
+    /// ballot in which the value was chosen. Nil if unknown, because the value may have come with a snapshot and never
+    /// been accepted here.
     package var ballotMax: Ballot?
     /// A readable value that was accepted under a lower ballot. A different value may have been accepted and chosen
     /// later.

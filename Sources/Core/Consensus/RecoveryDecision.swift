@@ -58,9 +58,11 @@ enum RecoveryDecision: Hashable, Sendable {
         return make(reports.filter { $0.entry.value != .torn }, informative, membership)
     }
 
-    /// The highest ballot under which a value can have been chosen in a slot; nil unless rule 1 holds.
+    /// The highest ballot under which a value can have been chosen in a slot. Nil if no value was reported, or if too
+    /// few promises are informative about the slot (rule 1 of `make`).
     ///
-    /// Any value proposed under that ballot or a higher one is safe to propose (P2c), even if only an observer has it.
+    /// Any value proposed under that ballot or a higher one is safe to propose (*Paxos Made Simple*, P2c), even if only
+    /// an observer has it.
     static func highestBallot(slot: Slot, replies: [PromiseReply], membership: Membership) -> Ballot? {
         var (informative, highest): (UInt64, Ballot?) = (0, nil)
         for reply in replies where reply.promise.isInformative(about: slot) {
@@ -71,7 +73,8 @@ enum RecoveryDecision: Hashable, Sendable {
         return membership.isQuorum(~informative) ? nil : highest
     }
 
-    /// Applies rules 2 to 4 to reports that are sorted by descending ballot.
+    /// Applies rules 2 to 4, as documented on the other overload of `make`: finds the highest-ballot value that may
+    /// have been chosen. `reports` must be sorted by descending ballot.
     private static func make(_ reports: [Report], _ informative: UInt64, _ membership: Membership) -> RecoveryDecision {
         for report in reports {
             if let whole = reports.first(where: { $0.hasBytes && $0.mustEqual(report) }) {
@@ -89,8 +92,9 @@ enum RecoveryDecision: Hashable, Sendable {
         var voter: UInt64
         var identity: ReplicaIdentity
         var entry: PromiseEntry
-        /// Whether two reports are of the same value. Reports of one ballot always are, even if one of them has lost
-        /// its checksum. Equal descriptors are too, because a value may have been proposed again under a higher ballot.
+        /// Whether two reports are of the same value. Reports with the same ballot always are, even if one of them has
+        /// lost its checksum. So are reports with equal descriptors and different ballots, because a value may have
+        /// been proposed again under a higher ballot.
         func mustEqual(_ other: Report) -> Bool {
             entry.ballot == other.entry.ballot || entry.value == other.entry.value
         }

@@ -67,7 +67,7 @@ package struct ValueDescriptor: Hashable, Sendable {
     /// No real value has this descriptor. Version 0.2 treats it like that of any other lost value.
     package static var torn: ValueDescriptor { ValueDescriptor(byteCount: 0, checksum: 1 << 63, commandCount: 0) }
 
-    /// The value that fills a hole.
+    /// The no-op that a leader proposes to fill a slot for which it has no value.
     package static var noOp: ValueDescriptor {
         ValueDescriptor(byteCount: 0, checksum: 0, commandCount: 0, kind: .noOp)
     }

@@ -20,8 +20,8 @@ package struct HashTable<Key, Value> {
         }
     }
 
-    /// Invariant: the count is zero or a power of two. Each element is at its hash's index, or after it with no empty
-    /// slot in between.
+    /// The buckets. Invariant: their number is zero or a power of two. Each element is in the bucket that its hash
+    /// selects, or in a later one with no empty bucket in between.
     @usableFromInline var slots: [Slot?] = []
     @usableFromInline package internal(set) var count = 0
 
@@ -51,8 +51,8 @@ package struct HashTable<Key, Value> {
         return slots[index]?.value
     }
 
-    /// Returns the stored key that has this hash and matches. Useful when the key holds more information than the
-    /// lookup.
+    /// Returns the stored key that has this hash and matches. Useful when the stored key holds more information than
+    /// the caller used to look it up.
     @inlinable
     package func key(hash: UInt64, matches: (Key) -> Bool) -> Key? {
         guard let index = index(hash: hash, matches: matches) else { return nil }
@@ -87,7 +87,8 @@ package struct HashTable<Key, Value> {
         let mask = slots.count - 1
         slots[hole] = nil
         count -= 1
-        // Shift the following elements back into the hole, unless that would move one before its home index.
+        // Shift the following elements back into the freed bucket, so that lookups do not stop early at it. Skip an
+        // element if that would move it before the bucket that its hash selects.
         var index = (hole + 1) & mask
         while let slot = slots[index] {
             let home = Int(truncatingIfNeeded: slot.hash) & mask

@@ -9,7 +9,7 @@ package func inPlace<Value, Answer>(_ value: inout Value, _ ask: (inout Value) -
 /// A marker property that forces the compiler to pass the containing struct by address. Without it, a mutating method
 /// of a large struct copies the whole struct for each call of a non-mutating method.
 package struct NeverLoaded: Hashable, Sendable {
-    /// A type that contains an existential is always passed by address.
+    /// An unused property of existential type. Swift always passes a struct that contains one by address.
     private let nothing: (any Sendable)? = nil
 
     package init() {}

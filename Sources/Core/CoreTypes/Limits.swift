@@ -15,7 +15,7 @@ package enum Limits {
     package static let embeddedWriteByteCountMax = 16 * 1_048_576
     /// Maximum size of a frame from a client that has no session yet. A larger frame closes the connection.
     package static let firstFrameByteCountMax = 65_536
-    /// A request above this size counts as a large request while the server receives it.
+    /// A request above this size counts towards `largeFramesByteCountMax` while the server receives it.
     package static let largeFrameByteCountMin = 1_048_576
     /// Maximum combined size of the large requests being received and all requests waiting to be written. A request
     /// that would exceed this limit closes its connection.
@@ -68,9 +68,10 @@ package enum Limits {
     package static let windowSlotCountMax = 256
     /// Maximum size of the values that are proposed but not yet chosen.
     package static let windowByteCountMax = 64 * 1_048_576
-    /// Maximum size of the values that wait to be synced to a replica's own disk. Above it, the replica accepts no more
-    /// values until half of them are written, and a leader transfers leadership. The limit exceeds
-    /// `windowByteCountMax`, so a leader whose followers are equally slow never reaches it.
+    /// Maximum size of the proposals that wait to be synced to a replica's own disk. Above it, the replica accepts no
+    /// more proposals until half of them are written, and a leader transfers leadership. The limit exceeds
+    /// `windowByteCountMax`, the most that a leader can have proposed but not chosen. A leader therefore reaches it
+    /// only if its followers choose slots faster than its own disk syncs them, not if all disks are equally slow.
     package static let undurableByteCountMax = 96 * 1_048_576
     /// Maximum size of the chosen values that wait to be applied because the store applies backpressure. Above it, the
     /// replica accepts no more values.
@@ -87,7 +88,8 @@ package enum Limits {
 
     /// Maximum number of accepted values in one promise. A promise with more is rejected.
     package static let promiseEntryCountMax = 65_536
-    /// Maximum number of ranges of unknown slots in one promise. A promise with more is rejected.
+    /// Maximum number of slot ranges in one promise for which the acceptor does not know what it accepted. A promise
+    /// with more is rejected.
     package static let promiseRangeCountMax = 65_536
     /// Maximum size of a peer message, which is enough for the largest proposal. A larger message closes the
     /// connection.
@@ -112,10 +114,11 @@ package enum Limits {
 
     /// Maximum number of slots that are accepted but not applied. Above it, a replica accepts no more values.
     package static let pendingSlotCountMax = 16_384
-    /// Maximum number of batches that wait for a slot. Above it, the leader drops forwarded batches, and its peers
-    /// resend them.
+    /// Maximum number of command batches that wait at the leader to be proposed. Above it, the leader drops batches
+    /// that other replicas forward, and they resend them.
     package static let waitingBatchCountMax = 16_384
-    /// Size of the waiting batches at which the leader drops forwarded ones: the full windows of four followers.
+    /// Combined size of the command batches waiting to be proposed at which the leader drops batches that other
+    /// replicas forward. It lets four followers each have `windowByteCountMax` bytes outstanding.
     package static let waitingByteCountMax = 4 * windowByteCountMax
     /// Maximum size of the description that a replica sends about itself during bootstrap.
     package static let bootstrapByteCountMax = 8_192
@@ -130,11 +133,14 @@ package enum Limits {
     package static let deltaByteCountMax = 64 * 1_048_576
     /// Number of commands since the last checkpoint at which a new checkpoint starts. This keeps log replay short.
     package static let commandsPerCheckpointMax = 250_000
-    /// Approximate maximum number of store pages that one checkpoint copies. The memory for these pages is never freed.
+    /// Approximate maximum number of store pages that one checkpoint modifies. LMDB copies each such page into memory,
+    /// and does not free that memory afterwards.
     package static let pagesPerCheckpointMax = 40_000
-    /// Estimated log replay time of the next start at which a checkpoint starts.
+    /// The estimated time to replay the log since the last checkpoint, as a restart would, at which a new checkpoint
+    /// starts.
     package static let replayMillisecondsCheckpoint: UInt64 = 100
-    /// Additional estimated replay time that may accumulate during a checkpoint before writers wait for it.
+    /// Limits the estimated time that a restart would need to replay the commands applied during a running checkpoint.
+    /// At this limit, writers wait for that checkpoint to finish.
     package static let replayMillisecondsWaiting: UInt64 = 100
     /// A store file up to this size has all its pages verified each time it is opened.
     package static let auditedAtOpenByteCountMax = 64 * 1_048_576

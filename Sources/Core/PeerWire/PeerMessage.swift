@@ -10,20 +10,20 @@ package enum PeerMessage: Hashable, Sendable {
     /// Client commands that a replica forwards to the leader. The payload is the concatenated commands, as in a
     /// proposal.
     case forward(commandCount: UInt32)
-    /// Reports the sessions that were recently active. The payload is their IDs, 8 bytes each. A number below 2^56 is
-    /// not a session ID, but a reading of the sender's clock.
+    /// Reports the sessions that were recently active, so that the leader does not expire them. The payload is their
+    /// IDs, 8 bytes each. A number below 2^56 is not a session ID, but a reading of the sender's clock in milliseconds.
     case touches(count: UInt32)
     /// The digest of the sender's tree and sessions after it applied `slot`.
     case digest(slot: Slot, digest: UInt64)
-    /// Requests bytes from `offset` on of a snapshot that extends beyond slot `after`. If the name is `none`, any such
-    /// snapshot will do.
+    /// Requests the bytes of a snapshot file, starting at `offset`. The snapshot must include slots beyond `after`. If
+    /// the `SnapshotName` is `none`, the receiver may send any such snapshot.
     case fetchSnapshot(after: Slot, SnapshotName, offset: UInt64)
     /// A piece of the requested snapshot, starting at `offset`. The payload is at most
     /// `Limits.snapshotPieceByteCountMax` bytes.
     ///
-    /// If the name is `none`, the sender has no suitable snapshot. A message with a name, a nonzero offset and no
-    /// payload is a progress report: the sender is still preparing the snapshot, and has processed `offset` of its
-    /// bytes.
+    /// If the `SnapshotName` is `none`, the sender has no suitable snapshot. A message with any other name, a nonzero
+    /// offset and no payload is a progress report: the sender is still preparing the snapshot, and has processed
+    /// `offset` of its bytes.
     case snapshotPiece(SnapshotName, offset: UInt64)
     /// A replica's description of itself during cluster bootstrap. The payload is opaque to this module, and at most
     /// `Limits.bootstrapByteCountMax` bytes.
@@ -34,7 +34,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// A progress report. The sender has applied and synced every slot through `durableThrough`. `isCurrent` says
     /// whether it is keeping up with a leader.
     case standing(durableThrough: Slot, isCurrent: Bool)
-    /// The position through which the sender knows that the receiver has synced its log. It is the engine's first
+    /// Tells the receiver how far the sender knows the receiver's own log to have been synced. It is the engine's first
     /// message on a connection.
     case synced(SyncedPosition)
 }

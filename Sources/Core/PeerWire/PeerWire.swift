@@ -103,8 +103,8 @@ package enum PeerWire {
     /// Whether a body may overtake others in the send queue. That is true of small, latency-sensitive messages whose
     /// meaning does not depend on their order relative to the others.
     ///
-    /// `chosen` is not urgent, because the receiver would fetch values that are still in transit. `forward` is not
-    /// urgent, because commands would arrive with gaps.
+    /// `chosen` is not urgent: if it overtook the values that it announces, the receiver would fetch values that are
+    /// still in transit. `forward` is not urgent, because a session's commands must not arrive with gaps.
     package static func isUrgent(_ body: RawSpan) -> Bool {
         guard body.byteCount > 0, let kind = PeerMessageKind(rawValue: body.byte(at: 0)) else {
             return false

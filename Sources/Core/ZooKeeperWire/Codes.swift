@@ -5,7 +5,8 @@
 package struct OpCode: RawRepresentable, Hashable, Sendable {
     @usableFromInline package var rawValue: Int32
 
-    /// Written out, because the synthesised one is not inlined across modules: each case of a `switch` would be a call.
+    /// Implemented by hand, because the compiler-synthesised `==` is not inlined across modules: each case of a
+    /// `switch` on an op code would cost a function call.
     @inlinable
     package static func == (left: OpCode, right: OpCode) -> Bool { left.rawValue == right.rawValue }
 
@@ -69,7 +70,8 @@ package struct OpCode: RawRepresentable, Hashable, Sendable {
 package struct ErrorCode: RawRepresentable, Hashable, Sendable {
     @usableFromInline package var rawValue: Int32
 
-    /// Written out, because the synthesised one is not inlined across modules: each case of a `switch` would be a call.
+    /// Implemented by hand, because the compiler-synthesised `==` is not inlined across modules: each case of a
+    /// `switch` on an error code would cost a function call.
     @inlinable
     package static func == (left: ErrorCode, right: ErrorCode) -> Bool { left.rawValue == right.rawValue }
 

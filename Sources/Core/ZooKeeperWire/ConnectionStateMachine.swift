@@ -10,8 +10,9 @@ internal import DequeModule
 /// Invariants:
 /// - Replies are sent in request order: only the head of the queue is answered.
 /// - A local request executes after all earlier requests are answered, so it sees its connection's own writes.
-/// - A command that follows a waiting request is applied after that request executes, so the request cannot see it. No
-///   slot holds commands from both before and after a waiting request, and waiting requests execute between slots.
+/// - A request that is not a command, such as a read, never sees a later write of its connection. Such a request may
+///   have to wait in the queue, and it executes between slots. So the commands submitted before it and those submitted
+///   after it never share a slot.
 /// - Commands have the sequence numbers 1, 2, 3, ... in request order, without gaps.
 @usableFromInline
 package struct ConnectionStateMachine {
@@ -29,7 +30,8 @@ package struct ConnectionStateMachine {
         /// The connection has ended, and nothing more is sent.
         case closed
 
-        /// Written out, because other modules would call the synthesised operator through a witness table.
+        /// Implemented by hand, because other modules would call the compiler-synthesised `==` through a witness table,
+        /// which is slower.
         @inlinable
         package static func == (left: Phase, right: Phase) -> Bool {
             unsafe unsafeBitCast(left, to: UInt8.self) == unsafeBitCast(right, to: UInt8.self)
@@ -55,11 +57,12 @@ package struct ConnectionStateMachine {
     /// How the caller must handle a request.
     package enum RequestAction: Equatable {
         /// Submit the request as the command with this sequence number. If `followsWaiting` is true, an earlier request
-        /// must execute first, so this command must not share a slot with the command that the earlier request waits
-        /// for.
+        /// of this connection, such as a read, is still queued and must not see this write. That request executes
+        /// between slots, so this command must go into a later slot than the commands that precede that request.
         case submit(sequence: UInt64, followsWaiting: Bool)
-        /// Keep the request body for the reply, and set a barrier with this token. If `followsCommands` is true, the
-        /// barrier is reached only after the commands submitted before it.
+        /// The request is a `sync` or a linearizable read, which must wait until this replica has caught up. Keep its
+        /// body for the reply, and ask the engine for a barrier: a notification, identified by `token`, that it has
+        /// caught up. If `followsCommands` is true, the barrier must also wait for the commands submitted before it.
         case barrier(token: UInt64, followsCommands: Bool)
         /// Execute the request now.
         case execute
@@ -67,7 +70,8 @@ package struct ConnectionStateMachine {
         case keep
         /// Reply with this error now.
         case fail(ErrorCode)
-        /// Do nothing. The reply is already known and is queued after earlier requests.
+        /// Do nothing now. The reply's error code is already known, and `nextReady` returns the request when all
+        /// earlier requests are answered.
         case wait
         /// Do nothing, because the connection is closing.
         case ignore
@@ -80,7 +84,8 @@ package struct ConnectionStateMachine {
     package private(set) var password = SessionPassword.zero
     /// Whether the connect request had the read-only flag. The response must then have it too.
     private var hasReadOnlyFlag = false
-    /// Whether the session is served without a quorum. Requests that need one fail with `notReadOnly`.
+    /// Whether this is a read-only session, served without a quorum. Requests that need a quorum fail with
+    /// `notReadOnly`.
     package private(set) var isReadOnly = false
     /// Whether a read of znodes sees every write that any server acknowledged before the read arrived.
     package var readsAreLinearizable = false
@@ -152,7 +157,8 @@ package struct ConnectionStateMachine {
 
     // MARK: Requests
 
-    /// Whether `received` would return `execute` for a read without changing any state.
+    /// Whether a read can be executed immediately without calling `received`, because that call would return `execute`
+    /// and change no state.
     package var executesReadsAtOnce: Bool { phase == .served && !readsAreLinearizable && queue.isEmpty }
 
     /// Handles any request except an auth packet.
@@ -220,9 +226,10 @@ package struct ConnectionStateMachine {
         return queue.removeFirst()
     }
 
-    /// Called when the barrier with this token is reached. Returns its request, which the caller answers now.
+    /// Called when the engine reports that the barrier with this token is reached, which means that this replica has
+    /// caught up for a waiting `sync` or linearizable read. Returns that request, which the caller answers now.
     ///
-    /// - Returns: nil if the barrier is not at the head of the queue.
+    /// - Returns: nil if the request is not at the head of the queue.
     package mutating func reached(token: UInt64) -> Outstanding? {
         guard let head = queue.first, head.awaits == .barrier(token: token) else { return nil }
         return queue.removeFirst()
@@ -259,7 +266,8 @@ package struct ConnectionStateMachine {
         var followsWaiting = false
         switch queue.last?.awaits {
         case nil, .command: break
-        // The queued reads wait for no command, and they execute before this command's slot.
+        // Only linearizable reads are queued. They wait for none of this connection's commands and execute before this
+        // command's slot is applied, so the command need not be placed in a later slot for their sake.
         case .barrier where onlyReadsWait: break
         default: followsWaiting = true
         }
@@ -267,8 +275,8 @@ package struct ConnectionStateMachine {
         return .submit(sequence: sequence, followsWaiting: followsWaiting)
     }
 
-    /// Queues a barrier. A sync waits for every command submitted at this replica. A linearizable read waits for the
-    /// slots known to be chosen and for its own connection's commands.
+    /// Queues a request that must wait until this replica has caught up. A sync waits for every command submitted at
+    /// this replica. A linearizable read waits for the slots known to be chosen and for its own connection's commands.
     private mutating func setBarrier(_ header: RequestHeader, at now: Int64) -> RequestAction {
         if isReadOnly { return fail(header, with: .notReadOnly, at: now) }
         var followsReads = queue.isEmpty
@@ -297,7 +305,8 @@ package struct Outstanding: Equatable {
     package enum Awaits: Equatable {
         /// The result of the command with this sequence.
         case command(sequence: UInt64)
-        /// The barrier with this token.
+        /// Waits until this replica has caught up for a `sync` or a linearizable read, which the engine reports with
+        /// this token.
         case barrier(token: UInt64)
         /// Waits only for earlier requests. The caller has kept the request body.
         case turn

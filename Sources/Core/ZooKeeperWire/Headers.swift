@@ -85,7 +85,7 @@ package struct MultiHeader: Equatable, Sendable {
     package var operation: OpCode
     /// True for the header that closes the list.
     package var isDone: Bool
-    /// -1 in requests; in results 0, or the error of an error record.
+    /// -1 in requests. In results, 0 for a successful operation, or the operation's error code if the multi failed.
     package var error: ErrorCode
 
     package static let byteCount = 9

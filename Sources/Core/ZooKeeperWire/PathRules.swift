@@ -22,15 +22,18 @@ package enum PathRules {
         else { return false }
         let ones: UInt64 = 0x0101_0101_0101_0101
         let slashes = ones &* UInt64(slash)
-        // The high bit of a byte is set once a suspicious character was found at that position.
+        // Accumulates the results of all eight-byte checks. The high bit of any byte is set once a character was found
+        // that needs the full check.
         var seen: UInt64 = 0
         @inline(__always)
         func look(at offset: Int) {
-            // The nine bytes starting at `offset` are within the path.
+            // The loads need no bounds check: every call passes an `offset` at which nine bytes of the path remain.
             let (bytes, next) = unsafe (path.uncheckedWord(at: offset), path.uncheckedWord(at: offset &+ 1))
-            // Above 0x7F; 0x7F; below 0x20.
+            // Flag the bytes that are not printable ASCII. The three terms set the high bit of a byte that is above
+            // 0x7F, equal to 0x7F, or below 0x20.
             seen |= next | (next &+ ones) | ~(next &+ ones &* 0x60)
-            // A dot differs from a slash only in its lowest bit.
+            // Flag "//" and "/.": a byte of `pairs` is 0 where a slash is followed by a slash or a dot. One comparison
+            // covers both, because a dot differs from a slash only in its lowest bit.
             let pairs = (bytes ^ slashes) | ((next | ones) ^ slashes)
             seen |= (pairs &- ones) & ~pairs
         }

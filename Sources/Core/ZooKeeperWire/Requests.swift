@@ -183,7 +183,8 @@ package struct SetWatchesRequest: ~Escapable {
         case data, exist, child, persistent, persistentRecursive
     }
 
-    /// The highest zxid that the client has seen. Later changes trigger their watches immediately.
+    /// The highest zxid that the client has seen. If a watched znode has changed after this zxid, the watch fires
+    /// immediately.
     package let relativeZxid: Int64
 
     private var reader: JuteReader

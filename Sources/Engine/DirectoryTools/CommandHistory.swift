@@ -44,13 +44,14 @@ package final class CommandHistory {
     }
 
     package let log: StoppedLog
-    /// As of the last checkpoint.
+    /// The mapping from internal replica numbers to configured server IDs, as of the directory's last checkpoint.
     package let serverIDs: ServerIDTable
-    /// The tree for replay, or nil if results were not requested or the store cannot be read.
+    /// The tree on which commands are replayed to obtain their results. Nil if results were not requested or the store
+    /// cannot be read.
     private let replay: StoppedTree?
     private let filter: Filter
     private var executes = true
-    /// The number of log bytes read so far, and the total.
+    /// The number of log bytes read so far, out of a total of `byteCount`.
     package private(set) var readByteCount: UInt64 = 0
     package var byteCount: UInt64 { log.segments.reduce(0) { $0 + $1.byteCount } }
 
@@ -64,7 +65,8 @@ package final class CommandHistory {
         self.filter = filter
         replay = withResults ? try? directory.openTree() : nil
         serverIDs = replay.map { directory.state.serverIDs(with: &$0.tree) } ?? directory.state.serverIDs
-        // With an archive, the replay's log covers only part of the history.
+        // Reuse the log that was opened for the replay only if the directory has no archive. With an archive, that log
+        // covers only part of the history, so the full log is opened separately.
         if directory.archive == nil, let log = replay?.log {
             self.log = log
         } else {
@@ -104,7 +106,8 @@ package final class CommandHistory {
         for place in start..<log.segments.count {
             try visit(place) { command in
                 found.append(command)
-                // Trim only at twice the count, so that each element is moved at most once.
+                // Drop the older commands only when twice as many as needed have accumulated, so that each element is
+                // moved at most once.
                 if found.count >= 2 * count { found.removeFirst(found.count - count) }
             }
         }
@@ -143,7 +146,8 @@ package final class CommandHistory {
     private func read(
         _ record: StoppedLog.WrittenRecord, _ bytes: RawSpan, _ body: (Entry) -> Bool
     ) throws(EngineError) -> Bool {
-        // A no-op that filled a gap has no bytes.
+        // Skip empty records. They are the no-ops with which a leader filled gaps between slots, and they contain no
+        // commands.
         guard bytes.byteCount > 0, var reader = try? CommandReader(bytes) else { return true }
         let time = reader.header.time
         guard filter.times.contains(time.rawValue) else { return true }

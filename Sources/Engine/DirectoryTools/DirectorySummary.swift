@@ -74,7 +74,8 @@ package struct DirectorySummary: Sendable {
                         + "it from the other replicas")
             }
         } catch {
-            // In a cluster, the peers replace a corrupt store.
+            // A corrupt store is only a notice if there are other voters, because the server then replaces the store
+            // with a snapshot from a peer.
             if error.kind == .damagedStore, !state.isSoleVoter {
                 notices.append("\(error)")
             } else {
@@ -89,7 +90,8 @@ package struct DirectorySummary: Sendable {
         self.log = Log(
             recovered: found, segmentCount: log.segments.count,
             byteCount: log.segments.reduce(0) { $0 + $1.byteCount })
-        // In a cluster, the peers have the corrupt records.
+        // Corrupt log records are only a notice if there are other voters, from which the server can fetch them again,
+        // or if every slot already has another intact record.
         let damages = found.report.damages.map { "\($0)" }
         let isRepaired = state.policy == .cluster && found.accepted.allSatisfy { $0.state == .whole }
         if !state.isSoleVoter || isRepaired { notices += damages } else { problems += damages }

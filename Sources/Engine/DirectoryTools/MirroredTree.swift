@@ -12,7 +12,8 @@ package final class MirroredTree {
     private let tree: StoppedTree
     private let scratch: ScratchDirectory
 
-    /// - Parameter scratch: holds the copy until `finish`.
+    /// - Parameter scratch: the temporary directory that holds the copied znodes until `finish` turns them into a data
+    ///   directory.
     package init(in scratch: ScratchDirectory) throws(EngineError) {
         self.scratch = scratch
         let store = try StoppedTree.openStore(in: scratch.path, isReadOnly: false)
@@ -36,7 +37,8 @@ package final class MirroredTree {
             unsafe try tree.tree.importZnode(path.span.bytes, stat, acl: list.span.bytes, data: data)
         }
         guard isPut else {
-            // The parent was deleted in the meantime, so this znode was too.
+            // If the parent is missing from the copy, it was deleted in the source system in the meantime. This znode
+            // was then deleted too, so it can be skipped. Any other failure means that the path is invalid.
             let parent = path.lastIndex(of: UInt8(ascii: "/")).map { Array(path[..<max($0, 1)]) } ?? []
             if try tree.znode(at: parent) == nil { return }
             throw EngineError(.damaged, "\(String(decoding: path, as: UTF8.self)): invalid znode path")
@@ -65,13 +67,14 @@ package final class MirroredTree {
         (try tree.contents(of: path).data, try tree.acl(of: path))
     }
 
-    /// Turns znodes into containers and TTL znodes. Call it after the last change.
+    /// Converts the copied znodes that `types` identifies as containers or TTL znodes to those types. Call it after the
+    /// last change to the copy.
     package func restore(_ types: ZnodeTypes) throws(EngineError) -> ZnodeTypes.Report {
         var report = ZnodeTypes.Report()
         var reapables: [(path: [UInt8], owner: ZnodeOwner)] = []
         var walk = try ZnodeWalk(tree, from: [UInt8(ascii: "/")])
         while let place = try walk.next() {
-            // The root and the system's znodes have no creation zxid.
+            // Skip the root and ZooKeeper's system znodes, which are the znodes without a creation zxid.
             guard place.node.czxid > .zero else { continue }
             if let owner = types.owner(of: .init(place.path, place.node.czxid, place.node.ctime)) {
                 if owner.isReapable { reapables.append((place.path, owner)) }
@@ -106,7 +109,8 @@ package final class MirroredTree {
             }
             let made = try StoppedTree(nil, try StoppedTree.openStore(in: path, isReadOnly: false), isScratch: true)
             made.tree.endImport(slot: Slot(rawValue: 1), lastZxid: lastZxid, lastTime: lastTime)
-            // The checkpoint's sync covers the whole copied file.
+            // Writing a checkpoint syncs the store's whole file, so it also makes the contents that were just copied
+            // durable.
             try made.writeCheckpoint()
             return RestoredBase(of: &made.tree)
         }

@@ -22,7 +22,8 @@ package struct PointInTimeSnapshot {
         package var byteCount: UInt64
         /// The corrupt slots that were skipped.
         package var lostSlots: [Slot] = []
-        /// The reason why any writes after `slot` are missing. Normally nil.
+        /// If the log was missing or corrupt after `slot`, so that later writes may be missing from the snapshot, a
+        /// description of the cause. Normally nil.
         package var lostLog: String?
         /// The number of slots after `slot` that this replica accepted but does not know to be chosen.
         package var laterSlotCount: UInt64 = 0
@@ -92,8 +93,9 @@ package struct PointInTimeSnapshot {
         onStep("writing \(target)")
         let lostSlots = (tree.source as? OwnLog)?.lostSlots ?? []
         let doubt = isLossy && (tree.source as? OwnLog)?.isEndDoubtful == true ? "the end of the log is corrupt" : nil
-        // A state that the log cannot continue from gets a random cluster ID, so that it is never mistaken for a state
-        // of this cluster.
+        // The snapshot keeps the cluster's ID only if it is exactly a state that the cluster had, from which the
+        // cluster's log can continue. A state with skipped, lost or merged slots gets a random cluster ID, so that it
+        // is never mistaken for a state of this cluster.
         let isOwnState =
             !tree.hasOwnSlots && lostSlots.isEmpty && tree.lostLog == nil && doubt == nil && survivors.isEmpty
         var random = SystemRandomNumberGenerator()
@@ -115,7 +117,8 @@ package struct PointInTimeSnapshot {
 
     // MARK: Choosing the starting state
 
-    /// Returns the newest available state that is not later than the target.
+    /// Returns the tree on which to start replaying the log: the specified base snapshot, or else the newest available
+    /// store or snapshot that is not later than the requested point in time.
     private func begin(in scratch: ScratchDirectory, _ onStep: (String) -> Void) throws(EngineError) -> StoppedTree {
         if let base {
             let found = try load(base, into: scratch, onStep)
@@ -159,8 +162,9 @@ package struct PointInTimeSnapshot {
                 + reasons).joined(separator: "; "))
     }
 
-    /// Returns the snapshots that may be old enough, newest first. Snapshots taken after a target time come last, and
-    /// are still worth trying because their last command may be earlier.
+    /// Returns the snapshots that may be old enough for the requested point in time, newest first. If that point is a
+    /// wall-clock time, snapshots written after it come last. They are still worth trying, because their last command
+    /// may be earlier than that time.
     private func candidates(_ reasons: inout [String]) -> [FilePath] {
         var (sure, doubtful): ([(Slot, FilePath)], [(Slot, FilePath)]) = ([], [])
         for place in [directory.directory.snapshotPath, directory.archive].compactMap(\.self) {
@@ -185,7 +189,8 @@ package struct PointInTimeSnapshot {
     private func copyStore(
         to scratch: ScratchDirectory, _ onStep: (String) -> Void
     ) throws(EngineError) -> StoppedTree? {
-        // Only the store's contents matter here, not whether the log continues from it.
+        // Open the store without the transaction log. Only its contents matter here, not whether the log continues from
+        // its checkpoint.
         let store = directory.directory.storePath
         guard let store = try? StoppedTree.openStore(in: store, isReadOnly: true, checksPages: true),
             let own = try? StoppedTree(nil, store, isScratch: false), own.checkpointSlot > .none,

@@ -10,7 +10,8 @@ protocol ProposalSource: AnyObject {
     /// The last slot that may have a proposal.
     var lastSlot: Slot { get }
 
-    /// Whether a slot that was or may have been chosen has been skipped.
+    /// Whether reading has skipped a corrupt slot that was chosen, or may have been chosen. The writes in such a slot
+    /// are lost.
     var hasLost: Bool { get }
 
     /// Appends a slot's proposal, which is empty for a no-op. Slots must be read in order.
@@ -24,8 +25,8 @@ extension ProposalSource {
     func moveOn(to slot: Slot) throws(EngineError) {}
 }
 
-/// Reads one directory's log as a start does. For a sole voter, every accepted slot is chosen. In a cluster, only the
-/// slots that the log records as chosen are read.
+/// Supplies the proposals in one data directory's transaction log, reading it as a starting server would. For a sole
+/// voter, every accepted slot is chosen. In a cluster, only the slots that the log records as chosen are read.
 ///
 /// An archive can be arbitrarily large, so it is read in windows of a few segments. Each window is recovered as if it
 /// were the whole log.
@@ -37,12 +38,13 @@ final class OwnLog: ProposalSource {
     private var next = 0
     private var segmentCount = OwnLog.segmentCountMin
 
-    /// The initial number of segments per window when reading an archive.
+    /// The initial number of log segments that are opened together (one window) when reading an archive, which may be
+    /// too large to open at once.
     static let segmentCountMin = 16
 
     /// Whether to skip corrupt slots that no peer has.
     private let isLossy: Bool
-    /// The slots that were skipped.
+    /// The corrupt slots that were skipped because `isLossy` is set.
     private(set) var lostSlots: [Slot] = []
 
     init(_ directory: StoppedDirectory, _ log: StoppedLog, isLossy: Bool) {
@@ -56,7 +58,8 @@ final class OwnLog: ProposalSource {
     func moveOn(to slot: Slot) throws(EngineError) {
         while slot > lastSlot, log.hasMore {
             let next = try directory.openLog(firstSlotNeeded: slot, segmentCountMax: segmentCount)
-            // The window did not advance, so enlarge it.
+            // The newly opened range of segments ends at the same segment as the previous one, so it brought no new
+            // slots. Open twice as many segments next time.
             if next.segments.last?.path == log.segments.last?.path { segmentCount *= 2 }
             (log, recovered, reader, self.next) = (next, next.recovered, next.makeReader(), 0)
         }
@@ -75,7 +78,7 @@ final class OwnLog: ProposalSource {
             || recovered.report.wasUnsafeNoSync
     }
 
-    /// The number of slots accepted after `lastSlot`.
+    /// The number of slots after `lastSlot` that this replica accepted but does not know to be chosen.
     var laterSlotCount: UInt64 { recovered.highestSlot.rawValue - min(lastSlot, recovered.highestSlot).rawValue }
 
     func read(_ slot: Slot, into proposal: ByteBuilder) throws(EngineError) -> Ballot? {
@@ -83,7 +86,9 @@ final class OwnLog: ProposalSource {
         let entry = next < recovered.accepted.count ? recovered.accepted[next] : nil
         let found = try EngineError.ofLog { () throws(LogError) in try reader.read(slot, into: proposal) }
         guard let entry, entry.slot == slot, entry.state == .whole, found?.state == .whole else {
-            // The next start decides whether to keep a torn record.
+            // The record is unusable. Stop here without an error if the server could still resolve the slot at its next
+            // start: other voters have the value, or the record was torn by a crash and that start decides whether to
+            // keep it.
             if !directory.state.isSoleVoter || entry?.slot == slot && entry?.isTorn == true { return nil }
             if isLossy {
                 lostSlots.append(slot)

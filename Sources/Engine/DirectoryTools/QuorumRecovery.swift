@@ -18,7 +18,8 @@ package struct QuorumRecovery {
         /// Whether the survivors are a majority of the voters. If so, every acknowledged write is on at least one of
         /// them.
         package var isQuorum = false
-        /// The number of slots that no survivor knows to be chosen. Their writes may never have been acknowledged.
+        /// The number of slots that no surviving replica knows to be chosen. Their writes may never have been
+        /// acknowledged.
         package var unconfirmedSlotCount = 0
         /// The slots whose newest value is corrupt in every surviving copy.
         package var damagedSlots: [Slot] = []
@@ -77,8 +78,8 @@ package struct QuorumRecovery {
         throw failure
     }
 
-    /// Returns the possible starting states, both stores and snapshots. The newest comes first, because it needs the
-    /// least log.
+    /// Returns the stores and snapshots of all surviving replicas, each of which could be the starting point for
+    /// replaying the logs. The newest comes first, because it needs the fewest log records.
     private func starts(_ onStep: (String) -> Void) -> [(directory: StoppedDirectory, snapshot: FilePath?, slot: Slot)]
     {
         var found: [(directory: StoppedDirectory, snapshot: FilePath?, slot: Slot)] = []
@@ -98,8 +99,9 @@ package struct QuorumRecovery {
     }
 
     private func report(_ tree: StoppedTree) -> Report {
-        // During a reconfiguration, both memberships need a quorum. A replica that rejoined has a new incarnation, so
-        // its old directory does not count.
+        // The survivors count as a quorum only if they are a majority of every membership in effect, of which there are
+        // two during a reconfiguration. Voters are matched by incarnation, so the old directory of a replica that later
+        // rejoined with a new one does not count.
         let voters = tree.memberships.map { $0.members.filter(\.isVoter) }
         let isQuorum = voters.allSatisfy { voters in
             directories.count { directory in voters.contains { $0.identity == directory.state.identity } }

@@ -6,8 +6,8 @@ internal import SnapshotFile
 package import SystemPackage
 internal import ZnodeTree
 
-/// Rebuilds a directory's checkpoint from a snapshot and the later log, and compares it with the store. This
-/// cross-checks all three.
+/// Rebuilds a data directory's checkpoint from a snapshot and the later transaction log, and compares the result with
+/// the store. A match shows that the snapshot, the log and the store are consistent with each other.
 package struct ReplayCheck {
     private let directory: StoppedDirectory
     private let scratch: FilePath

@@ -14,7 +14,8 @@ package final class StoppedDirectory {
     package let state: DirectoryState
     /// This directory's folder in the archive, or nil if no archive was given.
     package let archive: FilePath?
-    /// Whether only the archive exists. Its newest snapshot may then lack part or all of the later log.
+    /// Whether the data directory is gone and only its archive exists. The archive may then lack part or all of the log
+    /// that follows its newest snapshot.
     let isArchiveOnly: Bool
 
     /// - Parameters:
@@ -149,10 +150,11 @@ package final class StoppedDirectory {
         return log
     }
 
-    /// Whether a log exists that reaches a slot.
+    /// Whether the directory or its archive has a transaction log that extends at least to `slot`.
     func hasLog(through slot: Slot) throws(EngineError) -> Bool {
         do throws(LogError) {
-            // The first window of segments is enough to tell, however long the archive is.
+            // Reading the first few segments from `slot` on is enough to find out whether the log reaches that slot,
+            // however large the archive is.
             return try readLog(state.policy, slot.next, OwnLog.segmentCountMin).recovered.reachedSlot >= slot
         } catch {
             if case .missing = error { return false }

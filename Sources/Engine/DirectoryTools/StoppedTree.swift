@@ -16,28 +16,33 @@ package final class StoppedTree {
     /// The results of the last applied slot.
     package let output = ApplyOutput()
     package let checkpointSlot: Slot
-    /// Nil before the directory's first start.
+    /// The directory's transaction log. Nil if no log is read, for example before the directory's first start.
     package let log: StoppedLog?
     package let storeByteCount: Int
 
     private static let residentByteCountMax = 64 * 1_048_576
 
-    /// Nil for the tree of a snapshot, which has no log.
+    /// The data directory whose log is applied to this tree. Nil for a tree that was read from a snapshot alone.
     private let directory: StoppedDirectory?
     private let scratchDirectory: ScratchDirectory?
     let store: ZnodeStore
     /// Whether the store is a temporary copy that may be written.
     private let isScratch: Bool
-    /// Nil if there is no log.
+    /// Supplies the proposals that are applied after the checkpoint. Nil if there is no log.
     let source: (any ProposalSource)?
-    /// In lossy mode, the reason why the log after the checkpoint is unusable.
+    /// The error that made the log after the checkpoint unusable. It is recorded here instead of thrown only if the
+    /// tree was opened with `isLossy`, which accepts the loss of data.
     private(set) var lostLog: EngineError?
-    /// The next log slot to read. It differs from the tree's slot numbers after replay has stopped inside a slot.
+    /// The next slot to read from the log. Normally it follows the tree's applied slot. The two differ after replay has
+    /// stopped between two commands of one slot, because each of those commands is applied to the tree as a slot of its
+    /// own.
     private var nextSlot: Slot
-    /// Whether the tree's slot numbers have diverged from the log's, so that the log cannot continue from this tree.
+    /// Whether the tree's slot numbers no longer match the log's, because the commands of one log slot were applied as
+    /// separate slots. The log cannot then be continued from this tree.
     private(set) var hasOwnSlots = false
     private var changeCount = 0
-    /// Whether replay stopped at a missing slot that peers have.
+    /// Whether replay stopped before the end of the log, at a slot that is missing or corrupt here but that other
+    /// replicas have.
     var isStuck: Bool { nextSlot <= lastSlot }
     /// The next log slot to read.
     package var slotToRead: Slot { nextSlot }
@@ -83,8 +88,9 @@ package final class StoppedTree {
         try self.init(nil, store, isScratch: true, in: scratch)
     }
 
-    /// - Parameter checksPages: whether to check all pages first, which a start does only for a small store. Touching
-    ///   an unreadable page through the memory map would kill the process.
+    /// - Parameter checksPages: whether to check all pages of the store before using it, which a starting server does
+    ///   only for a small store. Without the check, accessing an unreadable page through the memory map would kill the
+    ///   process.
     static func openStore(
         in directory: FilePath, isReadOnly: Bool, checksPages: Bool = false
     ) throws(EngineError) -> ZnodeStore {
@@ -179,8 +185,9 @@ package final class StoppedTree {
         proposal.removeAll()
         guard let ballot = try source.read(nextSlot, into: proposal) else { return nil }
         nextSlot = nextSlot.next
-        // After a lost slot, execute commands despite gaps in their session's sequence. Otherwise, reject them as
-        // usual, because the missing commands come later in the log.
+        // Each session numbers its commands, and the tree normally rejects a command that follows a gap in those
+        // numbers, because the missing commands come later in the log. After a corrupt slot was skipped, the missing
+        // commands may be lost for good, so allow such gaps.
         tree.allowsSequenceGaps = source.hasLost
         return ballot
     }

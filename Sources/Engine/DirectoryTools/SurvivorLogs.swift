@@ -11,7 +11,7 @@ internal import ZnodeStore
 /// them always has it. Otherwise the newest writes may be lost, and the values found for their slots may never have
 /// been acknowledged.
 final class SurvivorLogs: ProposalSource {
-    /// The uncertainties of the merge.
+    /// The reasons why the merged log may differ from what the cluster had acknowledged.
     struct Doubts {
         /// The number of slots that no survivor knows to be chosen.
         var unconfirmedSlotCount = 0
@@ -27,7 +27,8 @@ final class SurvivorLogs: ProposalSource {
         var reader: LogReader
         var next = 0
 
-        /// Returns recovery's entry for a slot, which can exist even if the record is lost.
+        /// Returns what log recovery found out about a slot. Such an entry can exist even if the slot's record is
+        /// corrupt.
         mutating func entry(_ slot: Slot) -> AcceptedEntry? {
             while next < recovered.accepted.count, recovered.accepted[next].slot < slot { next += 1 }
             guard next < recovered.accepted.count, recovered.accepted[next].slot == slot else { return nil }
@@ -92,7 +93,9 @@ final class SurvivorLogs: ProposalSource {
                     result.highestLostBallot ?? .none, entry.ballot, entry.lostBallot)
             }
             guard var entry = found, entry.state != .faulty else { continue }
-            // A value accepted before a snapshot was installed may be older than the chosen value.
+            // An intact record counts as chosen if its log knows the slot to be chosen, but only after the log's base
+            // slot. A record at or before the base was accepted before a snapshot was installed, and may hold an older
+            // value than the chosen one.
             let log = logs[index].recovered
             let isKnown = entry.state == .whole && slot <= log.chosenThrough && slot > log.baseSlot
             entry.isChosen = entry.isChosen || isKnown
@@ -115,8 +118,10 @@ final class SurvivorLogs: ProposalSource {
                     + "add more directories, or restore a backup")
         }
         if slot > knownChosenSlot { doubts.unconfirmedSlotCount += 1 }
-        // A ballot has only one value per slot, so a record with the ballot of a lost record has the lost value. If the
-        // slot was chosen and no record of that remains, the surviving value may be older.
+        // Report the slot as damaged if a corrupt record may have held a newer value than the best surviving record. A
+        // ballot has only one value per slot, so a surviving record is sufficient if its ballot is at least that of
+        // every corrupt record. If there is no corrupt record, and the slot is known to be chosen but no surviving
+        // record is marked as chosen, the chosen ballot is unknown and the surviving value may be older.
         let bound = highestLostBallot ?? (slot <= knownChosenSlot ? Ballot(round: .max, replica: .none) : .none)
         if bound > best?.ballot ?? .none { doubts.damagedSlots.append(slot) }
         // If no survivor has a value, a new leader would propose a no-op.

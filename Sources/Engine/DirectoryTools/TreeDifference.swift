@@ -65,7 +65,8 @@ package enum TreeDifference {
         let slash = UInt8(ascii: "/")
         let start = (left[..<place].lastIndex(of: slash) ?? -1) + 1
         let names = (left[start...].prefix { $0 != slash }, right[start...].prefix { $0 != slash })
-        // Compare keys, because the key of a long name contains a hash.
+        // A walk visits siblings in the order of their store keys. The key of a long name contains a hash, so that
+        // order can differ from the order of the names.
         return key(names.0).lexicographicallyPrecedes(key(names.1))
     }
 

@@ -47,7 +47,8 @@ package struct TreeMaker {
         }
         let isNew = stat == nil
         var stat = stat ?? newStat(owner)
-        // The znode's children may have been added before it.
+        // The znode may already exist as an implicitly created ancestor of znodes that were added before it. Keep its
+        // count of created children, from which sequential names are derived.
         if let former = try tree.znode(at: path) { stat.createCount = max(stat.createCount, former.createCount) }
         lastZxid = max(lastZxid, stat.czxid, stat.mzxid, stat.pzxid)
         if stat.mzxid >= lastZxid { lastTime = stat.mtime }
@@ -64,7 +65,8 @@ package struct TreeMaker {
             try tree.changing { () throws(TreeFailure) in
                 _ = unsafe try tree.tree.changeImported(parent.span.bytes) { parent in
                     if isNew { parent.createCount &+= 1 }
-                    // The next sequential child's name must not collide with this one.
+                    // `createCount` is the suffix of the parent's next sequential child. Raise it above any sequence
+                    // number in the added znode's name, so that later sequential names do not collide with it.
                     parent.createCount = max(parent.createCount, Self.nextSequenceNumber(name))
                     if isNew { parent.pzxid = max(parent.pzxid, zxid) }
                 }
@@ -73,7 +75,7 @@ package struct TreeMaker {
         try tree.writeCheckpointIfLarge()
     }
 
-    /// Returns a sequential name's number plus one, or 0 for other names.
+    /// If the znode name ends in a ten-digit sequence number, returns that number plus one. Otherwise returns 0.
     private static func nextSequenceNumber(_ name: ArraySlice<UInt8>) -> Int32 {
         let digits = name.suffix(10)
         guard digits.count == 10, let number = Int32(String(decoding: digits, as: UTF8.self)), number >= 0 else {

@@ -21,12 +21,14 @@ package struct EngineOptions: Sendable {
     package var deltaByteCountMax = Limits.deltaByteCountMax
     /// The number of commands that triggers a checkpoint, however small the delta is.
     package var commandsPerCheckpointMax = Limits.commandsPerCheckpointMax
-    /// The estimated replay time that triggers a checkpoint. The estimate is the time spent applying commands since the
-    /// last checkpoint.
+    /// A checkpoint starts once replaying the log after a crash would take this long. The replay time is estimated as
+    /// the time spent applying commands since the last checkpoint.
     package var replayMillisecondsCheckpoint = Limits.replayMillisecondsCheckpoint
-    /// The estimated replay time that may accumulate during a checkpoint before writers must wait for it.
+    /// Writers must wait for a running checkpoint once the commands applied since it began would take this long to
+    /// replay after a crash.
     package var replayMillisecondsWaiting = Limits.replayMillisecondsWaiting
-    /// Measures how long a slot takes to apply, in nanoseconds. It uses CPU time, because replay at startup does not
+    /// The clock, in nanoseconds, that measures how long a slot takes to apply, in order to estimate the replay time
+    /// after a crash. It counts the thread's CPU time instead of elapsed time, because the replay at startup does not
     /// compete for the CPU.
     package var applyClock: @Sendable () -> UInt64 = { MonotonicClock.threadNanoseconds }
     /// The longest time that a change waits for a checkpoint.
@@ -38,7 +40,8 @@ package struct EngineOptions: Sendable {
     /// The bytes of log retained for lagging peers, beyond this replica's own needs. A peer that lags further receives
     /// a snapshot.
     package var logByteCountForPeers = Limits.logTailByteCountForPeers
-    /// In a cluster, the limit on unsynced bytes. At the limit, the replica accepts no more values.
+    /// In a cluster, the limit on bytes that were appended to the transaction log but are not synced yet. At the limit,
+    /// the replica accepts no more Paxos values.
     package var undurableByteCountMax = Limits.undurableByteCountMax
     /// The number of verified snapshots to keep.
     package var snapshotCountKept = 3
@@ -48,7 +51,8 @@ package struct EngineOptions: Sendable {
     package var clock: @Sendable () -> Tick = { MonotonicClock.tick }
     /// The schedule and rate of the scrub; nil disables scrubbing.
     package var scrub: ScrubOptions? = ScrubOptions()
-    /// In a cluster, the maximum number of ephemerals of ending sessions to look up per event-loop iteration.
+    /// In a cluster, the maximum number of ephemeral znodes to look up per event-loop iteration, before applying a slot
+    /// that closes or expires their sessions. The limit lets the driver handle heartbeats in between.
     package var ephemeralCountPerIteration = 10_000
     /// The granularity of session expiry.
     package var sessionPeriodMilliseconds: UInt64 = 500
@@ -56,9 +60,11 @@ package struct EngineOptions: Sendable {
     /// Whether commands that exceed a hard quota are rejected while this replica leads.
     package var enforcesQuotas = false
 
-    /// The cluster follows this setting while this replica leads.
+    /// Whether this replica is configured to check ACLs or to skip the checks. The whole cluster follows the setting of
+    /// its current leader.
     package var aclSetting = ACLSetting.check
-    /// No server has run in the data directory before. Only then can an imported tree start without ACL checks.
+    /// True if no server has run in the data directory before. A tree imported from ZooKeeper can start without ACL
+    /// checks only on such a first start.
     package var isFirstStart = false
 
     /// The highest command version to execute. Tests set a fictitious next version, which behaves like the latest real
@@ -93,7 +99,8 @@ package struct ReplicationOptions: Sendable {
     /// `ElectionTimeout`.
     package var electionTimeoutMilliseconds: UInt64 = 400
     package var heartbeatMilliseconds: UInt64 = 40
-    /// Digests are compared at slots that are multiples of this number. It must be the same on every replica.
+    /// Replicas compare the digests of their trees, to detect divergence, at slots that are multiples of this number.
+    /// It must be the same on every replica.
     package var digestPeriodSlotCount: UInt64 = 1_024
 
     /// The snapshot bytes sent to a peer per message, at most `Limits.snapshotPieceByteCountMax`. The driver copies a

@@ -5,11 +5,12 @@ internal import ZnodeTree
 package enum ACLStatus: Equatable, Sendable {
     case checked
     case skipped
-    /// This replica is configured to check ACLs.
+    /// The cluster skips ACL checks because of the leader's setting, although this replica is configured to check them.
     case skippedByLeader
-    /// This replica is configured to skip the checks.
+    /// The cluster checks ACLs, although this replica is configured to skip the checks.
     case checkedByLeader
-    /// This replica has `skipACL=yes`, but the tree started with ACL checks.
+    /// The cluster checks ACLs although this replica has `skipACL=yes`, because the tree started with ACL checks and
+    /// the operator has not set `aviary.allowSkipACL`.
     case checkedWithoutOptIn
 
     package var isSkipping: Bool { self == .skipped || self == .skippedByLeader }
@@ -37,9 +38,10 @@ package enum ACLStatus: Equatable, Sendable {
     }
 }
 
-/// `skipACL` and the SASL user `super`, the two features of command version 5.
+/// Support for `skipACL` and for the SASL user `super`, the two features of command version 5.
 ///
-/// A replica never acts on its own `ACLSetting`. The leader puts its setting into each proposal, and the tree decides.
+/// A replica never acts directly on its own `ACLSetting`. The leader puts its setting into each proposal, and the state
+/// machine decides at apply time whether ACLs are checked, so all replicas agree.
 extension ReplicaEngine {
     package var skipsACLs: Bool { aclState.isSkipping }
 
@@ -55,15 +57,17 @@ extension ReplicaEngine {
         commandVersion < CommandVersion.fifth ? ACLState() : shared.withLock { $0.aclState }
     }
 
-    /// Whether this replica would start a new tree without ACL checks. An imported tree that an earlier process has served
-    /// is not new, even if no client came.
+    /// Whether the tree is new and this replica is configured to skip ACL checks, so that as the leader it would start
+    /// the tree without them. A tree imported from ZooKeeper counts as new only on the first server start, even if no
+    /// client connected to an earlier run.
     var startsWithoutACLChecks: Bool {
         options.aclSetting != .check && commandVersion == 1 && appliedSlot.rawValue <= (options.isFirstStart ? 1 : 0)
     }
 
     var needsVersionToSkipACLs: Bool { options.aclSetting == .skip || startsWithoutACLChecks }
 
-    /// Leader only: proposes a no-op if that changes the ACL state, so that the change does not wait for a client's write.
+    /// Leader only: if the cluster's ACL checking differs from this replica's setting, proposes a no-op. Every proposal
+    /// carries the setting, so it then takes effect without waiting for a client's write.
     func proposeACLSetting() {
         guard pending.isEmpty, proposals.isEmpty, decisions.isEmpty else { return }
         let status = aclStatus
@@ -73,7 +77,8 @@ extension ReplicaEngine {
         _ = submitInternal(.noOp, session: .none, attachment: .none) { _ in }
     }
 
-    /// Leader only: the first write of the SASL user `super` asks for version 5.
+    /// Leader only: requests an upgrade to command version 5 if the batch holds a write by the SASL user `super`, whose
+    /// privileges need that version. Logs a notice if the cluster cannot upgrade yet.
     func requestVersionForSASLSuper(in batch: ProposalBatch) {
         guard max(commandVersion, wantedCommandVersion) < CommandVersion.fifth else { return }
         let bytes = batch.bytes

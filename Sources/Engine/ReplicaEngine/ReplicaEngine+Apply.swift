@@ -41,7 +41,8 @@ extension ReplicaEngine {
     /// Whether all applied slots are durable in this replica's log. A quorum can choose a slot before that.
     var isAppliedDurable: Bool { isAppliedRecorded && appliedSequence <= log.durableSequence }
 
-    /// Whether the log holds all applied slots, at or before `appliedSequence`.
+    /// Whether the records of all applied slots have been appended to the log, though not necessarily synced. If so,
+    /// they are at or before the log position `appliedSequence`.
     var isAppliedRecorded: Bool {
         membership.isRecorded(chosenSlot: chosenSlot) && !records.lacksValue(through: appliedSlot)
     }
@@ -86,9 +87,10 @@ extension ReplicaEngine {
         for gateway in gateways.all { gateway.batchEnded() }
     }
 
-    /// The leader notifies replicas with clients of the chosen slots before it responds to its own clients. A client
-    /// that has its response may read from another replica at once, or cause another client to (article *0009*).
-    /// Waiting batches are proposed in the same messages.
+    /// On the leader, tells the peers which slots are chosen before the leader responds to its own clients, if any peer
+    /// may have clients. A client that has its response may at once read from another replica, or cause another client
+    /// to do so, and that replica should know of the write by then (article *0009*). Batches that are waiting to be
+    /// proposed go out in the same messages.
     private func notifyPeersFirst() {
         guard isClustered, isProposing, sessions.mayOthersHaveClients(self) else { return }
         closeCurrent()
@@ -112,8 +114,9 @@ extension ReplicaEngine {
         return isLeading || !checkpointer.schedule.mustWait(options) && !checkpointer.schedule.isStuck(options)
     }
 
-    /// Looks up the ephemerals that a slot deletes, a bounded number in each iteration, so that heartbeats are handled in
-    /// between. The deletion itself is atomic. A standalone server has no heartbeats, and does it all at once.
+    /// Prefetches the ephemeral znodes that a slot will delete because it closes or expires their sessions. Only a
+    /// bounded number is looked up per event-loop iteration, so that heartbeats are handled in between. The deletion
+    /// itself is atomic. A standalone server has no heartbeats, and does all the work when it applies the slot.
     ///
     /// - Returns: false if the slot must wait for a later iteration.
     private func hasFoundEndings(of slot: Slot, _ batch: ProposalBatch?) -> Bool {
@@ -234,7 +237,8 @@ extension ReplicaEngine {
         let path = output.path(of: event)
         watches.fire(event.type, path: path, into: &fired)
         guard !fired.isEmpty else { return }
-        // An empty ACL lets every watcher see the event.
+        // The gateways use the ACL to decide which watchers may see the event. If ACL checks are skipped, they get an
+        // empty ACL, which lets every watcher see it.
         let acl = output.acl(of: event)
         let checkedByteCount = acl.byteCount > 0 && skipsACLs ? 0 : acl.byteCount
         for index in gateways.all.indices {

@@ -71,7 +71,8 @@ extension ReplicaEngine {
         return .accepted
     }
 
-    /// Expires the hidden sessions that earlier runs of this replica left, and so deletes their ephemerals.
+    /// Expires the hidden sessions (those opened with `isHidden`) that earlier process runs of this replica left open,
+    /// and so deletes their ephemeral znodes.
     package func endHiddenSessions() {
         let open = shared.withLock { $0.openSessions }
         for session in open where session.isHidden && session.replica == options.replica {
@@ -79,7 +80,8 @@ extension ReplicaEngine {
         }
     }
 
-    /// Records contact with a session, at the last tick or at `tick` if that is later.
+    /// Records that a session's client is alive, which postpones the session's expiry. The time of contact is the
+    /// engine's current time, or `tick` if that is later.
     package func touch(_ session: SessionID, at tick: Tick? = nil) {
         sessions.touch(session, at: max(now, tick ?? now), isLeading: isLeading)
     }
@@ -90,7 +92,9 @@ extension ReplicaEngine {
         watches.removeAll(of: attachment)
         barriers.remove(of: attachment)
         sessions.detach(attachment)
-        // No session event will complete its open or attach command, which may still be in this iteration's batch.
+        // Stop waiting for the result of the attachment's open-session or attach-session command, because no session
+        // event will be delivered to a detached attachment. The command may already be in a closed batch, or still in
+        // the current one.
         forwarder.outstanding.forgetAttaching(attachment)
         _ = proposals.current.complete(attachment, 0)
     }
@@ -110,7 +114,9 @@ extension ReplicaEngine {
         } else if proposals.isEmpty && pending.isEmpty {
             gateways[attachment]?.barrierReached(attachment, token: token)
         } else {
-            // Batches get their slots in order, so this is the slot of the current batch.
+            // The barrier must wait for the last command accepted so far. Batches get consecutive slots in order, so
+            // that command's slot is the applied slot, plus the number of proposed but unapplied slots, plus the number
+            // of batches that have no slot yet.
             let slot = Slot(rawValue: appliedSlot.rawValue + UInt64(pending.slotCount + proposals.slotCount))
             barriers.add(attachment, token: token, afterSlot: slot)
         }
@@ -128,7 +134,8 @@ extension ReplicaEngine {
     /// - Returns: whether the caller must call `processCompletions`.
     @discardableResult
     package func endOfInput(writesLog: Bool = false) -> Bool {
-        // Sync before applying, because a peer is waiting for this replica's acknowledgement.
+        // If this thread is about to sync the log, postpone applying chosen slots until after the sync, because a peer
+        // is waiting for this replica's acknowledgement.
         let appliesLater = writesLog && isClustered && !records.isDurable
         if isClustered, !appliesLater { applyChosen() }
         closeCurrent()
@@ -137,8 +144,8 @@ extension ReplicaEngine {
         return endIteration(writesLog: writesLog) || appliesLater
     }
 
-    /// Flushes this iteration's peer messages, and then starts the log write. Messages go first because the peers'
-    /// syncs also have to wait for the network.
+    /// Flushes this iteration's peer messages, and then starts the local log write. Messages go first because a peer
+    /// cannot start its own sync until they have crossed the network.
     ///
     /// - Returns: whether this thread wrote to the log; see `endOfInput`.
     @discardableResult
@@ -158,7 +165,8 @@ extension ReplicaEngine {
         guard isClustered else { return }
         let hasRequested = barriers.endIteration(self)
         step { $0.flush(into: &$1) }
-        // A sole voter answers its own request at once.
+        // A sole voter needs no peer to confirm its read-index request, so the answer is already here and the waiting
+        // barriers can be released.
         if hasRequested { barriers.release(self) }
         links.flush()
     }
@@ -168,7 +176,8 @@ extension ReplicaEngine {
         guard Prefetcher.isWorthwhile, !isClustered, pending.commandCount >= Prefetcher.commandCountMin,
             prefetcher.begin(pending)
         else { return write() }
-        // The prefetch must end before any other work, because applied batches are reused.
+        // The prefetch thread must stop before the driver does any other work, because the driver reuses a batch's
+        // memory after applying it.
         defer { prefetcher.end() }
         return write()
     }
@@ -212,8 +221,8 @@ extension ReplicaEngine {
 
     // MARK: Internals
 
-    /// The space reserved for session commands at the end of a log that cannot grow. By default it is 4 MiB, enough for
-    /// a thousand one-block groups.
+    /// The log space that writes must leave free when the log cannot grow, so that sessions can still open and close on
+    /// a full disk. By default it is 4 MiB, enough for a thousand groups of one disk block each.
     private var sessionsRoomByteCount: Int { options.log.segmentByteCount / 8 }
 
     /// Returns whether a command of `byteCount` bytes can be accepted.
@@ -262,8 +271,8 @@ extension ReplicaEngine {
         proposals.current.expect(header.attachment, isInternal ? 0 : header.sequence)
     }
 
-    /// Queues the leader's own decisions for proposal, or drops them if it no longer leads. The next leader makes its
-    /// own decisions.
+    /// Queues the commands that the leader issued on its own initiative, such as session expiries, for proposal. Drops
+    /// them if this replica no longer leads, because the next leader issues its own.
     private func closeDecisions() {
         guard !decisions.isEmpty else { return }
         if isProposing {

@@ -79,8 +79,8 @@ extension ReplicaEngine {
     }
 
     /// Shuts down cleanly, and blocks until that is done: syncs, applies and responds to the accepted commands, takes a
-    /// checkpoint, and writes a clean-stop mark to the log. Afterwards the engine counts as stopped, so late timers and
-    /// wake-ups do nothing.
+    /// checkpoint, and writes a mark to the log that records the clean shutdown. Afterwards the engine counts as
+    /// stopped, so late timers and wake-ups do nothing.
     ///
     /// - Throws: the reason why the shutdown was not clean. No acknowledged write is lost in that case.
     package func close() throws(EngineError) {
@@ -126,8 +126,8 @@ extension ReplicaEngine {
         }
     }
 
-    /// A standalone server waits for its proposals to be applied. A cluster member waits only for its own log, because
-    /// choosing a slot depends on its peers.
+    /// Whether shutdown still has work to wait for. A standalone server waits for its proposals to be applied. A
+    /// cluster member waits only until its own log is synced, because choosing a slot depends on its peers.
     private var isWorkInFlight: Bool {
         if isClustered { return !records.isDurable && log.failure == nil }
         return !pending.isEmpty || !proposals.waiting.isEmpty

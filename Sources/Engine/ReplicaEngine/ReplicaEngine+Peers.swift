@@ -130,7 +130,8 @@ extension ReplicaEngine {
 
     private func receive(_ message: Message, _ payload: RawSpan, from peer: ReplicaIdentity) {
         if let (slot, _, value) = message.carriedValue, value.kind != .noOp {
-            // A value that is dropped here is resent.
+            // Drop the message if there is no capacity for its value, or if the payload does not match the value's
+            // checksum or command count. That is safe, because the value will be sent again.
             guard hasRoom(forValueOf: payload.byteCount, in: slot), UInt64(crc32c(payload)) == value.checksum,
                 (try? ProposalHeader(payload))?.commandCount == value.commandCount
             else { return }
@@ -154,7 +155,8 @@ extension ReplicaEngine {
         if pending[slot]?.batch !== batch { recycle(batch) }
     }
 
-    /// The payload lists session IDs, or holds the peer's clock.
+    /// Handles a peer's `touches` message, a list of 64-bit numbers. Each is either the ID of a session whose client
+    /// has contacted that peer or, if it is below the smallest session ID, a reading of the peer's wall clock.
     private func receiveTouches(_ payload: RawSpan, from peer: ReplicaID) {
         for offset in stride(from: 0, through: payload.byteCount - 8, by: 8) {
             let number = payload.integer(at: offset, UInt64.self)

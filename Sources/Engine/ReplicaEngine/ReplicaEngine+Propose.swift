@@ -13,7 +13,8 @@ extension ReplicaEngine {
         noteCongestion()
     }
 
-    /// Gives the first waiting batch the next slot; false if the window is full.
+    /// Proposes the first waiting batch in the next slot. Returns false if consensus refuses it, because too many
+    /// proposed slots are not chosen yet.
     private func propose(_ batch: ProposalBatch) -> Bool {
         lastStamp = max(lastStamp, clusterTime())
         requestVersionForSASLSuper(in: batch)
@@ -45,7 +46,8 @@ extension ReplicaEngine {
     /// checkpoint.
     func hasRoom(for batch: ProposalBatch) -> Bool {
         guard stopReason == nil, records.isTaken else { return false }
-        // If checkpoints keep failing, a replica without peers refuses writes on submission, and still serves sessions.
+        // If checkpoints keep failing, a replica with peers stops proposing. A replica without peers keeps proposing so
+        // that sessions can still open and close, and instead refuses writes when they are submitted.
         let isStuck = checkpointer.schedule.isStuck(options) && members.count > 1
         if records.isDiskBehind || checkpointer.schedule.mustWait(options) || isStuck {
             counters.congestions += 1
@@ -54,8 +56,9 @@ extension ReplicaEngine {
         return log.hasRoom(forByteCount: batch.bytes.count, longest: batch.bytes.count)
     }
 
-    /// Whether a peer's value is accepted. If too much is chosen and not applied, only the values that let the apply
-    /// continue are.
+    /// Whether this replica has the log space and memory to accept a value that a peer sent for `slot`. If too many
+    /// bytes are waiting to be applied while chosen slots are unapplied, it accepts only the value of the next slot to
+    /// apply, which lets the backlog shrink.
     func hasRoom(forValueOf byteCount: Int, in slot: Slot) -> Bool {
         let isApplyBehind =
             pending.byteCount >= Limits.unappliedByteCountMax && appliedSlot < chosenSlot && slot != appliedSlot.next
@@ -66,7 +69,9 @@ extension ReplicaEngine {
     /// Whether the log has room for values of a common size.
     var hasRoomForValues: Bool { records.isTaken && !records.isDiskBehind && log.hasRoom(forByteCount: 16_384) }
 
-    /// Checks whether the disk lags behind a quorum. That cannot happen without peers, where the window bounds the backlog.
+    /// Updates whether this replica's unsynced log bytes are over the limit, which happens when a quorum of faster
+    /// disks chooses slots without it. A standalone server needs no check, because its limit on proposals in flight
+    /// bounds the unsynced bytes.
     func noteBacklog() {
         if isClustered { records.note(waitingByteCount: log.waitingByteCount, max: options.undurableByteCountMax) }
     }
@@ -103,7 +108,7 @@ extension ReplicaEngine {
     /// - Returns: nil if the bytes are lost. The replica must then not acknowledge the value.
     private func hold(_ record: PersistRecord) -> RecordQueue.Held? {
         guard case .accept(let accept) = record else { return RecordQueue.Held(record: record, batch: nil) }
-        // This replica's own proposal, which `propose` has already stored.
+        // The record accepts this replica's own proposal, whose batch `propose` has already put in `pending`.
         if let held = pending[accept.slot], let batch = held.batch, held.sequence == .none,
             held.ballot == accept.ballot, held.value == accept.value
         {
@@ -137,8 +142,8 @@ extension ReplicaEngine {
                 if records.taken(at: try append(held)) { noteBacklog() }
             }
         } catch {
-            // The log reports its own failures. If it is out of space, the remaining records wait, because tokens must
-            // become durable in order.
+            // Ignore the error, because the log reports its own failures. If it is out of space, the remaining records
+            // stay queued, because consensus requires its records to become durable in order.
         }
     }
 

@@ -4,13 +4,15 @@ internal import DurableLog
 internal import ZnodeTree
 
 extension ReplicaEngine {
-    /// The steps of background work, about a microsecond each, that a tick does for each millisecond since the previous one.
-    /// Clients decide the size of that work, so it is spread out to let requests and heartbeats through.
+    /// The budget for background work, such as expiring sessions and clearing watches: a tick does this many steps, of
+    /// about a microsecond each, per millisecond since the previous tick. Clients can make that work arbitrarily large,
+    /// so it is spread over ticks to avoid delaying requests and heartbeats.
     static let stepCountPerMillisecond = 100
     /// Limits the work of one tick, so that a delayed driver does not catch up all at once.
     static let stepMillisecondsMax: UInt64 = 100
-    /// Time beyond this between two ticks counts as a pause of this process. Only the excess counts, so a replica whose ticks
-    /// are always late still notices a failed leader.
+    /// If two ticks are further apart than this, the excess counts as a pause of this process, and is not counted
+    /// towards the election timeout. Only the excess is discounted, so a replica whose ticks are always late still
+    /// notices a failed leader.
     private static let pauseMillisecondsMax: UInt64 = 100
 
     /// Advances the time: sessions expire, and checkpoints and snapshots become due. Call it several times a second. The
@@ -22,7 +24,7 @@ extension ReplicaEngine {
         let elapsed = self.now.rawValue - last.rawValue
         if isClustered { prepareElections(elapsed: elapsed) }
         step { [now = self.now] in $0.tick(now, into: &$1) }
-        // The log may have free space again, and no completion would say so.
+        // Retry the records that the log refused for lack of space. Nothing notifies the engine when space is freed.
         appendRecords()
         let stepCount = Int(min(max(elapsed, 1), Self.stepMillisecondsMax)) * Self.stepCountPerMillisecond
         watches.clear(pathCount: stepCount)
@@ -38,16 +40,19 @@ extension ReplicaEngine {
     private func prepareElections(elapsed: UInt64) {
         leaderPolicy.restrictElections(self)
         consensus.electionTimeoutMilliseconds = electionTimeout.milliseconds(now: now)
-        // Silence during a pause of this process says nothing about the peers.
+        // This process could not receive messages while it was paused, so do not count that time as silence of its
+        // peers.
         if elapsed > Self.pauseMillisecondsMax {
             consensus.discountSilence(milliseconds: elapsed - Self.pauseMillisecondsMax)
         }
     }
 
     private func clusterTick() {
-        // A record of the chosen prefix needs no write of its own, so no completion may come to release its messages.
+        // Some messages may be waiting for a log record that only notes the highest chosen slot. Such a record triggers
+        // no write of its own, so no write completion may arrive to release them. Check here instead.
         if sender.hasDeferred { takeDurable() }
-        // A tree that may be wrong counts as stale, so the replica stops serving it.
+        // While this replica's tree digest disagrees with a peer's, the tree may be wrong. Its freshness is then not
+        // renewed, so the replica soon counts as stale and stops serving clients.
         if !digests.isDisputed {
             freshness.note(
                 applied: appliedSlot, announced: consensus.announcedThrough, confirmed: consensus.confirmedTick)

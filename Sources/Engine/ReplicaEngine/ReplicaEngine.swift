@@ -69,14 +69,16 @@ package final class ReplicaEngine {
 
     /// Commands that have no slot yet.
     @safe @exclusivity(unchecked) var proposals = ProposalQueue()
-    /// Commands submitted under one number share a slot.
+    /// The number of the batch that is currently collecting commands. Commands submitted while it has the same value
+    /// share a slot.
     package var batchNumber: UInt64 { inPlace(&proposals) { $0.batchNumber } }
     package var isCongested: Bool { proposals.isCongested }
     /// The values that are accepted but not yet applied.
     @safe @exclusivity(unchecked) var pending: PendingValues
-    /// Leader only: the expiries, deletions and membership changes of this iteration. They are never forwarded.
+    /// Leader only: the commands that the leader issued on its own initiative in this event-loop iteration, such as
+    /// session expiries, znode deletions and membership changes. They are never forwarded to another leader.
     @safe @exclusivity(unchecked) var decisions = ProposalBatch()
-    /// The value that came with the message that is being handled.
+    /// The slot and batch carried by the peer message that is currently being handled; nil at other times.
     @safe @exclusivity(unchecked) var arrived: (slot: Slot, batch: ProposalBatch)?
     /// The consensus records that are not yet durable.
     @safe @exclusivity(unchecked) var records = RecordQueue()
@@ -91,7 +93,8 @@ package final class ReplicaEngine {
     @safe @exclusivity(unchecked) var appliedSequence = LogSequence.none
     /// The active command version; see `ReplicaEngine+Versions.swift`.
     @safe @exclusivity(unchecked) package internal(set) var commandVersion: UInt16
-    /// Standalone only: the highest command version that a request has needed.
+    /// The highest command version that a request has needed. A standalone server activates a version only on such
+    /// demand, and a cluster does the same for version 5.
     var wantedCommandVersion: UInt16 = 1
     /// The most recently assigned zxid.
     @safe @exclusivity(unchecked) package internal(set) var appliedZxid: Zxid
@@ -161,7 +164,8 @@ package final class ReplicaEngine {
         gateways = Gateways(parts.options.replica, runNumber: parts.runNumber)
         appliedSlot = parts.appliedSlot
         commandVersion = parts.shared.withLock { $0.commandVersion }
-        // Quotas may have been created before they were tracked, which needs the second command version.
+        // An existing tree may hold quota znodes from before quota usage was tracked. Tracking needs command version 2,
+        // so request that version.
         let hasQuotas = parts.shared.withLock { (try? $0.hasQuotas()) == true }
         if hasQuotas { wantedCommandVersion = CommandVersion.second }
         chosenSlot = parts.chosenSlot

@@ -8,7 +8,8 @@ package struct TraceHash: Hashable, Sendable {
 
     package mutating func add(_ number: UInt64) { value = mixedBits(mixedBits(value) &+ number) }
 
-    /// Adds the bytes and their count, so that frame boundaries affect the hash.
+    /// Adds the bytes and their count to the hash. The count makes the hash depend on where one network frame ends and
+    /// the next begins.
     package mutating func add(_ bytes: [UInt8]) {
         add(UInt64(bytes.count))
         var word: UInt64 = 0

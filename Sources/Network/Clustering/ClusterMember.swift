@@ -15,8 +15,8 @@ package final class ClusterMember {
         package var servers: ServerList?
         /// The replicas share no secret.
         package var isOnLoopbackOnly = false
-        /// Reconfiguration is enabled, so a configuration that differs from the directory may be newer than the
-        /// directory.
+        /// Whether the configuration may be newer than the membership in the data directory. That is possible when
+        /// reconfiguration is enabled, so a mismatch then does not prevent the start.
         package var mayBeAhead = false
 
         package init(servers: ServerList? = nil) { self.servers = servers }
@@ -29,19 +29,22 @@ package final class ClusterMember {
     private let configuredIDs: ServerIDTable
     /// The ID under which each peer last connected.
     private var peerIDs: [ReplicaID: ServerID] = [:]
-    /// The version of the list against which the IDs of all connected peers were checked.
+    /// The version of the server list against which the server IDs of all connected peers were last checked; nil if a
+    /// check is due.
     private var checkedListVersion: UInt64?
     /// The configured members, or those of the cluster's server list once there is one.
     package private(set) var configured: ConfiguredMembers
     /// The addresses of the other replicas.
     package private(set) var addresses: [ReplicaID: PeerAddress] = [:]
-    /// Called with each server list that includes this replica, except for old lists that it passes while catching up.
+    /// Called with each new server list that includes this replica. Outdated lists that the replica applies while
+    /// catching up are skipped.
     package var onServers: (ServerList) -> Void = { _ in }
     private let terms: Terms
     /// Whether this replica was a member at startup, or after the last completed reconfiguration.
     private var wasMember = false
-    /// The versions of three server lists: the last one adopted, the last one reported, and the last one whose removed
-    /// servers were released.
+    /// The versions of three server lists. `followed` is the last one whose addresses were adopted, and `told` the last
+    /// one logged and reported. `settled` is the last one whose change of voters is complete, so that the removed
+    /// servers are no longer needed.
     private var versions = (followed: UInt64(0), told: UInt64(0), settled: UInt64(0))
     /// Whether the directory may hold a server list. Such a list overrides the configuration, so it is read before the
     /// configuration is validated.
@@ -53,7 +56,7 @@ package final class ClusterMember {
     private var engine: ReplicaEngine?
     /// The connected peers, in ascending order of ID.
     private var connected: [ReplicaIdentity] = []
-    /// The highest versions that each of them supports.
+    /// The highest command and message versions that each connected peer supports.
     private var peerVersions: [ReplicaID: (commands: UInt16, messages: UInt16)] = [:]
     /// Called once with the engine; nil afterwards.
     private var onOpened: ((Result<ReplicaEngine, any Error>) -> Void)?
@@ -237,7 +240,8 @@ package final class ClusterMember {
     // MARK: Server IDs
 
     private func refusal(of peer: ReplicaIdentity, as id: ServerID, commandVersion: UInt16) -> String? {
-        // Release 0.2 would mistake a replica number for an ID.
+        // Release 0.2 does not know extended server IDs (0, or above 254), and would mistake their one-byte replica
+        // numbers for the IDs. So refuse such a peer if an extended ID is in use.
         let needed = engine == nil ? configuredIDs.extended : [serverID].filter(\.isExtended)
         if commandVersion < ServerID.commandVersion, let extended = needed.first {
             return "server ID \(extended) needs a release after 0.2 on every server: upgrade server \(id) first"
@@ -246,7 +250,8 @@ package final class ClusterMember {
         return terms.servers?[peer.replica].flatMap { id.collision(with: $0.member.id) }
     }
 
-    /// Disconnects the peers whose replica numbers have turned out to belong to other IDs.
+    /// Disconnects each peer whose replica number the server list assigns to a different server ID. Such a peer may
+    /// have been accepted while this replica was lagging.
     private func checkPeerIDs() {
         guard let engine, checkedListVersion != engine.listedVersion, engine.health(of: identity.replica) == .current
         else { return }
@@ -257,7 +262,8 @@ package final class ClusterMember {
         }
     }
 
-    /// Why the configured IDs are not those of the initial members; nil if they are, or may have changed since.
+    /// Returns a refusal if a configured server ID differs from the ID that the bootstrap record has for the same
+    /// replica number. Nil if they match, or if a reconfiguration may have changed the IDs since the bootstrap.
     private func refusalOfConfiguredIDs(by record: BootstrapRecord) -> BootstrapRefusal? {
         guard !terms.mayBeAhead, record.contains(identity) else { return nil }
         let other = terms.servers?.ids.first { id in
@@ -308,14 +314,16 @@ package final class ClusterMember {
         if let peer = refusal.peer { network?.disconnect(peer, reason: text) }
     }
 
-    /// Opens the engine. On return, either the record is durable or the start has failed.
+    /// Opens the engine for the cluster that the bootstrap record describes. On return, either the record is durable or
+    /// the start has failed.
     private func open(_ record: BootstrapRecord) {
         var founding = ReplicationOptions.BootstrapResult(
             cluster: record.cluster, incarnation: identity.incarnation, membership: record.membership)
         founding.serverIDs = record.serverIDs
         do {
             var options = ReplicationOptions(founding: founding)
-            // A configuration that does not match the record must not grant any votes.
+            // The leader promotes learners that are configured as voters. If the configuration does not match the
+            // bootstrap record, pass no voters, so that it cannot promote any.
             options.voters = record.fits(configured) ? configured.voters : []
             (options.servers, options.isOnLoopbackOnly) = (terms.servers, terms.isOnLoopbackOnly)
             let engine = try openEngine(options)
@@ -342,8 +350,9 @@ package final class ClusterMember {
         }
     }
 
-    /// Validates the configuration. Without a server list, it must list the voters. With one, a difference is only
-    /// logged.
+    /// Validates the local configuration against the cluster's state. If the cluster has no replicated server list, the
+    /// configuration must list the cluster's voters. If it has one, that list takes precedence, and a difference is
+    /// only logged.
     private func validateConfiguration(by engine: ReplicaEngine, _ record: BootstrapRecord) -> BootstrapRefusal? {
         if engine.isLeftOut { logNotMember() }
         if let listed = engine.listedServers {
@@ -433,7 +442,8 @@ package final class ClusterMember {
             """)
     }
 
-    /// Observers have no vote to wait for.
+    /// Warns that this data directory replaces a voter's lost one, and cannot vote until it is readmitted. Nothing is
+    /// logged for an observer, which needs no vote.
     private func logReadmissionNeeded(_ record: BootstrapRecord) {
         guard record.voters.contains(identity.replica) else { return }
         logger.warning(

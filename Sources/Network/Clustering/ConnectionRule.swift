@@ -3,12 +3,13 @@ package import Consensus
 extension ReplicaIdentity {
     /// Whether a new connection from this data directory replaces an established one with the same server ID.
     ///
-    /// A newer connection from the same directory replaces the older one, whose end may not have been noticed. A directory that
-    /// has a vote replaces one that has none, so a duplicate process cannot shut a voter out by connecting first.
+    /// A newer connection from the same data directory replaces the older one, which may have broken unnoticed. A
+    /// directory that has a vote replaces one that has none, so a duplicate process cannot shut a voter out by
+    /// connecting first.
     ///
-    /// Any other connection must wait until the established one ends, which the kernel detects within seconds. Otherwise two
-    /// processes with the same server ID would keep disconnecting each other, and the leader would give the healthy one's vote
-    /// away.
+    /// Any other connection must wait until the established one ends, which the kernel detects within seconds.
+    /// Otherwise two processes with the same server ID would keep disconnecting each other, and the leader would
+    /// reassign the healthy voter's vote to the duplicate.
     ///
     /// - Parameter memberships: see `ClusterMember.memberships`.
     package func replacesConnection(of established: ReplicaIdentity, in memberships: [ScheduledMembership]) -> Bool {

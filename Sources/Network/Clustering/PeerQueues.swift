@@ -18,7 +18,8 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
     private let wake: @Sendable () -> Void
     private var taken = IncomingMessages()
     private var outgoing = OutgoingMessages()
-    /// The connection number last reported to the member, by server ID; 0 for none.
+    /// Indexed by replica number: the number of the peer's connection that was last reported to the `ClusterMember`; 0
+    /// if there is none.
     private var connections = [UInt64](repeating: 0, count: 256)
     private var cluster: ClusterID?
 
@@ -117,7 +118,7 @@ package final class PeerQueues: PeerNetwork, @unchecked Sendable {
 
     // MARK: The endpoint
 
-    /// `ClusterMember.memberships` as of the last delivery.
+    /// A thread-safe copy of `ClusterMember.memberships`, as of the last call of `deliver`.
     package var memberships: [ScheduledMembership] { sharedMemberships.withLock { $0 } }
 
     /// - Parameter version: the highest command version that the peer supports.

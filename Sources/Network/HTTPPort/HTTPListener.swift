@@ -102,7 +102,8 @@ private final class HTTPConnection: ChannelInboundHandler {
         guard !isOfOtherPage || head.headers.first(name: "sec-fetch-mode") == "navigate" else {
             return end(context, with: .text("forbidden: cross-site requests are not allowed\n", status: 403))
         }
-        // With TLS the browser has checked the name against the certificate.
+        // The `Host` check against DNS rebinding is not needed with TLS, because the browser has checked the host name
+        // against the certificate.
         guard isEncrypted || Self.names(head.headers.first(name: "host"), context.localAddress) else {
             return end(
                 context, with: .text("forbidden: the Host header must be localhost or an IP address\n", status: 403))
@@ -139,7 +140,8 @@ private final class HTTPConnection: ChannelInboundHandler {
         return name == "localhost" || name.allSatisfy { $0.isASCII && $0.isNumber || $0 == "." }
     }
 
-    /// A socket on `::` reports IPv4 addresses with the prefix `::ffff:`.
+    /// Whether an address is a loopback address. A socket that listens on `::` reports IPv4 addresses with the prefix
+    /// `::ffff:`.
     private static func isLoopback(_ address: SocketAddress?) -> Bool {
         guard let text = address?.ipAddress else { return false }
         return text == "::1" || text.hasPrefix("127.") || text.hasPrefix("::ffff:127.")

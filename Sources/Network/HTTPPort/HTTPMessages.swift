@@ -2,15 +2,16 @@ package import NIOCore
 
 /// An HTTP request: its path and query parameters.
 package struct HTTPRequest: Sendable, Equatable {
-    /// Percent-decoded.
+    /// The percent-decoded path, without the query.
     package var path: String
-    /// Percent-decoded, in request order.
+    /// The percent-decoded query parameters, in request order.
     package var parameters: [(name: String, value: String)]
     /// The header `Authorization`.
     package var authorization: String?
     /// The client's address.
     package var client: SocketAddress?
-    /// Whether both ends have loopback addresses. The source alone proves nothing: sidecar proxies forward from one.
+    /// Whether both ends of the connection have loopback addresses. The client's address alone is not enough, because a
+    /// sidecar proxy forwards remote requests from a loopback address.
     package var isOverLoopback = false
 
     /// Fails if the target is not a path or has invalid escapes.
@@ -62,7 +63,7 @@ package struct HTTPResponse: Sendable {
     package var status: Int
     package var contentType: String
     package var body: String
-    /// Sent in place of the text.
+    /// A file to send as the response body, instead of `body`.
     package var file: File?
     package var headers: [(name: String, value: String)] = []
 

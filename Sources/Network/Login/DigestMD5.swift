@@ -34,11 +34,13 @@ package struct DigestMD5: SASLExchange {
         guard fields["authzid", default: name] == name else {
             throw LoginError("the authorization ID must be the user's own name", name: name)
         }
-        // An unknown user costs the same work, and the client gets the same reply.
+        // An unknown user takes the same work and gets the same reply as a wrong password, so that a client cannot find
+        // out which users exist.
         let user = passwords.index(forKey: name).map { passwords[$0] }
         let parts = [name, realm, user?.value ?? nonce]
         let tail = ":\(nonce):\(clientNonce)" + (fields["authzid"].map { ":\($0)" } ?? "")
-        // The RFC and Java hash text as ISO 8859-1 where possible; Python hashes UTF-8.
+        // Try both encodings of the credentials: the RFC and Java clients hash text as ISO 8859-1 where possible, but
+        // Python clients hash UTF-8.
         for secret in [parts.map(Self.latinIfPossible), parts.map { Array($0.utf8) }] {
             let key = Self.hash(Self.hash(secret.joined(separator: ":".utf8)) + tail.utf8).hexadecimal
             func proof(_ method: String) -> String {

@@ -31,7 +31,8 @@ package struct JAASSection: Sendable, CustomReflectable {
                     let key = try words.word()
                     try words.expect("=")
                     options[key] = try words.word()
-                    // Taken literally, an unexpanded variable would be a guessable password.
+                    // Refuse `${...}` variables, which Aviary does not expand. Used literally, the variable's name
+                    // would be a guessable password.
                     if isWanted, options[key]?.contains("${") == true {
                         throw words.error("${...} is not expanded: write the value itself")
                     }

@@ -16,7 +16,8 @@ package final class Kerberos: SASLExchange, @unchecked Sendable {
 
         package init() {}
 
-        /// Only the server's own realm is removed. Otherwise users of another realm could impersonate local ones.
+        /// The ACL identity of a client's principal. `removesRealm` applies only to the server's own realm, because
+        /// otherwise users of another realm could impersonate local ones.
         func name(of principal: String, at server: String) throws(LoginError) -> String {
             let halves = principal.unicodeScalars.split(separator: "@", omittingEmptySubsequences: false)
             guard halves.count == 2, halves[0].first ?? "/" != "/", !principal.unicodeScalars.contains("\\") else {

@@ -5,12 +5,12 @@ internal import Synchronization
 ///
 /// Threads: any.
 package final class UserFile: Sendable {
-    /// One line.
+    /// One user, which is one line of the users file.
     package struct User: Equatable, Sendable {
         package let name: String
         /// Whether the user is exempt from all ACLs.
         package let isSuper: Bool
-        /// scrypt's N is 2 to this power; a hash takes N KiB.
+        /// The scrypt cost: its parameter N is 2 to this power, and computing a hash needs N KiB of memory.
         fileprivate var cost = 15
         fileprivate var salt = randomSecret()
         fileprivate var hash = ""
@@ -49,7 +49,7 @@ package final class UserFile: Sendable {
         }
     }
 
-    /// In the order of the file.
+    /// The users, in the order of the file.
     package let users: [User]
     /// Caches verified passwords as HMACs under a per-process key, so a thousand reconnecting clients cost one slow
     /// hash.

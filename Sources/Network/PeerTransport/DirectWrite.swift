@@ -40,7 +40,8 @@ package final class DirectWrite: ChannelOutboundHandler {
 
     package func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         var bytes = unwrapOutboundIn(data)
-        // The descriptor of a closed channel may already have been reused.
+        // Write directly only while the channel is active, because the descriptor of a closed channel may already have
+        // been reused.
         if isEmpty, promise == nil, bytes.readableBytes <= Self.byteCountMax, channel.isActive {
             // Errors are ignored here. They recur when the channel writes, and it then closes.
             bytes.readWithUnsafeReadableBytes { (try? descriptor.write($0)) ?? 0 }

@@ -127,7 +127,7 @@ package final class NetworkEndpoint: PeerEndpoint {
 final class EndpointTransport {
     /// This replica's description, sent to peers in the handshake.
     var facts: PeerInfo
-    /// The configured IDs, and those under which peers have connected.
+    /// The server IDs from the configuration, and those that peers reported when they connected.
     private var serverIDs = ServerIDTable()
     private let queues: PeerQueues
     private(set) var transport: PeerTransport?

@@ -7,7 +7,7 @@ package struct PeerInfo: Hashable, Sendable {
     /// The cluster ID, or nil before the cluster is bootstrapped.
     package var cluster: Identifier128?
     package var identity: ReplicaIdentity
-    /// The ID that the replica number of `identity` stands for.
+    /// The server ID (the N of `server.N`) that corresponds to the one-byte replica number in `identity`.
     package var serverID: ServerID
     /// The voters listed in the replica's configuration.
     package var voters: [ReplicaID]
@@ -25,7 +25,7 @@ package struct PeerInfo: Hashable, Sendable {
         self.versions = versions
     }
 
-    /// False while either replica has not bootstrapped.
+    /// Whether the two replicas belong to different clusters. It is false while either replica has not bootstrapped.
     func belongsToOtherCluster(than own: PeerInfo) -> Bool {
         cluster != nil && own.cluster != nil && cluster != own.cluster
     }
@@ -42,9 +42,10 @@ package struct PeerInfo: Hashable, Sendable {
 /// u16 offer length, then the offer                see `PeerVersions`
 /// ```
 ///
-/// An extended server ID follows the versions in the offer, as an i64. Other IDs equal the replica number and are left out.
+/// The offer lists the protocol versions that the replica supports. A server ID that differs from the one-byte replica
+/// number (an extended ID) follows those versions in the offer, as an i64. Any other ID is omitted.
 extension PeerInfo {
-    /// The maximum size of a version offer.
+    /// The maximum size of the handshake field in which a replica lists its supported protocol versions.
     static let offerByteCountMax = 8_192
 
     func append(to builder: ByteBuilder) {
@@ -93,7 +94,8 @@ extension PeerInfo {
         if reader.remaining != 0 { return nil }
     }
 
-    /// Nil if the offer has an ID with another replica number.
+    /// Reads the peer's server ID from the version offer of its handshake. Without one, the ID equals the replica
+    /// number. Returns nil if the ID in the offer does not map to `replica`.
     private static func serverID(of replica: ReplicaID, inOffer offer: RawSpan) -> ServerID? {
         guard offer.byteCount >= PeerVersions.offerByteCount + MemoryLayout<UInt64>.size else {
             return ServerID(replica)

@@ -12,23 +12,24 @@ final class PeerState {
     private let configured: PeerAddress?
     /// The peer's address in the cluster's server list.
     private(set) var listed: PeerAddress?
-    /// The alternative address, if `configured` and `listed` differ. Attempts alternate between them, because either
-    /// may be newer.
+    /// The peer's other address, if the local configuration and the cluster's server list disagree. Connection attempts
+    /// alternate between the two, because either may be the more recent one.
     private var spare: (address: PeerAddress, places: ResolvedAddresses)?
-    /// The most recently accepted connection, until its end has been reported to the delegate.
+    /// The peer's most recently admitted connection, incoming or outgoing. It is kept until its end has been reported
+    /// to the delegate.
     var connection: PeerConnection?
     /// The outgoing connection, while it is open.
     var dialled: PeerConnection?
     /// Whether a TCP connect is in progress.
     var isConnecting = false
-    /// The number of attempts since the last stable connection.
+    /// The number of connection attempts since the last stable connection. It determines the backoff.
     var failedCount = 0
-    /// The timer for the next attempt.
+    /// The timer for the next connection attempt.
     var redial: Scheduled<Void>?
     /// The addresses to which the peer's host name last resolved. Empty if the host is an IP address.
     var places = ResolvedAddresses()
     var isBeingLookedUp = false
-    /// Whether the next attempt is waiting for the DNS lookup.
+    /// Whether the next connection attempt is waiting for the DNS lookup.
     var awaitsLookup = false
 
     init(replica: ReplicaID, address: PeerAddress?) {
@@ -72,7 +73,7 @@ package struct PeerTransportCounters: Hashable, Sendable {
     package var sentByteCount: UInt64 = 0
     package var receivedFrames: UInt64 = 0
     package var receivedByteCount: UInt64 = 0
-    /// The bodies that `send` dropped because the peer was not connected or its queue was full.
+    /// The messages that `send` dropped because the peer was not connected or its queue was full.
     package var droppedFrames: UInt64 = 0
 
     package init() {}

@@ -10,10 +10,12 @@ extension PeerTransport {
     /// The size of a read adapts, from 4 KiB up to 1 MiB for large proposals.
     private static let receiveByteCounts = AdaptiveRecvByteBufferAllocator(
         minimum: 4_096, initial: 65_536, maximum: 1_048_576)
-    /// The channel becomes writable again only when it has written everything; see `PeerConnection.writeOutput`.
+    /// With water marks of one byte, the channel becomes writable again only when it has written everything; see
+    /// `PeerConnection.writeOutput`.
     private static let waterMark = ChannelOptions.Types.WriteBufferWaterMark(low: 1, high: 1)
 
-    /// The extra delay before a replica dials a peer with a higher ID.
+    /// The extra delay before a replica dials a peer with a higher ID. The replica with the higher ID normally dials,
+    /// so the delay keeps both from dialling at once.
     private static let lowerDelayMilliseconds = 1_000
 
     func listen() -> EventLoopFuture<any Channel> {
@@ -53,7 +55,8 @@ extension PeerTransport {
     /// longer than a connection attempt.
     private func dial(_ peer: PeerState) {
         peer.redial = nil
-        // If a connection or an attempt exists, its end schedules the next attempt.
+        // Do nothing if a connection or a connection attempt already exists. When that ends, it schedules the next
+        // attempt.
         guard !isStopped, !isConnected(to: peer.replica), peer.dialled == nil, !peer.isConnecting else { return }
         peer.turnToSpare()
         guard let place = peer.address, secret != nil || tls?.isDialled == true || place.isLoopback else {
@@ -202,7 +205,8 @@ extension PeerTransport {
         }
         guard peer.dialled === connection else { return redial(peer) }
         peer.dialled = nil
-        // Try the next address, because another host may now have this one.
+        // If the connection was never established, try the host name's next IP address, because this one may now belong
+        // to another host.
         if connection.establishedAt == 0 { peer.places.failed() }
         let lasted = connection.establishedAt == 0 ? 0 : PeerTransport.now - connection.establishedAt
         if lasted > Int64(options.connectMillisecondsMax) * 1_000_000 { peer.failedCount = 0 }

@@ -6,7 +6,7 @@ package import NIOCore
 import ReplicaEngine
 internal import TLS
 
-/// Carries frame bodies between replicas over TCP.
+/// Carries messages (frame bodies) between replicas over TCP.
 ///
 /// Of two replicas, the one with the higher ID dials the other and retries until it succeeds. Each pair therefore has
 /// one connection, without tie-breaking. The replica with the lower ID also dials after a second without a connection,
@@ -14,7 +14,7 @@ internal import TLS
 /// frames in both directions. The transport treats bodies as opaque.
 ///
 /// Delivery: while a connection lasts, each body arrives exactly once and in order, except that urgent bodies may
-/// overtake others. When it ends, the last bodies may be lost, and the sender does not learn which.
+/// overtake others. When the connection ends, the last bodies may be lost, and the sender does not learn which.
 ///
 /// Thread: confined to its event loop, including `init`.
 package final class PeerTransport {
@@ -39,7 +39,8 @@ package final class PeerTransport {
     var unauthenticated: [PeerConnection] = []
     /// Connections with output since the last flush.
     private var marked: [PeerConnection] = []
-    /// True while the engine is inside `send` or `flush`, when it must not be called back.
+    /// True while the engine is calling `send` or `flush`. The transport must not call the engine back during that
+    /// time.
     private var isInCall = false
     var isStarted = false
     private(set) var isStopped = false
@@ -48,7 +49,8 @@ package final class PeerTransport {
     var names: NameLookup?
     private var reloading: RepeatedTask?
     private var notes = DisconnectLogLimiter()
-    /// A further host that a peer's certificate may name.
+    /// Returns the host of a server that is not in the server list but that a client is trying to add with `reconfig`;
+    /// nil for other replicas. The certificate of that server may name this host.
     package var nominatedHost: (ReplicaID) -> String? = { _ in nil }
     @exclusivity(unchecked) package internal(set) var counters = PeerTransportCounters()
 
@@ -81,10 +83,10 @@ package final class PeerTransport {
     /// The port on which the transport listens, or nil before `start`.
     package var listeningPort: Int? { listener?.localAddress?.port }
 
-    /// Whether a connection to the replica is established. If not, `send` drops bodies for it.
+    /// Whether a connection to the replica is established. If not, `send` drops messages for that replica.
     package func isConnected(to replica: ReplicaID) -> Bool { peer(replica)?.connection?.phase == .established }
 
-    /// The hosts whose certificates may act as a replica.
+    /// The host names or addresses that a certificate may name in order to authenticate as `replica`.
     func hosts(of replica: ReplicaID) -> [String] {
         (peer(replica)?.hosts ?? []) + [nominatedHost(replica)].compactMap { $0 }
     }
@@ -194,7 +196,7 @@ package final class PeerTransport {
 
     // MARK: Sending
 
-    /// Queues a body for the next `flush`. Drops it if the replica is not connected.
+    /// Queues a message for the next `flush`. Drops it if the replica is not connected.
     ///
     /// If the queue would exceed `Limits.peerQueueByteCountMax` bytes, the transport closes the connection, drops the
     /// queue, and notifies the delegate after this call returns.
@@ -206,8 +208,8 @@ package final class PeerTransport {
         marked.append(connection)
     }
 
-    /// Like `send`, for a body that is not latency-sensitive. While the connection is busy, the body is held back to
-    /// share a later write.
+    /// Like `send`, for a message that is not latency-sensitive. While the connection is flushed frequently, the
+    /// message is held back to share a socket write with a later message.
     package func sendUnhurried(_ body: RawSpan, to replica: ReplicaID) {
         guard let connection = peer(replica)?.connection, connection.isBusy(at: PeerTransport.now) else {
             return send(body, to: replica)
@@ -215,7 +217,7 @@ package final class PeerTransport {
         sendLater(body, to: replica)
     }
 
-    /// Like `send`, but the body is held back until another body is flushed to the replica, or for
+    /// Like `send`, but the message is held back until another message is flushed to the replica, or for at most
     /// `PeerTransportOptions.laterMicroseconds`.
     package func sendLater(_ body: RawSpan, to replica: ReplicaID) {
         guard let connection = queue(body, for: replica), !connection.hasFlushTimer else { return }
@@ -226,7 +228,7 @@ package final class PeerTransport {
         }
     }
 
-    /// - Returns: the connection on which the body was queued, or nil if the body was dropped.
+    /// - Returns: the connection on which the message was queued, or nil if the message was dropped.
     private func queue(_ body: RawSpan, for replica: ReplicaID) -> PeerConnection? {
         guard let connection = peer(replica)?.connection, connection.phase == .established else {
             counters.droppedFrames += 1
@@ -243,7 +245,7 @@ package final class PeerTransport {
         return connection
     }
 
-    /// Sends the bodies queued by `send`, with one write per peer.
+    /// Sends the messages queued by `send`, with one write per peer.
     package func flush() {
         guard !marked.isEmpty else { return }
         let wasInCall = isInCall
@@ -278,7 +280,7 @@ package final class PeerTransport {
 
     func readComplete() { delegate?.peerReadComplete() }
 
-    /// Reports to the delegate that part of a large body was sent.
+    /// Reports to the delegate that part of a large message was sent.
     func reportProgress(_ connection: PeerConnection) {
         guard !isInCall, connection.phase == .established, let replica = connection.facts?.identity.replica else {
             return

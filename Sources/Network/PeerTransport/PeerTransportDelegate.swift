@@ -11,7 +11,8 @@ package protocol PeerTransportDelegate: AnyObject {
     /// Returns this replica's description for the next handshake. If it changes, see `PeerTransport/greetAgain()`.
     func localPeerInfo() -> PeerInfo
 
-    /// Decides which of two connections with the same server ID is kept; see `ReplicaIdentity.replacesConnection`.
+    /// The cluster's memberships, which the transport uses to decide which of two connections with the same server ID
+    /// to keep; see `ReplicaIdentity.replacesConnection`.
     var memberships: [ScheduledMembership] { get }
 
     /// The ID under which a replica appears in the server log.
@@ -25,7 +26,8 @@ package protocol PeerTransportDelegate: AnyObject {
     /// - Returns: nil to admit the peer. Otherwise the reason for closing the connection, which both servers log.
     func peerConnected(_ facts: PeerInfo) -> String?
 
-    /// Called when a connection that `peerConnected` admitted has ended. Unanswered bodies may or may not have arrived.
+    /// Called when a connection that `peerConnected` admitted has ended. Messages that the peer has not answered may or
+    /// may not have reached it.
     func peerDisconnected(_ replica: ReplicaID)
 
     /// Delivers one frame body. Bodies arrive in the order of transmission, without duplicates or gaps.
@@ -34,11 +36,11 @@ package protocol PeerTransportDelegate: AnyObject {
     /// - Throws: if the body is malformed. The transport then closes the connection.
     func peerReceived(_ body: RawSpan, from identity: ReplicaIdentity) throws(PeerWireError)
 
-    /// Called for each part of a large body that is received or sent, except the last. It tells the engine that the
-    /// body is still in transit.
+    /// Called for each part of a large message that is received or sent, except the last. It tells the engine that the
+    /// message is still in transit.
     func transferProgressed(_ direction: TransferDirection, with replica: ReplicaID)
 
-    /// Called after all bodies of one socket read have been delivered, if there was at least one.
+    /// Called after all messages from one socket read have been delivered, if there was at least one.
     func peerReadComplete()
 }
 

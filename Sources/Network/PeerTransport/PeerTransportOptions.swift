@@ -22,8 +22,9 @@ package struct PeerTransportOptions: Sendable {
     package var unacknowledgedMillisecondsMax = 4_000
     /// A connection counts as busy while flushes are less than this far apart; see `sendUnhurried`.
     package var unhurriedMicroseconds = 1_000
-    /// How long a held-back body waits for another write. The delay spans many commands, because setting a timer costs
-    /// 20 us in a virtual machine, and the timer fires even if it is no longer needed.
+    /// How long a message from `sendLater` waits for another write to the same peer before a timer sends it. The delay
+    /// is long enough to cover many commands with one timer, because setting a timer costs 20 us in a virtual machine,
+    /// and the timer fires even if it is no longer needed.
     package var laterMicroseconds = 5_000
 
     /// Resolves a host name. It blocks.

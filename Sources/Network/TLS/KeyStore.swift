@@ -6,10 +6,11 @@ internal import SwiftASN1
 struct KeyStore {
     /// The private key, as unencrypted PKCS#8.
     private(set) var key: [UInt8]?
-    /// The certificates as DER, the key's own first.
+    /// The certificates as DER, starting with the one that belongs to the private key.
     private(set) var certificates: [[UInt8]] = []
 
-    /// - Parameter wantsKey: false for a trust store. Its keys are skipped, and may have another password.
+    /// - Parameter wantsKey: false for a trust store. Private keys in a trust store are skipped, because they may be
+    ///   encrypted with another password.
     init(_ bytes: [UInt8], password: String?, wantsKey: Bool) throws(TLSError) {
         let blocks: [PEMBlock]
         let isText = bytes.firstRange(of: "-----BEGIN ".utf8) != nil
@@ -37,9 +38,11 @@ struct KeyStore {
         if key == nil { throw TLSError("cannot read the private key: check the password") }
     }
 
-    /// The certificates that a PKCS#12 or JKS trust store trusts: its trusted-certificate entries, never the issuers of a key.
+    /// The certificates that a PKCS#12 or JKS trust store trusts: its trusted-certificate entries, but never the CAs in
+    /// the certificate chain of a private key.
     ///
-    /// OpenSSL 3.0 cannot write such entries. A file that has none is therefore used whole, unless it holds a key's issuers.
+    /// OpenSSL 3.0 cannot write trusted-certificate entries. If a file has none, all its certificates are therefore
+    /// trusted, unless it holds a private key with such a chain, which is an error.
     private static func trusted(among entries: [PEMBlock]) throws(TLSError) -> [PEMBlock] {
         let marked = entries.filter { $0.label == PEMBlock.trustedCertificate }
         guard marked.isEmpty else { return marked.map { PEMBlock(label: PEMBlock.certificate, bytes: $0.bytes) } }
@@ -58,13 +61,14 @@ private struct JavaKeyStore {
     private static let hashByteCount = 20
     private static let damaged = TLSError("the password is wrong, or the JKS file is corrupt")
 
-    /// UTF-16, big-endian. As in Java, certificates can be read without the password.
+    /// The store's password as big-endian UTF-16. It may be empty: as in Java, certificates can be read without the
+    /// password.
     private let password: [UInt8]
 
     init(password: String?) { self.password = (password ?? "").utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] } }
 
-    /// With `wantsKey`, the first key and its certificate chain. Otherwise the first certificate of each entry, which
-    /// omits the issuers of keys.
+    /// Parses a JKS file. With `wantsKey`, returns the first private key and its certificate chain. Otherwise returns
+    /// only the first certificate of each entry, which omits the CAs in a private key's chain.
     func blocks(in bytes: [UInt8], wantsKey: Bool) throws(TLSError) -> [PEMBlock] {
         let body = Array(bytes.dropLast(Self.hashByteCount))
         let seal = Digest.sha1.hash(password + Array("Mighty Aphrodite".utf8) + body)

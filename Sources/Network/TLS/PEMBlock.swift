@@ -40,7 +40,7 @@ struct PEMBlock {
         gather { aviary_read_pem_key(bytes, bytes.count, password, $0, $1) }.blocks.first?.bytes
     }
 
-    /// Calls a function of `COpenSSL` and collects the items that it gives.
+    /// Calls a function of `COpenSSL` and collects the items that it passes to its callback.
     static func gather<Result>(
         _ call: (UnsafeMutableRawPointer, aviary_take_block) -> Result
     ) -> (result: Result, blocks: [PEMBlock]) {

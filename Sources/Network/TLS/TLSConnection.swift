@@ -140,7 +140,8 @@ final class TLSConnection {
         }
         peer = aviary_connection_peer(pointer).map { X509Certificate(owning: $0) }
         guard let peer else { return true }
-        // The certificate of a resumed session was validated long ago, and that of a slow handshake some seconds ago.
+        // Check expiry and revocation again at the end of the handshake. The certificate of a resumed session was
+        // validated long ago, and that of a slow handshake some seconds ago, so it may have become invalid since.
         if peer.expirySeconds < WallClock.now.rawValue / 1_000 { throw Failure(reason: "certificate has expired") }
         if files.value !== keys, files.value.hasRevoked(peer) { throw Failure(reason: "certificate revoked") }
         return true

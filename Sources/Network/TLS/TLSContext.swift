@@ -24,7 +24,8 @@ final class TLSContext: @unchecked Sendable {
     deinit { aviary_context_free(pointer) }
 }
 
-/// Replaces the context once a day, because OpenSSL never rotates its ticket key. That key decrypts recorded TLS 1.2 sessions.
+/// Provides the TLS context for new connections, and replaces it once a day. OpenSSL never rotates a context's session
+/// ticket key, and an attacker who obtains that key can decrypt recorded TLS 1.2 sessions that used it.
 final class TLSContexts: Sendable {
     static let lifetimeNanoseconds: UInt64 = 86_400 * 1_000_000_000
 

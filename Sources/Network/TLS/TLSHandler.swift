@@ -18,7 +18,8 @@ final class TLSHandler: ChannelDuplexHandler {
     private var phase = Phase.handshake
     /// Plaintext that the next handler has not been given yet.
     private var undelivered: ByteBuffer?
-    /// Plaintext that waits for a flush or for the end of the handshake, and the promise of all of it.
+    /// Plaintext that waits for a flush or for the end of the handshake. `unsentPromise` completes when all of it is
+    /// written.
     private var unsent: [ByteBuffer] = []
     private var unsentPromise: EventLoopPromise<Void>?
 
@@ -51,9 +52,10 @@ final class TLSHandler: ChannelDuplexHandler {
 
     func handlerRemoved(context: ChannelHandlerContext) { end() }
 
-    // Every call into the pipeline can close the channel, so the phase is checked again after each. A write that fails also
-    // makes NIO drain the socket, which re-enters this function: so nothing is written before the event has been fired, and
-    // plaintext is queued first.
+    // Every call into the pipeline can close the channel, so the phase is checked again after each one. A failed write
+    // also makes NIO read the socket's remaining input, which re-enters this function. To keep events and data in
+    // order, the plaintext is therefore queued first, and nothing is written before the `established` event has been
+    // fired.
     private func receive(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) {
         switch phase {
         case .closed, .established(isInputOpen: false, _): return
@@ -138,7 +140,7 @@ final class TLSHandler: ChannelDuplexHandler {
             }
         }
         end()
-        // An alert or close_notify.
+        // Write OpenSSL's last output, an alert or close_notify, before closing.
         writeOutput(context)
         context.close(promise: promise)
     }

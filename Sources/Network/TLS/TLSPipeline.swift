@@ -5,7 +5,8 @@ package import NIOCore
 package enum TLSEvent: Sendable {
     /// The peer does not use TLS, and the port allows that.
     case plain
-    /// A handshake is about to start. Closing the channel now saves its CPU cost.
+    /// A handshake is about to start. If the handler closes the channel now, the server avoids the CPU cost of the
+    /// handshake.
     case beginning
     case established(X509Certificate?)
     /// The handshake failed, and the channel is closing.
@@ -17,8 +18,8 @@ extension ChannelPipeline.SynchronousOperations {
     ///
     /// - Parameters:
     ///   - fromServers: the connecting peer must present a server certificate too.
-    ///   - heard: for events that are handled on another event loop. Its future completes once `beginning` was handled,
-    ///     and the handshake waits for that.
+    /// - heard: needed if the `TLSEvent`s are handled on another event loop. It returns a future that completes once
+    ///   that loop has handled `beginning`. The handshake waits for that future.
     package func acceptTLS(
         _ keys: WatchedFiles<TLSKeys>, allowsPlain: Bool, fromServers: Bool = false,
         heard: (() -> EventLoopFuture<Void>)? = nil
@@ -44,7 +45,7 @@ private final class FirstByte: ChannelInboundHandler, RemovableChannelHandler {
     private let allowsPlain: Bool
     private let fromServers: Bool
     private let heard: (() -> EventLoopFuture<Void>)?
-    /// Input that arrived while waiting for `heard`.
+    /// Input that arrived while the handshake waits for another event loop to handle `TLSEvent.beginning`.
     private var held: ByteBuffer?
 
     init(_ keys: WatchedFiles<TLSKeys>, allowsPlain: Bool, fromServers: Bool, heard: (() -> EventLoopFuture<Void>)?) {

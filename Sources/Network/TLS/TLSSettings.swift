@@ -51,7 +51,8 @@ package struct TLSSettings: Equatable, Sendable {
             revocationPath: revoked)
     }
 
-    /// Nil for a port that asks for no certificate, so that a store that it never consults cannot prevent its start.
+    /// The trust store to load. It is nil for a port that asks for no client certificate, so that an invalid trust
+    /// store that would never be consulted cannot prevent the server from starting.
     var usedTrust: Store? { clientCertificate == .none ? nil : trust }
 
     var paths: [String] {

@@ -10,7 +10,7 @@ internal import SystemPackage
 ///
 /// Threads: any.
 package final class WatchedFiles<Value: Sendable>: Sendable {
-    /// By path.
+    /// The contents of each file, by path.
     package typealias Contents = [String: [UInt8]]
 
     private let paths: [String]
@@ -21,7 +21,8 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
     private let seen: Mutex<Contents?>
     private let isLooking = Atomic(false)
 
-    /// - Parameter warnings: what an operator must know about a value that can be used; logged after each reload.
+    /// - Parameter warnings: returns the warnings for the operator about a value that is usable. They are logged after
+    ///   each reload.
     package init(
         _ paths: [String], make: @escaping @Sendable (Contents) throws -> Value,
         warnings: @escaping @Sendable (Value) -> [String] = { _ in [] }

@@ -65,7 +65,7 @@ package final class X509Certificate: @unchecked Sendable {
     }
 }
 
-/// One `CN=name`, by RFC 2253.
+/// One attribute of a distinguished name, such as `CN=name`, formatted as in RFC 2253.
 private struct NameAttribute: CustomStringConvertible {
     private static let keywords = [
         "2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O",

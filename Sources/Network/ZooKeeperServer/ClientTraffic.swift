@@ -31,21 +31,25 @@ struct ClientTraffic {
 
     // MARK: One by one, or together
 
-    /// An event-loop iteration with at least this many connections answers them together at its end. Waking a client on
-    /// another CPU costs the writer microseconds, and a client with many sockets goes back to sleep if the server reads
-    /// between its writes. With fewer connections, batching would only delay them.
+    /// If an event-loop iteration has replies for at least this many connections, the server writes them together at
+    /// the end of the iteration. Waking a client on another CPU costs the writing thread microseconds, and a client
+    /// with many sockets goes back to sleep, and must be woken again, if the server reads other sockets between the
+    /// writes to that client. With fewer connections, batching would only delay the replies.
     static let crowdCountMin = 6
-    /// The number of connections in an iteration is known only at its end. So after this many immediate answers, the
-    /// server defers answers for one iteration to count them.
+    /// The maximum number of immediate replies in a row. The server learns how many connections are active only from an
+    /// event-loop iteration in which it defers the replies to the end. So after this many immediate replies, it defers
+    /// them for one iteration to find out whether batching is worthwhile.
     static let atOnceCountMax = 64
-    /// A heavy load has small iterations between its large ones. Batching stops after this many small iterations in a
-    /// row.
+    /// The server stops batching replies after this many event-loop iterations in a row with fewer than `crowdCountMin`
+    /// connections. One such iteration is not enough, because even a heavy load has small iterations between its large
+    /// ones.
     static let smallTurnCountMax = 8
 
     private var atOnceCount = Self.atOnceCountMax
     private var smallTurnCount = Self.smallTurnCountMax
 
-    /// Whether the server may answer a connection's reads immediately. Each `true` uses up one of `atOnceCountMax`.
+    /// Whether the server may answer a connection's reads immediately instead of at the end of the event-loop
+    /// iteration. Each `true` counts towards the limit of `atOnceCountMax` immediate replies in a row.
     mutating func takeAnswerAtOnce() -> Bool {
         guard atOnceCount > 0 else { return false }
         atOnceCount -= 1

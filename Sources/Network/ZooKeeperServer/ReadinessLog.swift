@@ -7,7 +7,8 @@ struct ReadinessLog {
     private var since: Int64?
     private var logged: (outage: Outage, at: Int64)?
 
-    /// A normal start or failover takes less than this. It is also the minimum interval between two messages.
+    /// The server logs that it is not ready only after this long, because a normal start or failover takes less. This
+    /// is also the minimum interval between two such warnings.
     private static let patienceNanoseconds: Int64 = 2_000_000_000
 
     mutating func note(_ outage: Outage?, at now: Int64, to logger: Logger) {

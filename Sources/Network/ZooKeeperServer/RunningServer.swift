@@ -152,7 +152,8 @@ package final class RunningServer: Sendable {
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             // A client may half-close right after it sends a four-letter word: see `ClientConnection`.
             .childChannelOption(.allowRemoteHalfClosure, value: true)
-            // One read per iteration: input is processed immediately, and no system call is wasted on an empty socket.
+            // Read each socket only once per event-loop iteration. The input is then processed immediately, and no
+            // second system call is wasted on finding the socket empty.
             .childChannelOption(.maxMessagesPerRead, value: 1)
             .childChannelOption(.writeBufferWaterMark, value: ClientConnection.unreadMarks)
             .childChannelInitializer(accept)
@@ -199,7 +200,7 @@ package final class RunningServer: Sendable {
         try await eventLoop.flatSubmit { [server] in server.value.end.futureResult }.get()
     }
 
-    /// Ends the wait when a member of this server's former cluster connects.
+    /// Makes `waitForEnd` return when a member of the cluster that this server used to belong to connects.
     package func endWait(onContactWith watch: FormerClusterWatch) {
         watch.contact.whenSuccess { if $0 != nil { self.endWait() } }
         eventLoop.execute { [opening] in opening.value.peers.map(watch.resume) }

@@ -47,7 +47,7 @@ struct ConnectionStatistics {
 /// Shortest, longest and mean time from a request's arrival to its reply, shown in milliseconds.
 struct LatencySummary {
     private(set) var count: UInt64 = 0
-    /// Unsigned, because a busy server would overflow a signed sum within months.
+    /// The sum of all latencies. It is unsigned, because a busy server would overflow a signed sum within months.
     private var sumNanoseconds: UInt64 = 0
     private var minNanoseconds: Int64 = .max
     private var maxNanoseconds: Int64 = 0

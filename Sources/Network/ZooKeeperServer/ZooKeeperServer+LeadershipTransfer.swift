@@ -30,7 +30,8 @@ extension ZooKeeperServer {
 
     /// Delays the shutdown of a removed server until the remaining servers no longer need it.
     ///
-    /// - Returns: a future that completes then, or after a timeout, because the other servers may be down.
+    /// - Returns: a future that completes when this server is no longer needed, or after a timeout, because the other
+    ///   servers may be down.
     func awaitRelease() -> EventLoopFuture<Void> {
         wait(nanoseconds: Self.releaseNanoseconds) { [engine] in
             !engine.isLeftOut || engine.hasReleasedLeavers || engine.health(of: engine.options.replica) != .current

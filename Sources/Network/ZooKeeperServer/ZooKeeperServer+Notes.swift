@@ -39,7 +39,8 @@ extension ZooKeeperServer {
                     "read failed", metadata: ["reason": "\(fault)", "suppressed": "\(suppressed)"])
             }
             if engine.isClustered {
-                // Deferred, because the caller is a connection in the middle of a read.
+                // Report the store fault to the engine in a later task, because the caller is a connection in the
+                // middle of a read.
                 eventLoop.assumeIsolated().execute { self.asOneTurn { self.engine.storeFailed("\(fault)") } }
             }
             return .systemError

@@ -8,7 +8,7 @@ extension ZooKeeperServer {
         let status = engine.status
         var summary = ReplicaSummary()
         summary.zxid = status.lastZxid.rawValue
-        // ZooKeeper's table holds the root twice, as "" and as "/", and it counts both.
+        // Add one to match ZooKeeper's znode count, which includes the root twice, as "" and as "/".
         summary.znodeCount = status.znodeCount + 1
         summary.dataByteCount = status.approximateByteCount
         summary.ephemeralCount = status.ephemeralCount

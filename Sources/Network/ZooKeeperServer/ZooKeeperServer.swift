@@ -26,7 +26,8 @@ package final class ZooKeeperServer {
     var clientLoops: ClientLoops?
     let authenticator: Authenticator
     let admissionControl: AdmissionControl
-    /// Nil on a standalone server, and without `readonlymode.enabled`.
+    /// The state of ZooKeeper's read-only mode. It is nil on a standalone server, and when `readonlymode.enabled` is
+    /// not set.
     let readOnlyMode: ReadOnlyMode?
     /// Non-nil while `aviary.closedRoot` is set and has not taken effect yet.
     private(set) var rootClosing: RootClosing?
@@ -34,7 +35,8 @@ package final class ZooKeeperServer {
     /// The monotonic clock at start, in nanoseconds.
     let startedAt: Int64
 
-    // Exclusivity checks are off for the reason given in `ClientConnection`.
+    // Swift's run-time exclusivity checks are disabled on the frequently used properties, for the reason given in
+    // `ClientConnection`.
     @exclusivity(unchecked) var statistics = ServerStatistics()
     private(set) var activity = ActivityMeter()
     /// The monotonic clock, read once per batch of input or results, in nanoseconds.
@@ -43,7 +45,8 @@ package final class ZooKeeperServer {
     @exclusivity(unchecked) var outstandingCount = 0
     /// The total size of the large requests that have partly arrived.
     @exclusivity(unchecked) var expectedByteCount = 0
-    /// The total size of the requests submitted since the last `endOfInput`.
+    /// The total size of the requests submitted to the engine since `endOfInput` last passed them to the transaction
+    /// log.
     @exclusivity(unchecked) var takenByteCount = 0
     /// Scratch for encoding one reply; used and emptied within one call.
     let scratch = ByteBuilder(capacity: 4_096)
@@ -58,11 +61,12 @@ package final class ZooKeeperServer {
     private var connectionByAttachment: [AttachmentID: ClientConnection] = [:]
     /// Caches the last lookup by attachment, because consecutive results usually belong to one connection.
     @exclusivity(unchecked) private var recent: ClientConnection?
-    /// The connections to flush or close at the end of the turn.
+    /// The connections to flush or close at the end of the current event-loop iteration.
     @exclusivity(unchecked) private var marked: [ClientConnection] = []
-    /// In a cluster: the connections that have received input in this turn.
+    /// In a cluster: the connections that have received input in the current event-loop iteration.
     private var connectionsWithInput: [ClientConnection] = []
-    /// The connections with requests that waited for a result in the slot that is being delivered.
+    /// The connections whose queued requests waited for the result of a command in the slot that is being delivered.
+    /// They resume after all results of that slot have been delivered.
     var resuming: [ClientConnection] = [] {
         didSet { engine.isSlotEndAwaited = !resuming.isEmpty }
     }
@@ -72,7 +76,7 @@ package final class ZooKeeperServer {
     /// When the connections are next checked for timeouts.
     private var connectionCheckAt: Int64 = 0
     @exclusivity(unchecked) private var traffic = ClientTraffic()
-    /// The clients that wait until this replica has applied their last seen zxid.
+    /// The connecting clients that have seen a later zxid than this replica has applied. They wait until it catches up.
     var held: [HeldClient] = []
     var isEngineCongested = false
     private var wasCongested = false
@@ -133,19 +137,20 @@ package final class ZooKeeperServer {
     /// Reads the clock for a batch of input or results.
     func noteTime() { now = Int64(NIODeadline.now().uptimeNanoseconds) }
 
-    /// Schedules the end of the turn, which calls `endOfInput`. Call it after submitting to the engine.
+    /// Schedules `endTurn` for the end of the current event-loop iteration, where it passes the submitted commands to
+    /// the transaction log. Call this after submitting a command to the engine.
     func noteInput() {
         guard !isTurnEndScheduled else { return }
         isTurnEndScheduled = true
-        // Runs after the inputs of all channels that were ready in this turn.
+        // The task runs after the input of all channels that were ready in this event-loop iteration has been read.
         eventLoop.assumeIsolated().execute { self.endTurn() }
     }
 
-    /// Defers a connection's input to the end of the turn.
+    /// Defers a connection's input to the end of the current event-loop iteration.
     ///
-    /// A cluster member processes client requests only after the peer messages of the same turn. A client may have
-    /// learned of a write from a client of another server, and the message that marks this write as chosen may arrive
-    /// together with the request.
+    /// A cluster member processes client requests only after the peer messages of the same iteration, to avoid a stale
+    /// read. A client may have learned of a write from a client of another server, and the message that marks this
+    /// write as chosen may arrive together with the request that reads it.
     func noteInput(of connection: ClientConnection) {
         guard !connection.hasInput else { return }
         connection.hasInput = true
@@ -164,7 +169,7 @@ package final class ZooKeeperServer {
         connectionsWithInput.removeAll(keepingCapacity: true)
     }
 
-    /// Schedules a connection to be flushed or closed at the end of the turn.
+    /// Schedules a connection to be flushed or closed at the end of the current event-loop iteration.
     @inline(__always)
     func mark(_ connection: ClientConnection) {
         guard !connection.isMarked else { return }
@@ -173,16 +178,20 @@ package final class ZooKeeperServer {
         noteInput()
     }
 
-    /// Whether a connection's replies are written now instead of at the end of the turn. Pending work for the
-    /// transaction log goes first.
+    /// Whether a connection's replies are written now instead of at the end of the event-loop iteration. They are not
+    /// if other work already waits for the end of the iteration, because commands should reach the transaction log
+    /// first.
     func takeAnswerAtOnce() -> Bool { !isTurnEndScheduled && traffic.takeAnswerAtOnce() }
 
-    /// Called after a standalone server has read from a socket. In a long turn, the disk starts on the first part while
-    /// the rest is read. Otherwise the event loop and the disk would alternate, with nearly all clients in one group.
+    /// Called after a standalone server has read from a socket. Once enough requests have accumulated, this passes them
+    /// to the transaction log without waiting for the end of the event-loop iteration, so that the disk works while the
+    /// other sockets are read. Otherwise the writes of nearly all clients would share one sync, and the event loop and
+    /// the disk would take turns being idle.
     func inputTaken() { if takenByteCount >= Self.partByteCount { handToLog() } }
 
-    /// A part of this size takes longer to write than to sync, so an additional group costs little. Smaller parts
-    /// increase tail latency.
+    /// Requests are passed to the transaction log before the end of the event-loop iteration once they total this many
+    /// bytes. Writing that much takes longer than syncing it, so the additional sync costs little. A smaller threshold
+    /// increases tail latency.
     private static let partByteCount = 96 << 10
 
     private func handToLog() {
@@ -196,8 +205,9 @@ package final class ZooKeeperServer {
         noteInput()
     }
 
-    /// Ends a turn. The transaction log gets its work first, so that it runs while replies are written. If this thread
-    /// writes the log itself, the replies go first.
+    /// Ends an event-loop iteration: passes the submitted commands to the transaction log, then writes the replies, so
+    /// that the log's thread works while the replies are written. If this thread writes the log itself, and therefore
+    /// blocks, the replies go first.
     func endTurn() {
         takeInput()
         isTurnEndScheduled = false
@@ -209,17 +219,17 @@ package final class ZooKeeperServer {
         writeOutput()
     }
 
-    /// Whether the event loop may write and sync the transaction log itself. The disk must be fast, and any active
-    /// client must be waiting for that sync anyway. A leader never blocks: it can proceed as soon as two other replicas
-    /// have synced, without its own disk (article *0007*).
+    /// Whether the event loop may write and sync the transaction log itself, which blocks it. The disk must be fast,
+    /// and any active client must be waiting for that sync anyway. A leader never blocks, because it can commit as soon
+    /// as a quorum of the other replicas has synced, without waiting for its own disk (article *0007*).
     private var mayWriteLog: Bool {
         guard traffic.isQuiet(at: now, outstandingCount: outstandingCount), engine.mode != .leader else { return false }
         let expected = engine.syncNanoseconds
         return expected > 0 && expected < Self.fastSyncNanoseconds
     }
 
-    /// The event loop blocks for a sync that is faster than this, because the hand-offs to the log's thread and back
-    /// would add a large share to it.
+    /// The event loop syncs the transaction log itself only if a sync takes less than this. For such a fast sync,
+    /// handing the work to the log's thread and back would be a large share of the latency.
     private static let fastSyncNanoseconds: UInt64 = 500_000
 
     func writeOutput() {
@@ -228,7 +238,8 @@ package final class ZooKeeperServer {
             eventLoop.assumeIsolated().execute { self.directReads.read(self.connections.readable(), self) }
         }
         if marked.count >= WideWrite<ClientConnection>.connectionCountMin { writeWidely() }
-        // Flushing can close connections, which marks others. The loop handles those too.
+        // Flushing can close connections, which appends other connections to `marked`. The loop uses an index so that
+        // it handles those too.
         var index = 0
         while index < marked.count {
             let connection = marked[index]
@@ -240,8 +251,8 @@ package final class ZooKeeperServer {
         clientLoops?.flush()
     }
 
-    /// Writes small outputs through `wideWrite`, for connections whose channels are idle. The other connections stay
-    /// marked.
+    /// Writes small outputs directly to their sockets through `wideWrite`, for connections whose channels have no
+    /// pending output. The other connections stay in `marked` and are flushed normally.
     private func writeWidely() {
         marked.removeAll { $0.hasHandedOver(to: wideWrite) }
         wideWrite.run { connection, rest in
@@ -253,7 +264,8 @@ package final class ZooKeeperServer {
     /// Called when another thread has completed work for the engine.
     func processCompletions() {
         asOneTurn {
-            // The log writes the requests that were just read while the completed slots are applied.
+            // Pass the requests that were just read to the transaction log first, so that its thread writes them while
+            // this thread applies the completed slots.
             if takenByteCount > 0 { handToLog() }
             engine.processCompletions()
         }
@@ -309,8 +321,8 @@ package final class ZooKeeperServer {
         }
     }
 
-    /// Runs `body` as one turn: its submissions and output are flushed before this call returns, without a scheduled
-    /// task.
+    /// Runs `body` as if it were a whole event-loop iteration: the commands that it submits are passed to the
+    /// transaction log, and its output is flushed, before this call returns. No task is scheduled for that.
     func asOneTurn(_ body: () -> Void) {
         noteTime()
         let isScheduled = isTurnEndScheduled
@@ -396,7 +408,8 @@ package final class ZooKeeperServer {
     func admits(_ channel: any Channel) -> Bool {
         noteTime()
         let address = channel.remoteAddress
-        // The kernel assigns the lowest free descriptor, so all lower ones are in use.
+        // Use the socket's descriptor number as the count of open descriptors. The kernel assigns the lowest free
+        // number, so all lower ones are in use.
         let descriptorCount = channel.socketNumber
         let descriptorCountMax = DescriptorLimit.countMax
         let reason: String

@@ -54,7 +54,8 @@ static inline int aviary_lmdb_open_exclusive(MDB_env *environment, const char *p
         snprintf(lock, sizeof lock, "%s/data-lock", folder);
         unsigned int reader_count = 0;
         mdb_env_get_maxreaders(environment, &reader_count);
-        // The size that LMDB uses: two cache lines of header, plus one per reader. A lack of space shows up here.
+        // The size of LMDB's lock file: two cache lines of header, plus one per reader. Write that many zeros now, so
+        // that a lack of space fails this write instead of killing the process on a later write through the map.
         size_t byte_count = 64 * (size_t)reader_count + 128;
         void *zeros = calloc(1, byte_count);
         int descriptor = open(lock, O_RDWR | O_CREAT | O_CLOEXEC, 0600);

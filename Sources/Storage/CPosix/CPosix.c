@@ -104,9 +104,10 @@ int aviary_make_directory(const char *path) { return mkdir(path, 0700) == 0 ? 0 
 
 int aviary_rename(const char *source, const char *target) { return rename(source, target) == 0 ? 0 : -errno; }
 
-// Returns whether a file's contents are unreachable, even after a crash. The file must have no links, the unlink must
-// be durable, and no other descriptor may be open: the kernel grants a write lease only to a file's sole user. An open
-// during the lease raises a signal, so the signal is set to SIGURG, which is ignored by default.
+// Returns whether the contents of a removed file are unreachable, even after a crash, so that the file can safely be
+// truncated. The file must have no links, the unlink must be durable, and no other descriptor may be open. To test the
+// last condition, this function briefly takes a write lease (`F_SETLEASE`), which the kernel grants only to a file's
+// sole user. An open during the lease raises a signal, so the signal is set to SIGURG, which is ignored by default.
 static int is_unseen(int descriptor, const char *directory, struct stat *status) {
     int folder = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int is_durable = folder >= 0 && fsync(folder) == 0;
@@ -284,7 +285,8 @@ uint64_t aviary_thread_self(void) { return (uint64_t)pthread_self(); }
 
 int aviary_thread_number(void) { return (int)syscall(SYS_gettid); }
 
-// Uses raw system calls, because not every C library has wrappers that take a thread ID. The niceness is unchanged.
+// Moves the thread with kernel thread ID `number` from scheduling policy `from` to policy `to`. Uses raw system calls,
+// because not every C library has wrappers that take a thread ID. The niceness is unchanged.
 static int move_thread(int number, int from, int to) {
     struct sched_param none = {0};
     long policy = syscall(SYS_sched_getscheduler, number);
@@ -295,8 +297,9 @@ static int move_thread(int number, int from, int to) {
 
 int aviary_thread_enter_idle_class(void) {
     int number = aviary_thread_number();
-    // Set the I/O priority explicitly, unless it is already set. Otherwise the kernel derives it from the scheduling
-    // class; see ioprio_set(2). Class 2 is best effort.
+    // Set the thread's I/O priority explicitly from its niceness, unless it is already set. Otherwise the kernel
+    // derives the I/O priority from the CPU scheduling class, and SCHED_IDLE would also make the thread's I/O idle; see
+    // ioprio_set(2). I/O class 2 is best effort.
     int niceness = getpriority(PRIO_PROCESS, (id_t)number);
     if (syscall(SYS_ioprio_get, 1, number) >> 13 == 0)
         (void)syscall(SYS_ioprio_set, 1, number, 2 << 13 | (niceness + 20) / 5);
@@ -308,8 +311,9 @@ int aviary_thread_leave_idle_class(int number) {
     return outcome == -EBUSY && syscall(SYS_sched_getscheduler, number) == SCHED_OTHER ? 0 : outcome;
 }
 
-// Tests the privilege by raising the niceness by one and lowering it again. The kernel requires the same privilege for
-// leaving the idle class. Without the privilege, the calling thread's niceness stays one higher.
+// Tests whether the process may raise a thread's priority, by raising the niceness by one and lowering it again. The
+// kernel requires the same privilege for leaving SCHED_IDLE. Without the privilege, the calling thread's niceness stays
+// one higher.
 int aviary_thread_can_raise_priority(void) {
     int number = aviary_thread_number();
     int niceness = getpriority(PRIO_PROCESS, (id_t)number);
@@ -348,7 +352,8 @@ int aviary_wake_wait(uint32_t *word, uint64_t timeout_nanoseconds) {
     uint64_t deadline = timeout_nanoseconds == 0 ? 0 : aviary_monotonic_nanoseconds() + timeout_nanoseconds;
     for (;;) {
         uint32_t nothing = 0;
-        // Change 0 to "asleep". A spurious wake-up leaves "asleep" in place. Consume "signalled".
+        // The word is 0 (idle), 1 (signalled) or 2 (asleep). If it is idle, set it to asleep. If it is still asleep
+        // after a spurious wake-up, leave it. If it is signalled, reset it to idle and return.
         if (!__atomic_compare_exchange_n(word, &nothing, 2, 0, __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST) && nothing == 1) {
             __atomic_exchange_n(word, 0, __ATOMIC_SEQ_CST);
             return 1;

@@ -3,7 +3,8 @@ package import SystemPackage
 
 /// Operations on the files of a log that is not open.
 extension DurableLog {
-    /// Returns the identity in the oldest segment of a directory, or nil if the directory has no segments.
+    /// Returns the cluster ID and incarnation from the header of a directory's oldest segment, or nil if the directory
+    /// has no segments.
     package static func owner(
         fileSystem: any FileSystem, directory: FilePath
     ) throws(LogError) -> LogIdentity? {
@@ -37,7 +38,8 @@ extension DurableLog {
         return nil
     }
 
-    /// Rewrites each corrupt copy of a segment header from the intact copy. Durable on return.
+    /// Each segment stores its header twice. Rewrites every corrupt copy from the intact one. The repairs are durable
+    /// on return.
     ///
     /// - Returns: the number of copies rewritten.
     package static func restoreHeaders(fileSystem: any FileSystem, directory: FilePath) throws(LogError) -> Int {

@@ -13,15 +13,16 @@ package import SystemPackage
 /// - Important: a failed write or sync is permanent; see `failure`. A lack of disk space, file descriptors or memory is
 ///   transient; see `LogRefusal.noSpace`.
 package final class DurableLog: @unchecked Sendable {
-    // `LogShared.lock` guards the mutable state. The writer and the preparer are confined to their own threads, or to
-    // the one thread that steps them.
+    // `LogShared.lock` guards the mutable state. `LogWriter` and `SegmentPreparer` are each confined to their own
+    // thread. In a log without threads, they are confined to the one thread that calls `stepWriter` and `stepPreparer`.
 
     private let shared: LogShared
     private let writer: LogWriter
     private let preparer: SegmentPreparer
     private let probe: [SyncModeProbe.Result]
     private let reader: LogReader
-    /// Cached from the options, which are too large to copy for each command.
+    /// The longest payload that fits in a segment of normal size. Cached from `LogOptions`, which is too large to copy
+    /// for each command.
     private let usualRecordByteCountMax: Int
     private let isClosed = Atomic<Bool>(false)
     private let writerThread: DedicatedThread?
@@ -111,8 +112,9 @@ package final class DurableLog: @unchecked Sendable {
         return note(in: shared.openGroup(for: 0), 0)
     }
 
-    /// Records that every slot up to `slot` is chosen. The next group carries this. If no group follows, a mark carries
-    /// it after a short idle period. With `isUrgent`, it is written at once.
+    /// Records that every slot up to `slot` is chosen. This normally causes no write of its own: the slot number goes
+    /// into the header of the next group. If no group follows, a mark carries it after a short idle period. With
+    /// `isUrgent`, a group is started for it at once.
     @discardableResult
     package func append(chosenThrough slot: Slot, isUrgent: Bool = false) throws(LogRefusal) -> LogSequence {
         shared.lock.lock()
@@ -120,7 +122,8 @@ package final class DurableLog: @unchecked Sendable {
         try refuseIfEnded()
         shared.chosenThrough = max(shared.chosenThrough, slot)
         guard let group = isUrgent ? shared.openGroup(for: 0) : shared.pending.last else {
-            // No caller waits for this, so the next group or mark carries it.
+            // No group is pending, and no caller waits for this slot number to be durable. Leave it to the header of
+            // the next group or mark.
             return shared.lastSequence
         }
         group.chosenThrough = max(group.chosenThrough, slot)
@@ -209,7 +212,8 @@ package final class DurableLog: @unchecked Sendable {
         let outcome = writer.writeGroup()
         let mustWake = outcome != .wrote || !writer.willMark || shared.locked { shared.isWorkDue }
         writer.writeLock.unlock()
-        // The writer thread writes the remaining groups, or the mark after the last group.
+        // Wake the writer thread if it has work left: more groups to write, or the mark that must follow the last
+        // group.
         if mustWake { shared.writerWake.signal() }
         return outcome == .wrote
     }
@@ -274,7 +278,8 @@ package final class DurableLog: @unchecked Sendable {
     /// The last sequence number assigned. Thread-safe.
     package var lastSequence: LogSequence { shared.locked { shared.lastSequence } }
 
-    /// The log still holds every accepted slot from this one on. Thread-safe.
+    /// The oldest slot from which the log is complete: it still holds every accepted slot from this one on.
+    /// Thread-safe.
     package var firstRetainedSlot: Slot {
         shared.locked { () throws(Never) -> Slot in
             let before = shared.catalog.live.first?.highestSlotBefore ?? .none
@@ -323,7 +328,8 @@ package final class DurableLog: @unchecked Sendable {
 
     // MARK: Closing
 
-    /// Syncs all appended records, writes a clean-stop mark and stops the log's threads. Idempotent.
+    /// Syncs all appended records, writes a mark that records the clean shutdown, and stops the log's threads.
+    /// Idempotent.
     package func close() {
         if isClosed.exchange(true, ordering: .acquiringAndReleasing) { return }
         shared.locked {
@@ -362,7 +368,8 @@ package final class DurableLog: @unchecked Sendable {
         return outcome == .wrote
     }
 
-    /// Does one step of the archiver's or the preparer's work, as their threads would.
+    /// Does one step of background work for a log that runs without its own threads: archives a full segment, or
+    /// prepares an empty segment for future writes.
     ///
     /// - Returns: whether more work may remain.
     @discardableResult

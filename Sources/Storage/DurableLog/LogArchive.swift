@@ -10,7 +10,8 @@ package struct LogArchive: Sendable {
     package let folder: FilePath
     private let fileSystem: any FileSystem
 
-    /// Small enough that a WAL sync on the same disk does not queue behind an archive write for long.
+    /// The number of bytes that are copied and synced at a time. Small enough that a WAL sync on the same disk does not
+    /// queue behind an archive write for long.
     private static let pieceByteCount = 1 << 20
 
     package init(_ place: FilePath, _ incarnation: Incarnation, fileSystem: any FileSystem) {
@@ -34,7 +35,8 @@ package struct LogArchive: Sendable {
             case nil: return false
             case true?: return true
             case false?:
-                // If the copy was cancelled meanwhile, the source may have been recycled.
+                // The files differ. If the caller has cancelled the copy meanwhile, the cause may be that the source
+                // segment was recycled and overwritten, so leave the archived file alone.
                 guard shouldContinue() else { return false }
                 try fileSystem.rename(target, to: try formerName(name))
             }

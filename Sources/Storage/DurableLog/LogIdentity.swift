@@ -29,7 +29,7 @@ package struct LogBase: Hashable, Sendable {
     }
 }
 
-/// The number of a record since the log was opened, starting at 1. The durable records are always a prefix.
+/// The sequence number of a record, counted from 1 since the log was opened. Records become durable in this order.
 @usableFromInline
 package struct LogSequence: RawRepresentable, Hashable, Comparable, Sendable {
     @usableFromInline package var rawValue: UInt64
@@ -37,14 +37,15 @@ package struct LogSequence: RawRepresentable, Hashable, Comparable, Sendable {
     @inlinable
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
-    /// Before the first record.
+    /// The sequence number that precedes the first record.
     @inlinable
     package static var none: LogSequence { LogSequence(rawValue: 0) }
 
     @inlinable
     package static func < (left: LogSequence, right: LogSequence) -> Bool { left.rawValue < right.rawValue }
 
-    // Implemented explicitly, for the same reason as in `Slot`.
+    // The comparison operators are written out, because the synthesized and default ones are not inlined across
+    // modules.
     @inlinable
     package static func == (left: LogSequence, right: LogSequence) -> Bool { left.rawValue == right.rawValue }
 

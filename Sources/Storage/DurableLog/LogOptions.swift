@@ -16,12 +16,13 @@ package struct LogOptions: Sendable {
     package var retainedTailByteCount = 64 * 1_048_576
     /// The number of retired segments to keep for reuse. Any others are removed.
     package var spareCountMax = 2
-    /// The limit on spare segments while the disk has free space for sixteen times that many. A snapshot retires many
-    /// segments at once. Each removed segment must later be recreated and zero-filled, which doubles the bytes written.
+    /// The number of retired segments to keep for reuse when the disk has ample free space: sixteen times the size of
+    /// that many segments. A higher limit than `spareCountMax` helps because a snapshot retires many segments at once.
+    /// Each segment that is removed must later be recreated and zero-filled, which doubles the bytes written.
     package var spareCountMaxWithRoom = 2
     /// The directory to which full segments are copied; nil disables archiving. See `LogArchive`.
     package var archive: FilePath?
-    /// The idle time after which the writer appends a mark to the last group.
+    /// How long the writer must be idle before it writes a mark after the last group.
     package var markDelayMilliseconds: UInt64 = 50
     /// A fixed time that each group waits for more records. Overrides `GroupCommitController`, for comparison with it.
     package var groupWaitMicroseconds: UInt64?
@@ -29,15 +30,19 @@ package struct LogOptions: Sendable {
     package var groupByteCountMax = Limits.groupByteCountSoftMax
     /// Whether the log has threads of its own; if not, `stepWriter` and `stepPreparer` do their work.
     package var runsOwnThreads = true
-    /// Seeds segment generations and a new identity, for tests and simulation. Nil uses the system's random generator.
+    /// The seed for the log's random values, for tests and simulation: the identity of a new log, and each segment's
+    /// generation (a random number that distinguishes its groups from stale data in a recycled file). Nil uses the
+    /// system's random generator.
     package var randomSeed: UInt64?
 
     package init() {}
 
-    /// The maximum combined size of membership and base, which the first group of each segment restates.
+    /// The maximum combined size of the encoded membership and the description of the base. The first group of each
+    /// segment repeats both, so that older segments can be removed.
     package var stateByteCountMax: Int { min(65_536, segmentByteCount / 8) }
 
-    /// The space that is reserved for promises when no further segment is available. Accepted records cannot use it.
+    /// The space at the end of the last available segment that is reserved for promises, so that the replica can still
+    /// take part in elections when the disk is full. Accepted records cannot use it.
     var reservedByteCount: Int {
         min(1_048_576, segmentByteCount / 8) / Layout.blockByteCount * Layout.blockByteCount
     }
@@ -68,7 +73,8 @@ package struct LogOptions: Sendable {
     }
 }
 
-/// The random generator for segment generations.
+/// The source of segment generations: the random numbers that distinguish a segment's groups from stale data in a
+/// recycled file. Tests can seed it.
 enum LogRandom: RandomNumberGenerator {
     case system
     case seeded(SplitMix64)

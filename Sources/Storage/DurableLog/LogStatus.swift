@@ -36,8 +36,8 @@ package struct LogStatus: Sendable {
     package var durableSequence: LogSequence
     /// The size of the records that are not yet durable.
     package var pendingByteCount: Int
-    /// The transient error that the log is waiting out: a lack of disk space, file descriptors or memory. Accepted
-    /// records are refused once the prepared segments are used up or cannot be written.
+    /// The transient error that currently keeps the log from preparing or writing a segment: a lack of disk space, file
+    /// descriptors or memory. Accepted records are refused once the prepared segments are used up or cannot be written.
     package var shortage: FileError?
     /// The error that currently blocks archiving; normally nil.
     package var archiveFailure: FileError?

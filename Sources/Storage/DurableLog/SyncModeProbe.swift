@@ -15,7 +15,8 @@ package enum SyncModeProbe {
     /// The name of the probe file. It must not clash with other files, because an existing file is removed.
     private static let name = "log-probe"
     private static let roundCounts = 6...64
-    /// Once the probe has taken this long, it stops, provided that it has completed two rounds.
+    /// The time budget of the sync mode probe. Once the timed writes have taken this long, the probe stops, provided
+    /// that it has timed each mode twice.
     private static let budgetNanoseconds: UInt64 = 60_000_000
     private static let modes = [SyncMode.direct, .dataSync, .syncCall]
 
@@ -70,8 +71,9 @@ package enum SyncModeProbe {
         }
     }
 
-    /// Times the modes in alternation, so that a briefly busy disk affects all of them. Adds rounds while the preferred
-    /// mode is losing, because the choice lasts until the log is closed, and the disk is busiest at startup.
+    /// Times the sync modes in alternation, so that a briefly busy disk affects all of them. Runs extra rounds as long
+    /// as `choose` would reject the most preferred mode. A wrong choice would last until the log is closed, and the
+    /// disk is busiest at startup, when the probe runs.
     ///
     /// - Parameter write: durably writes one block in the mode with the given index in the preference order. Returns
     ///   the duration, or nil if the mode is unsupported.
@@ -94,9 +96,9 @@ package enum SyncModeProbe {
         return results
     }
 
-    /// Returns the most preferred mode whose best or median time is within 20% of the fastest. Either measure on its
-    /// own is too sensitive to a few writes. Without results, returns the most preferred mode; the writer then detects
-    /// whether it works.
+    /// Returns the most preferred sync mode whose best or median time is within 20% of the fastest mode's. Both
+    /// measures count, because either one alone is too sensitive to a few writes. Without results, returns the most
+    /// preferred mode, `direct`; the log writer then detects whether the file system supports it.
     package static func choose(_ results: [Result]) -> SyncMode {
         func keepsUp(_ result: Result, by time: (Result) -> UInt64) -> Bool {
             results.allSatisfy { time(result) <= time($0) + time($0) / 5 }

@@ -25,7 +25,8 @@ extension Environment {
             readerCount: Int(information.me_numreaders))
     }
 
-    /// The valid address range for values of a transaction that begins now.
+    /// The address range in which the values of a transaction that begins now must be. A value outside it indicates a
+    /// corrupt page.
     var valueBounds: ValueBounds {
         var bounds = ValueBounds(
             pageByteCount: UInt(pageByteCount), pageHeaderByteCount: UInt(format.pageHeaderByteCount))
@@ -33,14 +34,18 @@ extension Environment {
             bounds.start = UInt(bitPattern: map)
             bounds.end = bounds.start + UInt(min(information.usedByteCount, mapByteCount))
         } else if pageByteCount > Self.machinePageByteCount {
-            // Without the map's address, a file page can be located only if it starts a machine page.
+            // Values are checked against page boundaries. Without the map's address, the boundaries are known only if a
+            // file page is no larger than a machine page. Here it is larger, so skip the check and accept every
+            // address.
             bounds.end = 0
             bounds.isElsewhereAllowed = true
         }
         return bounds
     }
 
-    /// The valid address range for a write transaction. If the map's address is unknown, every address is accepted.
+    /// The address range against which the values of a write transaction are checked for corruption. Addresses outside
+    /// the map are accepted, because dirty pages are on the heap. If the map's address is unknown, every address is
+    /// accepted.
     var writeBounds: ValueBounds {
         var bounds = valueBounds
         bounds.isElsewhereAllowed = true

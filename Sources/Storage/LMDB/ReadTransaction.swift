@@ -109,7 +109,8 @@ extension Environment {
         try check(unsafe mdb_txn_begin(pointer, nil, UInt32(MDB_RDONLY), &begun), "begin reading", path)
         var handle: UInt32 = 0
         let code = unsafe mdb_dbi_open(begun, name, 0, &handle)
-        // The handle outlives the transaction only if that is committed.
+        // LMDB keeps a database handle only if the transaction that opened it commits, so commit even this read-only
+        // one.
         let committed = unsafe mdb_txn_commit(begun)
         if code == MDB_NOTFOUND { return nil }
         try check(code, "open database \(name)", path)
@@ -122,7 +123,7 @@ extension Environment {
 // Safe to share: it belongs to one transaction, or to the pool, which is guarded by a Mutex.
 @safe final class ReadHandle: @unchecked Sendable {
     let transaction: OpaquePointer
-    /// The valid address range for values of the current state.
+    /// The address range in which this transaction's values must be. A value outside it indicates a corrupt page.
     var bounds = ValueBounds()
     /// Cached cursors, indexed by database handle. Handles beyond the array have no cached cursor.
     private var cursors: InlineArray<8, OpaquePointer?>

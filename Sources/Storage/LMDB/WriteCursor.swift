@@ -14,7 +14,8 @@ internal import CLMDB
         self.path = path
     }
 
-    /// The transaction is still open here, because it outlives the cursor.
+    /// Closes the cursor. LMDB requires the write transaction to be still open, which holds because the cursor borrows
+    /// it.
     deinit { unsafe mdb_cursor_close(place.pointer) }
 
     /// The key of the row the cursor was moved to.

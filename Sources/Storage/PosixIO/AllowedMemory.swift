@@ -10,8 +10,9 @@ package enum AllowedMemory {
         }
     }
 
-    /// Returns the lowest of the machine's RAM and all cgroup v1 and v2 limits. Checks every level, because a cgroup is
-    /// also bound by its ancestors, and a container may see its own cgroup as the root regardless of its name.
+    /// Returns the lowest of the machine's RAM and all cgroup v1 and v2 limits. Checks every level from the cgroup root
+    /// down to the process's cgroup, for two reasons: a cgroup is also bound by its ancestors, and a container may have
+    /// its own cgroup mounted as the root, whatever path `/proc/self/cgroup` reports.
     ///
     /// - Parameter text: returns a file's contents, or nil if the file does not exist.
     package static func byteCount(text: (_ path: String) -> String?) -> Int? {

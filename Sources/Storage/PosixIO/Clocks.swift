@@ -9,7 +9,8 @@ package enum MonotonicClock {
     /// The CPU time of the calling thread, in nanoseconds. Costs a system call, about 250 ns.
     package static var threadNanoseconds: UInt64 { aviary_thread_nanoseconds() }
 
-    /// The time in milliseconds, in the form that deterministic code takes.
+    /// The monotonic time in milliseconds, as a `Tick`. Deterministic code reads no clock, and receives the time in
+    /// this form.
     package static var tick: Tick { Tick(rawValue: nanoseconds / 1_000_000) }
 }
 

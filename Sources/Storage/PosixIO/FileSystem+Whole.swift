@@ -60,8 +60,8 @@ extension FileSystem {
         do throws(FileError) {
             try syncDirectory(parent.isEmpty ? "." : parent)
         } catch {
-            // This process did not create an existing directory, which may be a mount point or have an inaccessible
-            // parent.
+            // Syncing the parent failed. Ignore that if the directory already existed, unless it is an I/O error: such
+            // a directory may be a mount point, or have a parent that this user cannot open.
             guard isThere, error.errno != .ioError else { throw error }
         }
         if isThere { try syncDirectory(path) }

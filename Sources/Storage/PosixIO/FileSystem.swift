@@ -53,8 +53,8 @@ package protocol File: AnyObject, Sendable {
 
     /// Writes the whole span at an offset.
     ///
-    /// The data is durable on return if the file was opened with `.dataSync`, and otherwise after `sync`. In both
-    /// cases, the file must already have had this size and these blocks, or `syncAll` must follow.
+    /// The data is durable on return if the file was opened with `.dataSync`, and otherwise after `sync`. Both
+    /// guarantees require that the write neither extends the file nor allocates blocks. If it does, call `syncAll`.
     func write(_ bytes: RawSpan, at offset: UInt64) throws(FileError)
 
     /// Makes the written data durable, along with the metadata needed to read it (`fdatasync`).

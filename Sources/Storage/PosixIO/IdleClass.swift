@@ -10,8 +10,8 @@ internal import Synchronization
 /// supervisor must call `leave` if the work stalls, and must never wait for a lock that the idle thread holds. Leaving
 /// requires `CAP_SYS_NICE`, or an `RLIMIT_NICE` that covers the thread's niceness.
 package enum IdleClass {
-    /// Returns whether threads with this niceness can leave the class, and so may enter it. Starts a probe thread.
-    /// Thread-safe.
+    /// Returns whether threads with this niceness may use `SCHED_IDLE`. They may only if the process has the privilege
+    /// to move them back to the normal class. Tests that on a temporary thread. Thread-safe.
     ///
     /// If the process drops its privileges later, `enter` and `leave` return false.
     package static func isAllowed(niceness: Int32) -> Bool {
@@ -29,10 +29,11 @@ package enum IdleClass {
 
     /// Moves the calling thread into the idle class.
     ///
-    /// - Returns: false if the thread could not leave again, or is not currently in the normal class.
+    /// - Returns: false, without moving the thread, if the process lacks the privilege to move it back later, or if the
+    ///   thread is not in the normal class.
     package static func enter() -> Bool {
-        // Test the privilege without entering the class. On a busy machine, entering would be slow and possibly
-        // irreversible.
+        // First check that the process could move the thread back out of `SCHED_IDLE`. The check does not enter the
+        // class, because on a busy machine the thread would then hardly run, and might be unable to leave.
         aviary_thread_can_raise_priority() == 1 && aviary_thread_enter_idle_class() == 0
     }
 

@@ -9,9 +9,11 @@ internal import PosixIO
 final class BlockCodec {
     private var output = AlignedBuffer(byteCount: AlignedBuffer.alignment)
 
-    /// Compresses a block. Returns how many bytes `bytes` then holds, or nil when it would not get smaller.
+    /// Compresses a block. Returns the compressed size, or nil if the block would not get smaller. Read the result with
+    /// `bytes(_:)`.
     func compress(_ block: RawSpan) -> Int? {
-        // Allow one byte less than the source. A block that needs more is stored uncompressed.
+        // Make the output buffer one byte smaller than the input, so that LZ4 fails unless it saves space. The caller
+        // then stores the block uncompressed.
         let capacity = block.byteCount - 1
         reserve(capacity)
         let output = output
@@ -25,7 +27,8 @@ final class BlockCodec {
         return count > 0 ? Int(count) : nil
     }
 
-    /// Decompresses a block that must give exactly `byteCount` bytes, into `bytes`. False when it does not.
+    /// Decompresses a block. Returns false unless that yields exactly `byteCount` bytes. Read the result with
+    /// `bytes(_:)`.
     func decompress(_ block: RawSpan, byteCount: Int) -> Bool {
         reserve(byteCount)
         let output = output
@@ -39,7 +42,7 @@ final class BlockCodec {
         return Int(count) == byteCount
     }
 
-    /// The first bytes of the last result.
+    /// The first `count` bytes of the output of the last `compress` or `decompress`.
     @_lifetime(borrow self)
     func bytes(_ count: Int) -> RawSpan {
         let output = output

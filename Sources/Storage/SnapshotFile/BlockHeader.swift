@@ -2,7 +2,7 @@ internal import CoreTypes
 
 /// The 32 bytes before the stored bytes of a block.
 struct BlockHeader: Equatable {
-    /// Counts from 0.
+    /// The block's index in the snapshot file, starting at 0.
     var number: UInt32
     /// The size of the data after this header, as stored in the file.
     var storedByteCount: UInt32
@@ -10,7 +10,8 @@ struct BlockHeader: Equatable {
     var rowByteCount: UInt32
     var encoding: UInt32
     var rowCount: UInt32
-    /// CRC-32C of the stored bytes, continued from the file header's.
+    /// The CRC-32C of the block's data as stored in the file. It is seeded with the file header's checksum, so that a
+    /// block from another snapshot fails the check.
     var storedChecksum: UInt32
 
     private enum Offset {

@@ -16,7 +16,7 @@ package struct SnapshotError: Error, Equatable, Sendable, CustomStringConvertibl
         case rowTooLarge
         /// Rows come in the wrong order, or twice.
         case rowOutOfOrder
-        /// The pacing callback cancelled the work.
+        /// The caller cancelled the work, by returning false from its `afterBlock` callback.
         case cancelled
         case file(FileError)
     }

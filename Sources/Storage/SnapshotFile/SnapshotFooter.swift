@@ -7,7 +7,8 @@ package struct SnapshotFooter: Equatable, Sendable {
     package var rowByteCount: UInt64
     /// The size of all blocks in the file, including their headers.
     package var storedByteCount: UInt64
-    /// The digest of the state, as the writer's caller computed it; this module only keeps it.
+    /// The digest of the tree in the snapshot. The caller of `SnapshotWriter.finish` computes it; this module only
+    /// stores it.
     package var digest: UInt64
     /// CRC-32C of the bytes of all rows before compression, one after another.
     package var rowChecksum: UInt32

@@ -13,7 +13,7 @@ enum SnapshotFormat {
     static let headerByteCount = 128
     static let blockHeaderByteCount = 32
     static let footerByteCount = 96
-    /// The section, the key length and the value length.
+    /// The size of a row's header: 1 byte for the section, 2 for the key length and 4 for the value length.
     static let rowHeaderByteCount = 1 + 2 + 4
 
     /// The maximum uncompressed size of a block, which bounds a reader's memory.

@@ -1,6 +1,8 @@
-/// Throttles a snapshot in favor of other work. A low-priority thread writes it in small portions.
+/// Settings that throttle the writing of a snapshot in favor of other work. A low-priority thread writes the snapshot
+/// in small portions.
 package struct SnapshotPace: Sendable {
-    /// The uncompressed size at which a block is closed. From 64 to 256 KiB, ratio and speed vary by less than 3%.
+    /// The uncompressed size at which a block is closed. Between 64 and 256 KiB, the compression ratio and speed vary
+    /// by less than 3%.
     package var blockByteCount = 128 * 1024
     /// The number of bytes between syncs. Keeps the disk queue short, so that WAL syncs do not wait behind the
     /// snapshot.
@@ -26,7 +28,8 @@ package struct RateLimit: Sendable {
 
     /// Counts `count` more bytes, and returns the nanoseconds to wait; 0 if the work is below the rate.
     ///
-    /// At most one second of unused time carries over.
+    /// After an idle or slow period, the caller may catch up without waiting, but by at most one second's worth of
+    /// bytes.
     package mutating func pause(after count: Int, nowNanoseconds: UInt64) -> UInt64 {
         if nowNanoseconds > 1_000_000_000, due < nowNanoseconds - 1_000_000_000 {
             startNanoseconds = nowNanoseconds - 1_000_000_000

@@ -10,7 +10,8 @@ package import SystemPackage
 package final class SnapshotReader {
     package let path: FilePath
     package let header: SnapshotHeader
-    /// The writer's totals, against which the reader checks the rows.
+    /// The totals that the writer recorded, such as row counts and a checksum. The reader checks the rows against them
+    /// at the end.
     package let footer: SnapshotFooter
     package let fileByteCount: UInt64
     private let file: any File

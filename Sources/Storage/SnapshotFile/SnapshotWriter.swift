@@ -153,7 +153,7 @@ package final class SnapshotWriter {
                 unsyncedByteCount = 0
                 try file.sync()
             } else {
-                // Durability depends only on `finish`, which syncs the whole file before renaming it.
+                // Only start writeback here. That suffices, because `finish` syncs the whole file before renaming it.
                 try file.writeBack()
             }
         } catch {

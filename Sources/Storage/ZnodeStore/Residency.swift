@@ -6,8 +6,9 @@ internal import SystemPackage
 /// Limits the number of the store's pages that are resident in this process's page tables.
 ///
 /// These are clean pages that the kernel can reclaim at any time. They count as this process's memory, however, and the
-/// kernel offers no limit for them. Above the limit, this class releases a window that rotates through the file, an
-/// eighth of the limit at a time. Frequently read pages come back at the cost of one minor fault per 64 KiB.
+/// kernel offers no limit for them. Above the limit, this class releases consecutive 8 MiB windows of the file,
+/// continuing where it last stopped, until the resident size is an eighth below the limit. Frequently read pages come
+/// back at the cost of one minor fault per 64 KiB.
 final class Residency: Sendable {
     private let environment: Environment
     private let byteCountMax: Int
@@ -18,15 +19,18 @@ final class Residency: Sendable {
     private let releaseCount = Atomic(0)
     /// The approximate number of reads since the last `releaseAfterWork`.
     private let readCount = Atomic(0)
-    /// The value of `readCount` at the last `releaseIfIdle`.
+    /// The value of `readCount` at the last `releaseIfIdle`. If it is unchanged at the next call, the store is idle.
     private let idleReadCount = Atomic(-1)
-    /// A counter that selects the next window to release.
+    /// A counter that selects the next 8 MiB range of the data file whose pages are released, so that releases rotate
+    /// through the file.
     private let windowStart = Atomic(0)
 
     private static let windowByteCount = 8 * 1_048_576
-    /// Fewer pages than this are not worth a release.
+    /// `releaseAll` does nothing unless more than this many bytes of the store are resident, because the gain would be
+    /// too small.
     private static let releasedByteCountMin = 16 * 1_048_576
-    /// With fewer reads than this between two checkpoints, all pages are released.
+    /// With fewer reads than this between two checkpoints, readers are considered inactive, and `releaseAfterWork`
+    /// removes all of the store's pages from the process's resident memory.
     private static let readCountMin = 16_384
 
     init(_ environment: Environment, byteCountMax: Int) {

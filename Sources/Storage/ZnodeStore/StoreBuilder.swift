@@ -5,7 +5,8 @@ internal import SystemPackage
 
 /// Creates data files under a temporary name and then renames them, so a file with the final name is always complete.
 enum StoreBuilder {
-    /// Creates an empty store with its databases and marker. Durable on return.
+    /// Creates an empty store, with its databases and the row that records its format version (`StoreMarker`). Durable
+    /// on return.
     static func makeEmpty(in directory: FilePath) throws(StoreError) {
         let temporary = StoreFiles.temporary(in: directory)
         try StoreError.ofLMDB { () throws(LMDBError) in

@@ -3,10 +3,11 @@ internal import LMDB
 internal import PosixIO
 internal import SystemPackage
 
-/// Rewrites a store in the file format of the linked LMDB, which cannot read a file of the other supported release.
+/// Converts a store between the file formats of LMDB 0.9 and 1.0, to that of the linked library. Neither release can
+/// read the other's files.
 ///
-/// The audit reads the rows from the old pages, and they are copied unchanged. The new file replaces the old one only
-/// when it is complete and synced, so a crash or a full disk leaves the old file as it was.
+/// `PageAudit` parses the old file's pages without LMDB, and the rows are copied unchanged. The new file replaces the
+/// old one only when it is complete and synced, so a crash or a full disk leaves the old file as it was.
 final class StoreConversion {
     /// Bytes of rows in one transaction; LMDB keeps their pages in memory until the commit.
     private static let batchByteCount = 16 * 1_048_576

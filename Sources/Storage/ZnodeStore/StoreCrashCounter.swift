@@ -4,22 +4,24 @@ package import SystemPackage
 
 /// Counts the process crashes since the store's pages were last verified. The count is in a file next to the store.
 ///
-/// If the disk cannot read a page, or LMDB trips over a corrupt one, access through the map kills the process, and the
-/// next process repeats that. An ordinary read returns an error instead. So after a few crashes, startup reads all
-/// pages before mapping them, and rebuilds a corrupt store. This covers every kind of crash and needs no signal
-/// handler, which an embedded store must leave to its host.
+/// If the disk cannot read a page, or LMDB encounters a corrupt one, access through the memory map kills the process,
+/// and kills it again after each restart. A `read` system call returns an error instead. So after a few crashes,
+/// startup checks all pages with such reads before mapping them, and rebuilds a corrupt store. This covers every kind
+/// of crash and needs no signal handler, which an embedded store must leave to its host.
 ///
 /// Most crashes have other causes, and reading all pages is slow. A crash before the run's first checkpoint therefore
-/// counts 4, any other crash counts 1, and the threshold is 8. That means two consecutive crashes during startup, or
-/// eight crashes before the scrub that follows the first one completes.
+/// counts 4, any other crash counts 1, and the check runs once the count reaches 8. That takes two consecutive crashes
+/// during startup, or eight later ones. A crash also triggers a background scrub, which resets the count if it
+/// completes.
 ///
 /// Invariant: while the process runs, the file holds the count that applies if the process crashes now. The file is not
 /// synced, because a count lost in a machine crash does not matter.
 package final class StoreCrashCounter: Sendable {
     private struct State {
-        /// The count from earlier runs.
+        /// The weighted count of crashes in earlier runs of the process.
         var earlier: Int
-        /// The weight of this run if it crashes now.
+        /// The amount that this run adds to the crash count if it crashes now: 4 before its first checkpoint, 1 after
+        /// it, and 0 while the store is closed.
         var own = 0
     }
 
@@ -32,7 +34,8 @@ package final class StoreCrashCounter: Sendable {
     private static let weightBeforeCheckpoint = 4
     private static let weight = 1
     private static let weightMax = 8
-    /// Records an I/O error. Versions 0.1 and 0.2 read it as `weightMax`.
+    /// A special count that records an I/O error on the data file instead of crashes. Aviary 0.1 and 0.2 clamp it to
+    /// `weightMax`, so they just check all pages.
     private static let weightOfIOError = 100
 
     /// Reads the count from a store's directory. An unreadable file counts as 0.
@@ -49,31 +52,36 @@ package final class StoreCrashCounter: Sendable {
     /// Whether all pages must be checked before they are mapped.
     package var needsFullPageCheck: Bool { state.withLock { $0.earlier >= Self.weightMax } }
 
-    /// Call this just before mapping the file.
+    /// Call this just before mapping the data file. From then on, a crash counts as a crash during startup, which has
+    /// the higher weight.
     package func runBegins() { change { $0.own = Self.weightBeforeCheckpoint } }
 
-    /// Call this after a durable checkpoint, which shows that this run makes progress.
+    /// Call this after a durable checkpoint. It shows that this run got past startup, so a later crash has the lower
+    /// weight.
     package func checkpointWasWritten() {
         change { if $0.own > 0 { $0.own = Self.weight } }
     }
 
-    /// Call this after all pages were verified, which shows that they caused no earlier crash.
+    /// Call this after all pages of the store were verified. Resets the crash count, because corrupt pages cannot have
+    /// caused the earlier crashes.
     package func pagesWereVerified() { change { $0.earlier = 0 } }
 
     /// Call this when corruption is found. The next start then checks all pages, however this run ends.
     package func corruptionWasFound() { change { $0.earlier = max($0.earlier, Self.weightMax) } }
 
-    /// The disk fails writes to this file, so the next start must rebuild it even if all its pages can be read.
+    /// Call this when checkpoints repeatedly fail with an I/O error. The next start then rebuilds the store, even if
+    /// all its pages can be read.
     package func recordIOError() { change { $0.earlier = Self.weightOfIOError } }
 
-    /// Whether an I/O error was recorded. The record is cleared, so that a start after a failed rebuild tries the old file again.
+    /// Returns whether `recordIOError` was called, and clears that record. If the rebuild then fails, the following
+    /// start checks and uses the old data file instead of rebuilding again.
     package func takeIOError() -> Bool {
         guard state.withLock({ $0.earlier == Self.weightOfIOError }) else { return false }
         change { $0.earlier = Self.weightMax }
         return true
     }
 
-    /// Call this when the file is closed cleanly.
+    /// Call this when the data file is closed cleanly, so that this run does not count as a crash.
     package func runEnds() { change { $0.own = 0 } }
 
     private func change(_ body: (inout State) -> Void) {

@@ -9,7 +9,8 @@ struct StoreDatabases: Sendable {
     var nodes: Database
     /// Chunks of data that is too large for a row, keyed by `ChunkKey`.
     var chunks: Database
-    /// `SystemKey` and `SystemRow`: sessions, indexes, meta; and the store's own marker.
+    /// The rows that are not znodes, encoded by `SystemKey` and `SystemRow`: sessions, indexes, the tree's metadata,
+    /// and the store's format version (`StoreMarker`).
     var system: Database
 
     private static let nodesName = "nodes"

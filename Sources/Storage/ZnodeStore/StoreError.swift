@@ -14,10 +14,10 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
         case mapFull
         /// A read or write failed. The previous state is intact, and the call may be retried.
         case failed
-        /// The disk reported an I/O error for the store's file. The state before is intact.
+        /// The disk reported an I/O error for the store's file. The last committed state is intact.
         case ioError
-        /// The last write of a commit failed. The file holds either the previous or the new state, intact. The store
-        /// accepts no writes until it is reopened.
+        /// The write of LMDB's meta page, the last step of a commit, failed. The file holds either the previous or the
+        /// new state, intact. The store accepts no writes until it is reopened.
         case fenced
         /// The file is corrupt, or the disk has lost part of it.
         case damaged
@@ -27,13 +27,14 @@ package struct StoreError: Error, Equatable, Sendable, CustomStringConvertible {
         case newerVersion(UInt32)
         /// The linked LMDB is a release that is not supported. This says nothing about the file.
         case unsupportedLibrary
-        /// The file has the format of the other supported LMDB release, and a read-only open cannot convert it.
+        /// The file was written with LMDB 0.9 and this process uses 1.0, or the reverse. A read-only open cannot
+        /// convert it.
         case needsConversion
         /// The file is not a store.
         case notAStore
         /// This process already has the store open.
         case inUse
-        /// The pacing callback cancelled the work.
+        /// The caller cancelled the work, by returning false from its throttling callback.
         case cancelled
     }
 

@@ -7,7 +7,8 @@ struct StoreMarker: Equatable {
     var version: UInt32 = 1
     var chunkByteCount = UInt32(ChunkKey.dataByteCount)
 
-    /// "V": kinds in upper-case letters do not belong to the tree, and are not part of snapshots.
+    /// The row's key, "V". System rows whose key starts with an upper-case letter are local to this store: they are not
+    /// replicated, and are not part of snapshots.
     static let key: [UInt8] = [UInt8(ascii: "V")]
     static let versionMax: UInt32 = 1
 

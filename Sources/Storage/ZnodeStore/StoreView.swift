@@ -16,7 +16,8 @@ struct StoreView: ~Copyable {
         path = environment.path
     }
 
-    /// Reads one znode; verifies its row's checksum, and large data by its hash. O(log n), no allocation.
+    /// Reads one znode, and returns false if it does not exist. Verifies the row's checksum. Large data, which is
+    /// stored in chunks outside the row, is verified against the hash in the row. O(log n), no allocation.
     func read(
         parent: NodeID, keyName: RawSpan, includingLargeData: Bool, into buffer: ZnodeBuffer
     ) throws(StorageFault) -> Bool {
@@ -46,7 +47,7 @@ struct StoreView: ~Copyable {
         }
     }
 
-    /// The value of a system row, its checksum not verified.
+    /// Returns the value of a row in the system database, or nil if there is none. Does not verify its checksum.
     @_lifetime(borrow self)
     func systemValue(_ key: RawSpan) throws(StorageFault) -> RawSpan? {
         do throws(LMDBError) {
@@ -56,7 +57,8 @@ struct StoreView: ~Copyable {
         }
     }
 
-    /// Appends a znode's large data to a buffer that holds the rest of the znode, and verifies the data's hash.
+    /// Reads znode data that is too large for its row from the chunks database, and verifies its hash. Appends it to
+    /// `buffer`, which must hold the decoded row.
     func readLargeData(_ row: RawSpan, into buffer: ZnodeBuffer) throws(StorageFault) {
         buffer.beginData()
         let byteCount = Int(buffer.node.dataByteCount)

@@ -5,8 +5,8 @@ package import SystemPackage
 internal import ZnodeTree
 
 extension ZnodeStore {
-    /// Verifies the whole last checkpoint: pages, row checksums, large data, the parents' records of their children,
-    /// and the counts and digests in the meta row.
+    /// Verifies the whole last checkpoint: LMDB's page structure, the row checksums, data stored in chunks, each
+    /// parent's count and digest of its children, and the totals in the meta row, which describes the whole tree.
     ///
     /// May run concurrently with checkpoints and readers. It holds one read transaction, so the file may grow
     /// meanwhile. For a background scrub, `pace` waits between steps. Memory use is a few pages, one bit per page, and
@@ -18,8 +18,8 @@ extension ZnodeStore {
         let start = MonotonicClock.nanoseconds
         let number = readers.enter()
         defer { readers.leave(number) }
-        // Holding the only write transaction blocks commits. The meta page of the state read below therefore still
-        // exists, and is not half written.
+        // Block commits until the LMDB meta page of the read transaction has been read from the file. LMDB keeps only
+        // two meta pages and overwrites one on each commit, so the page could otherwise be gone or half written.
         let pause = try pauseCommits()
         let view = try StoreError.ofLMDB { () throws(LMDBError) in try StoreView(environment, databases) }
         var report = VerifyReport()
@@ -75,8 +75,8 @@ extension ZnodeStore {
         try checkPages(in: directory, byteCountMax: .max, RealFileSystem())
     }
 
-    /// Checks all pages if the file has at most `byteCountMax` bytes, or ends before its last page. Otherwise checks
-    /// only the first two pages.
+    /// Checks all pages if the data file has at most `byteCountMax` bytes, or if it is shorter than its meta page
+    /// claims and so may be truncated. Otherwise checks only LMDB's two meta pages.
     static func checkPages(
         in directory: FilePath, byteCountMax: UInt64, _ fileSystem: any FileSystem
     ) throws(StoreError) {

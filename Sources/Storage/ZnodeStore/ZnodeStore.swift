@@ -17,7 +17,8 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
     let directory: FilePath
     let options: ZnodeStoreOptions
     let fileSystem: any FileSystem
-    /// For the server log; nil unless this open converted the file.
+    /// A message for the server log, saying that the data file was converted between the formats of LMDB 0.9 and 1.0.
+    /// Nil unless that happened when this instance was opened.
     package let conversionNotice: String?
     let readers = ReaderRegistry()
     let residency: Residency
@@ -37,12 +38,12 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
     /// The data file.
     package var path: String { environment.path }
 
-    /// Opens the store in an existing directory. Creates an empty store if there is none, and converts one that the
-    /// other supported LMDB release wrote.
+    /// Opens the store in an existing directory. Creates an empty store if there is none. Converts the data file if it
+    /// was written with LMDB 0.9 and this process uses 1.0, or the reverse.
     ///
-    /// If the file is no larger than the options allow (by default `Limits.auditedAtOpenByteCountMax`), all its pages
-    /// are checked first, in about 30 ms for 64 MiB. A larger file costs only a few system calls, because only the
-    /// first pages and the marker row are read.
+    /// If the file is no larger than `options.pagesCheckedByteCountMax` (by default
+    /// `Limits.auditedAtOpenByteCountMax`), all its pages are checked first, in about 30 ms for 64 MiB. A larger file
+    /// costs only a few system calls, because only the first pages and the row with the format version are read.
     ///
     /// The check reads the file before it is mapped. An unreadable or missing page then causes an error, whereas access
     /// through the map would raise a fatal signal.
@@ -68,7 +69,8 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
 
     /// Checks that the linked LMDB is supported and can read the store of a directory without a conversion.
     ///
-    /// Offline tools call this first, so that they never report a mismatch as corruption.
+    /// Offline tools call this first, so that they never mistake the file format of another LMDB release for
+    /// corruption.
     ///
     /// - Throws: `.needsConversion` only for a file that can be converted; `.damaged` for one that cannot.
     package static func checkLibrary(for directory: FilePath, _ fileSystem: any FileSystem) throws(StoreError) {
@@ -79,8 +81,8 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
             "the store was written by \(format), and this program uses LMDB \(LibraryVersion.linked)")
     }
 
-    /// The format of the store's file if it is not that of the linked LMDB. Nil too for a missing or unreadable file,
-    /// which the callers report when they read it.
+    /// Returns the format of the data file if it differs from that of the linked LMDB, and otherwise nil. Also returns
+    /// nil for a missing or unreadable file, which the callers report when they read it.
     private static func foreignFormat(
         in directory: FilePath, _ fileSystem: any FileSystem
     ) throws(StoreError) -> FileFormat? {
@@ -148,7 +150,8 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         return made
     }
 
-    /// Rejects a file that has a newer version or a corrupt marker.
+    /// Checks the row that records the store's format version (`StoreMarker`). Throws if it is missing or corrupt, or
+    /// if the version is too new.
     private func checkMarker() throws(StoreError) {
         let view = try StoreError.ofLMDB { () throws(LMDBError) in try StoreView(environment, databases) }
         let key = StoreMarker.key
@@ -167,8 +170,8 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         }
     }
 
-    /// Keeps the file longer than its last page. LMDB may read up to 128 KiB past a corrupt page, and a read beyond the
-    /// end of the file would kill the process.
+    /// Extends the data file so that unused space follows its last page. A corrupt page can make LMDB read up to 128
+    /// KiB past that page, and a mapped read beyond the end of the file would kill the process.
     func reserveSlack() throws(StoreError) {
         let wanted = UInt64(environment.information.usedByteCount + ZnodeStore.slackByteCount / 2)
         let data = StoreFiles.data(in: directory)

@@ -14,10 +14,11 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     private let store: ZnodeStore
     /// The reader's number in the store's `ReaderRegistry`.
     private let number: Int
-    /// The number of reads until the next residency check.
+    /// The number of reads until this reader next checks the store's resident memory against its limit.
     @exclusivity(unchecked) private var readsLeft = ZnodeStoreReader.readsPerResidencyCheck
 
-    /// A check costs about 1 µs, or 4 ns per read. Each read maps at most 64 KiB, so at most 16 MiB between checks.
+    /// The number of reads between checks of the store's resident memory. A check costs about 1 µs, or 4 ns per read.
+    /// Each read makes at most 64 KiB resident, so the limit is exceeded by at most 16 MiB between checks.
     private static let readsPerResidencyCheck = 256
 
     init(_ store: ZnodeStore, _ view: consuming StoreView) {
@@ -97,7 +98,7 @@ final class ReaderRegistry: Sendable {
 
     func leave(_ number: Int) { starts.withLock { $0[number] = 0 } }
 
-    /// How many readers there are, and how long the oldest state has been held.
+    /// The number of readers, and the age of the oldest read transaction.
     var ages: (count: Int, oldestNanoseconds: UInt64) {
         let now = MonotonicClock.nanoseconds
         return starts.withLock { starts in

@@ -83,7 +83,7 @@ struct CertificatesCommand: ParsableCommand {
             if !revoked.contains(issued) { revoked += issued }
         }
         let authority = try ClusterCA(file("authority.pem"), mayBeNew: try file("ca.pem").read() == nil)
-        // During a CA rotation, ca.pem may contain a second CA.
+        // Keep an existing ca.pem instead of regenerating it, because during a CA rotation it may contain a second CA.
         let trusted = try file("ca.pem").read() ?? authority.certificateText
         try file("ca.pem").write(trusted)
         for holder in try holders() {

@@ -37,7 +37,8 @@ struct ClusterCA {
             guard mayBeNew else {
                 throw file.failure("the CA key is missing, although ca.pem exists; restore it, or use a new folder")
             }
-            // The name is unique, because two CAs are trusted at the same time during a CA rotation.
+            // Give the CA a unique name, because the old and the new CA are both trusted during a CA rotation and must
+            // be distinguishable.
             let made = try CertificateAuthority.make(
                 commonName: "Aviary authority \(randomSecret().prefix(8))",
                 validity: (now - Self.day)...(now + 20 * 365 * Self.day))

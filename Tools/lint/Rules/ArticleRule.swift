@@ -2,10 +2,11 @@ import Foundation
 
 /// Checks that every article that a comment or a document cites exists.
 ///
-/// The citation is between asterisks. It is a decision's number, or a file name in any case and with spaces for hyphens.
+/// A citation is the word "article" followed by a name between asterisks. The name is the number of a design decision,
+/// or the name of a Markdown file. Case is ignored, and spaces stand for hyphens.
 enum ArticleRule {
     private static let word = Data("article".utf8)
-    /// The characters allowed between the word and the name: spaces, line breaks and comment markers.
+    /// The characters allowed between the word "article" and the cited name: spaces, line breaks and comment markers.
     private static let gap = Set(" \n/#".utf8)
     private static let star = UInt8(ascii: "*")
 

@@ -29,8 +29,8 @@ extension Ban {
     private static let outsideNetwork: @Sendable (Zone) -> Bool = { $0.layer != .network }
     private static let outsideFacade: @Sendable (Zone) -> Bool = { $0.isInside && $0.module != "ZooKeeperClient" }
 
-    /// A condition that holds if the argument list has no `using` label. The list opens `distance` tokens after the
-    /// match.
+    /// Returns a ban condition that holds if a call has no `using:` argument, that is, passes no random number
+    /// generator. The call's opening parenthesis is `distance` tokens after the first matched token.
     private static func lacksGenerator(_ distance: Int) -> @Sendable (SwiftSource, Int) -> Bool {
         { source, index in
             let open = index + distance

@@ -31,7 +31,8 @@ enum BanRule {
         return findings
     }
 
-    /// Split in two, so that the rule does not match this file.
+    /// The compiler flag that disables run-time checks. The literal is split in two, so that this rule does not report
+    /// its own source file.
     private static let uncheckedFlag = "-O" + "unchecked"
 
     /// Whether the `!` directly follows an operand and is not part of an operator.
@@ -45,7 +46,8 @@ enum BanRule {
         return before.kind != .symbol || [")", "]", "}", "?"].contains(before.text)
     }
 
-    /// Matches `[:]` and `[Type: Type`. A labelled subscript does not match, because its label begins in lower case.
+    /// Whether the `[` at `index` starts a dictionary: `[:]` or `[Type: Type`. A labelled subscript does not match,
+    /// because its label begins in lower case.
     private static func isDictionary(_ index: Int, in source: SwiftSource) -> Bool {
         if source.matches(["[", ":", "]"], at: index) { return true }
         guard let first = source.token(index + 1).text.first, first.isUppercase else { return false }

@@ -13,7 +13,7 @@ enum LinkRule {
         }
     }
 
-    /// Nil if the link is valid or external.
+    /// Returns advice on how to fix a broken link, or nil if the link is valid or external.
     private static func advice(for target: Substring, on page: SourceFile, in repository: Repository) -> String? {
         if target.hasPrefix("doc:") { return "replace \(target) with a relative link: only DocC can follow it" }
         if ["https://", "http://", "mailto:"].contains(where: target.hasPrefix) { return nil }
@@ -30,7 +30,8 @@ enum LinkRule {
         return "correct the link \(target): \(path) has no such heading"
     }
 
-    /// The path from the top of the repository; nil if the link is absolute or leaves the repository.
+    /// Resolves a link on a page to a path from the top of the repository. Returns nil if the link is absolute or
+    /// leaves the repository.
     private static func resolve(_ link: Substring, from page: String) -> String? {
         guard !link.hasPrefix("/") else { return nil }
         var components = Array(page.split(separator: "/").dropLast())

@@ -1,6 +1,6 @@
 /// Requires a comment above each unchecked `Sendable` conformance that explains why it is safe.
 enum SendableRule {
-    /// The justification must contain one of these words.
+    /// The comment above an unchecked `Sendable` conformance must contain one of these words.
     private static let reasons = ["lock", "mutex", "thread", "loop", "atomic", "immutable", "never changes"]
 
     static func check(_ source: SwiftSource) -> [Finding] {

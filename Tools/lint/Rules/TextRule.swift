@@ -17,7 +17,7 @@ enum TextRule {
     private static let later = "do it now, or file an issue"
     private static let machine = "use a path relative to the checkout, or take it from the environment"
 
-    /// Split in two, so that the rule does not match this file.
+    /// The banned strings. Each literal is split in two, so that this rule does not report its own source file.
     private static let patterns = [
         Pattern("later", "TO" + "DO", later, startsWord: true),
         Pattern("later", "FIX" + "ME", later, startsWord: true),

@@ -167,7 +167,7 @@ struct Token: Equatable {
 
     var kind: Kind
     var text: String
-    /// One-based.
+    /// The number of the line on which the token starts, counting from 1.
     var line: Int
     /// Whether white space, a comment or the start of the file precedes the token.
     var followsSpace: Bool

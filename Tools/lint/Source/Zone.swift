@@ -7,7 +7,7 @@ struct Zone: Equatable {
     var layer: Layer
     var module: String
 
-    /// Nil for a path that holds no module's sources.
+    /// Derives the layer and module from a file's path. Returns nil if the path is not inside any module.
     init?(path: String) {
         let parts = path.split(separator: "/").map(String.init)
         switch parts.first {

@@ -8,10 +8,11 @@ package protocol ZnodeBase: AnyObject, Sendable {
     func makeReader() throws(StorageFault) -> any ZnodeBaseReader
 }
 
-/// A consistent view of the base, used by one thread at a time.
+/// A consistent view of the znodes in the last checkpoint (`ZnodeBase`), used by one thread at a time.
 ///
-/// Callers pass names in their key form (`ZnodeKey`), so the reader needs no special handling of long names. Each row's
-/// checksum is verified before the row is used, and corruption throws `StorageFault`.
+/// Callers pass each znode name in the form used in storage keys (`ZnodeKey`), which has a bounded length, so the
+/// reader needs no special handling of long names. Each row's checksum is verified before the row is used, and
+/// corruption throws `StorageFault`.
 package protocol ZnodeBaseReader: AnyObject {
     /// Reads one znode.
     ///
@@ -37,8 +38,8 @@ package protocol ZnodeBaseReader: AnyObject {
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault)
 
-    /// Calls `body` with all system rows whose key begins with `prefix`, in key order. The spans are valid during the
-    /// call only.
+    /// Calls `body` with all system rows (rows that hold metadata rather than znodes) whose key begins with `prefix`,
+    /// in key order. The spans are valid during the call only.
     func forEachSystemRow(
         prefix: [UInt8], _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Void
     ) throws(StorageFault)

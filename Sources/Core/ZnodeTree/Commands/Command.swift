@@ -8,7 +8,8 @@ package struct CommandHeader: Equatable, Sendable {
     /// ZooKeeper's op code, or that of an `InternalCommand`.
     package var kind: Int32
     package var session: SessionID
-    /// The attachment that submitted the command. For an expiry, the attachment that was seen to time out.
+    /// The attachment that submitted the command. For `expireSession`, the attachment that held the session when it
+    /// timed out.
     package var attachment: AttachmentID
     /// Counts the commands of an attachment, starting at 1. 0 for internal commands.
     package var sequence: UInt64
@@ -40,8 +41,8 @@ package enum InternalCommand: Int32, Sendable {
     /// Schedules a new membership, provided that the membership it replaces is still the newest. The body is
     /// `ChangeMembershipBody`. The command takes no zxid.
     case changeMembership = -1_006
-    /// A `reconfig` without a session, issued by the owner of a replica. The body is `SetServersBody`. The command
-    /// takes a zxid unless it has no effect.
+    /// Changes the server list like `reconfig`, but without a session. The operator of a replica issues it, for example
+    /// with `aviaryctl`. The body is `SetServersBody`. The command takes a zxid unless it has no effect.
     case setServers = -1_007
 }
 

@@ -1,8 +1,8 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Determines the command version that a request needs. A standalone store raises its version only when a request needs
-/// it, so older releases can open the store until then.
+/// Determines the command version (the version of the state machine's semantics) that a request needs. A standalone
+/// store raises its version only when a request needs it, so older releases can open the store until then.
 package enum CommandVersion {
     /// Adds quota accounting and the ClickHouse Keeper operations.
     package static let second: UInt16 = 2
@@ -13,9 +13,10 @@ package enum CommandVersion {
     /// ACL checks can be skipped, the SASL user `super` matches every `sasl` entry, and server IDs can be 0 or above 254.
     package static let fifth: UInt16 = 5
 
-    /// Whether the result of a command may depend on the rule for the SASL user `super`.
+    /// Whether the proposal has a write by the SASL user `super` on a connection that is not also the superuser. The
+    /// result of such a write may depend on the version 5 rule that this user matches every `sasl` ACL entry.
     ///
-    /// - Parameter proposal: its header need not be stamped yet.
+    /// - Parameter proposal: its header need not be filled in yet.
     package static func hasWriteBySASLSuper(_ proposal: RawSpan, commandCount: Int) -> Bool {
         let start = ProposalHeader.encodedByteCount
         guard var reader = try? CommandReader(proposal, from: start, count: UInt32(commandCount)) else { return false }
@@ -31,8 +32,8 @@ package enum CommandVersion {
     package static func needed(by kind: Int32, _ body: RawSpan) -> UInt16 {
         var reader = JuteReader(body)
         let operation = OpCode(rawValue: kind)
-        // setData is the most frequent write, so decode it only if it may target a quota. Its path follows a four-byte
-        // length.
+        // setData is the most frequent write, so decode it only if its path is under `/zookeeper/quota/`; otherwise
+        // version 1 suffices. The path starts after a four-byte length.
         if operation == .setData, !body.extracting(droppingFirst: 4).isQuotaPath { return 1 }
         guard operation == .multi else { return needed(by: operation, &reader) ?? 1 }
         var highest: UInt16 = 1

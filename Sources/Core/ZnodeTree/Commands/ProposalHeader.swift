@@ -18,9 +18,11 @@ package struct ProposalHeader: Equatable, Sendable {
     package var version: UInt16
     package var commandCount: UInt32
     package var time: WallClockTime
-    /// The leader's setting. The proposal carries it so that all replicas make the same decision.
+    /// Whether writes that exceed a quota's hard limit are rejected. This is the leader's setting; the proposal carries
+    /// it so that all replicas make the same decision.
     package var enforcesQuotas: Bool
-    /// The leader's setting, from version 5 on. Nil leaves the tree's `ACLState` as it is.
+    /// Whether the leader is configured to check ACLs; present from version 5 on. Nil leaves the tree's `ACLState` as
+    /// it is.
     package var aclSetting: ACLSetting?
 
     package init(

@@ -2,7 +2,8 @@ import CoreTypes
 
 /// A delta's entries for one parent, sorted by key, so that the first of many children is found quickly.
 ///
-/// The entries are stored in runs of bounded length, so an insertion or removal moves only a few of them.
+/// The entries are stored in sorted chunks (`runs`) of bounded length, so an insertion or removal moves only a few of
+/// them.
 struct ChildOrder {
     private var runs: [[DeltaIndex]]
 
@@ -14,7 +15,7 @@ struct ChildOrder {
         runs = stride(from: 0, to: sorted.count, by: count).map { Array(sorted[$0...].prefix(count)) }
     }
 
-    /// Whether the order is large enough to be worth caching.
+    /// Whether there are enough children that this sorted list is worth caching instead of sorting them again.
     var isLong: Bool { runs.count > 1 }
 
     /// The position of an entry, or its insertion point. Past the last entry, `run` equals the number of runs.
@@ -128,7 +129,8 @@ struct ChildHeads {
     private var keyNames = ByParent<[UInt8]>()
 
     private static let countMax = 4_096
-    /// The number of skipped deletions from which a head is cached. Fewer deletions are simply skipped on each listing.
+    /// A parent's first live child is cached once a listing has skipped this many deleted children to reach it. Fewer
+    /// deleted children are simply skipped on each listing.
     static let passedCountMin = 16
 
     func head(of parent: NodeID) -> [UInt8]? { keyNames[parent] }
@@ -138,7 +140,7 @@ struct ChildHeads {
         keyNames[parent] = keyName
     }
 
-    /// Called when a child is created. Drops the cached head if the new child precedes it.
+    /// Called when a child is created. Drops the parent's cached first child if the new child sorts before it.
     @inline(__always)
     mutating func childAppeared(_ keyName: RawSpan, of parent: NodeID) {
         guard !keyNames.isEmpty, let head = keyNames[parent] else { return }

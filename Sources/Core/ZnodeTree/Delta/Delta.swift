@@ -7,7 +7,8 @@ import CoreTypes
 package final class Delta: @unchecked Sendable {
     let table: DeltaTable
 
-    /// The checkpoint's metadata. Once this delta is written, the base contains every slot up to its applied slot.
+    /// The metadata row of the checkpoint that writes this delta. After that checkpoint, the store contains every slot
+    /// through `meta.appliedSlot`.
     package let meta: MetaRow
 
     init(_ table: consuming DeltaTable, meta: MetaRow) {
@@ -21,7 +22,7 @@ package final class Delta: @unchecked Sendable {
     /// The approximate memory use.
     package var byteCount: Int { table.byteCount }
 
-    /// The bytes of a run of this delta's arena.
+    /// The bytes that `run` points to, which must be in this delta's arena.
     @_lifetime(borrow self)
     func bytes(_ run: ByteRun) -> RawSpan { unsafe _overrideLifetime(RawSpan(run), borrowing: self) }
 

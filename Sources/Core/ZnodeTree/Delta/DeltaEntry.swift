@@ -13,13 +13,17 @@ struct DeltaEntry {
     struct Flags: OptionSet {
         var rawValue: UInt8
 
-        /// The entry is a tombstone that hides the znode in lower layers. `node` is the deleted znode.
+        /// The entry is a tombstone that hides the znode in the lower layers (the frozen delta and the store). `node`
+        /// is the deleted znode.
         static var removed: Flags { Flags(rawValue: 1 << 0) }
-        /// `checksum` is out of date, and not part of the tree's digest.
+        /// The znode has changed since `checksum` was computed. The tree's digest does not include this entry until the
+        /// checksum is recomputed.
         static var stale: Flags { Flags(rawValue: 1 << 1) }
-        /// A lower layer may have a row with this key, so a deletion must leave a tombstone.
+        /// A lower layer (the frozen delta or the store) may have a row with this key, so deleting the znode must leave
+        /// a tombstone.
         static var existsBelow: Flags { Flags(rawValue: 1 << 2) }
-        /// The data is large and unchanged, and is stored only in a lower layer.
+        /// The znode's data is too large to be stored in its row and has not changed, so it was not copied into this
+        /// delta. Read it from the frozen delta or the store.
         static var dataBelow: Flags { Flags(rawValue: 1 << 3) }
         /// The entry is on the free list.
         static var free: Flags { Flags(rawValue: 1 << 4) }
@@ -29,19 +33,22 @@ struct DeltaEntry {
     var parent: NodeID
     /// The entry's hash in the delta's hash table.
     var hash: UInt64
-    /// `hash64` of the name in its key form.
+    /// `hash64` of the name as it appears in the row's key (`keyName`).
     var nameHash: UInt64
-    /// Checksum of the row as of the last digest; 0 for a deletion.
+    /// The checksum of the znode's row when the tree digest was last updated; 0 for a deletion.
     var checksum: UInt64
-    /// `hash64` of large data, once it is known; else 0.
+    /// `hash64` of the data if the data is too large to be stored in the row and the hash has been computed; otherwise
+    /// 0.
     var dataHash: UInt64
-    /// The name in its key form. For a long name, the full name follows.
+    /// The name as it appears in the row's key. A name that is too long for a key appears there truncated and hashed,
+    /// and the full name then follows in the same bytes.
     var name: ByteRun
-    /// The size of the name in its key form.
+    /// The size of the name as it appears in the row's key, which is the first part of `name`.
     var keyNameByteCount: UInt16
     var flags: Flags
     var acl: ByteRun
-    /// The data, unless it is null or only in a lower layer. The allocation has `dataCapacity` bytes.
+    /// The znode's data, unless it is null or is stored only in the frozen delta or the store (`dataBelow`). The
+    /// allocation has `dataCapacity` bytes.
     var data: ByteRun
     var dataCapacity: Int
     /// The entries of one parent form a list, newest first. A free entry's `next` is the next free one.
@@ -62,24 +69,25 @@ struct DeltaEntry {
 package struct DeltaRow: ~Escapable {
     /// The change to the large data that is stored outside the row.
     package enum LargeData: Equatable, Sendable {
-        /// The row has no large data. Any chunks of the row that it replaces are deleted.
+        /// The row has no data stored outside it. If the row that it replaces had such data, the store deletes those
+        /// chunks.
         case none
         /// `largeData` replaces the stored chunks.
         case replaced
-        /// The data and the node ID are unchanged, so the chunks stay.
+        /// The data and the node ID are unchanged, so the store keeps the chunks in which it holds the data.
         case unchanged
     }
 
     package let key: RawSpan
     /// Empty when the row is removed.
     package let value: RawSpan
-    /// Whether the row is removed. The store may not have the row.
+    /// Whether the row is to be deleted. The store must tolerate deleting a row that it does not have.
     package let isRemoved: Bool
     /// The znode's ID, which is the key of its large data. If the stored row with this key has a different ID, the
     /// large data of that ID is deleted.
     package let node: NodeID
     package let largeDataChange: LargeData
-    /// The data when it is replaced and large.
+    /// The new data to store outside the row, if `largeDataChange` is `replaced`; otherwise empty.
     package let largeData: RawSpan
 
     @_lifetime(copy key, copy value, copy largeData)

@@ -8,13 +8,15 @@ import CoreTypes
 /// The table is deterministic, because nothing depends on memory addresses.
 @safe
 struct DeltaTable: ~Copyable {
-    /// A slot's high half holds the upper bits of the hash, and its low half the entry index + 1. An unused slot is 0.
+    /// The hash table's buckets. A bucket's high half holds the upper bits of the hash, and its low half the entry
+    /// index + 1. An unused bucket is 0.
     private var slots: UnsafeMutablePointer<UInt64>
     private var mask: UInt64
     private var blocks: [UnsafeMutablePointer<DeltaEntry>]
     private var parents = ParentTable()
     private var firstFree = DeltaIndex.none
-    /// Cached key orders, for parents that were listed in order and have many entries in this table.
+    /// For each parent that was listed in key order and has many children in this table, a cached sorted list of those
+    /// children.
     private var orders = ByParent<ChildOrder>()
 
     /// One more than the highest entry index ever allocated. Freed entries also have indexes below it.
@@ -131,7 +133,8 @@ struct DeltaTable: ~Copyable {
 
     /// Adds an entry with an empty ACL and empty data. The key must not be in the table.
     ///
-    /// - Parameter longName: the full name if the key has the hashed form, otherwise empty.
+    /// - Parameter longName: the full name if it is too long for a key, so that `keyName` is truncated and hashed;
+    ///   otherwise empty.
     mutating func insert(
         _ node: Znode, parent: NodeID, keyName: RawSpan, nameHash: UInt64, longName: RawSpan, flags: DeltaEntry.Flags
     ) -> DeltaIndex {
@@ -184,8 +187,8 @@ struct DeltaTable: ~Copyable {
         return DeltaIndex(rawValue: entryLimit - 1)
     }
 
-    /// Renames a tombstone that is reused for another znode with the same key, that is, a long name with the same
-    /// hashes.
+    /// Replaces the name of a tombstone that is being reused for a new znode with the same key. The names can differ
+    /// only if both are too long for a key, and have the same prefix and hash.
     mutating func setName(_ index: DeltaIndex, keyName: RawSpan, longName: RawSpan) {
         self[index].name = copyName(keyName, longName)
     }
@@ -206,7 +209,8 @@ struct DeltaTable: ~Copyable {
         unsafe slots[Int(slot)] = (hash >> 32) << 32 | UInt64(index.rawValue + 1)
     }
 
-    /// Empties a slot and shifts later slots of the probe sequence back, so that the table needs no deletion markers.
+    /// Empties a bucket and shifts the later buckets of its probe sequence back, so that the hash table needs no
+    /// deletion markers.
     private func unplace(_ hash: UInt64, _ index: DeltaIndex) {
         var hole = hash & mask
         while unsafe UInt32(truncatingIfNeeded: slots[Int(hole)]) != index.rawValue + 1 { hole = (hole + 1) & mask }
@@ -244,7 +248,8 @@ struct DeltaTable: ~Copyable {
     /// The linked list of a parent's entries: its first entry and its length. Follow `next` for the rest.
     func children(of parent: NodeID) -> ParentTable.List { parents.list(of: parent) }
 
-    /// The entries of a parent in key order. The order of a parent with many entries is cached and kept up to date.
+    /// This table's entries for the children of `parent`, in key order. If there are many, the sorted list is cached
+    /// and kept up to date.
     mutating func order(of parent: NodeID) -> ChildOrder {
         if let order = orders[parent] { return order }
         let order = makeOrder(of: parent)
@@ -262,13 +267,14 @@ struct DeltaTable: ~Copyable {
             indexes.append(index)
             index = self[index].next
         }
-        // The list starts with the newest entry, which often sorts last.
+        // The linked list is ordered newest first, and newer names often sort later. Reversing it gives the sort nearly
+        // sorted input.
         indexes.reverse()
         indexes.sort { left, right in unsafe RawSpan(self[left].keyName).precedes(RawSpan(self[right].keyName)) }
         return ChildOrder(indexes)
     }
 
-    /// Returns the cached orders and clears the cache.
+    /// Returns the cached sorted child lists of all parents, and clears the cache.
     mutating func takeOrders() -> ByParent<ChildOrder> {
         defer { orders = ByParent() }
         return orders
@@ -279,7 +285,7 @@ struct DeltaTable: ~Copyable {
         of parent: NodeID, _ change: (inout ChildOrder, borrowing DeltaTable) -> Void
     ) {
         guard !orders.isEmpty, let place = orders.index(of: parent) else { return }
-        // Move the order out of the cache, so that the change does not trigger a copy-on-write.
+        // Move the sorted child list out of the cache, so that changing it does not trigger a copy-on-write.
         var order = ChildOrder([])
         swap(&order, &orders[place])
         change(&order, self)
@@ -288,7 +294,7 @@ struct DeltaTable: ~Copyable {
 
     private static let orderedCountMin = 64
 
-    /// The bytes of a run of this table's arena.
+    /// The bytes that `run` points to, which must be in this table's arena.
     @_lifetime(borrow self)
     func bytes(_ run: ByteRun) -> RawSpan { unsafe _overrideLifetime(RawSpan(run), borrowing: self) }
 

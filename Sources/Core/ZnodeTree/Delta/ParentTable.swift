@@ -4,7 +4,8 @@
 struct ParentTable: ~Copyable {
     /// The children of one parent.
     struct List {
-        /// 0 in an unused slot. The root's parent also has ID 0, so it is stored as `UInt64.max`.
+        /// The parent's node ID, or 0 in an unused bucket. The root's parent also has ID 0, so it is stored as
+        /// `UInt64.max`.
         var parent: UInt64
         var first: DeltaIndex
         var count: UInt32

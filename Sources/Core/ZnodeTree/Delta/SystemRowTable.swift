@@ -1,12 +1,12 @@
 import CoreTypes
 
-/// The system rows that a delta writes or removes. Keys and values are small.
+/// The system rows (sessions and other state besides znodes) that a delta writes or removes. Keys and values are small.
 ///
 /// This is a hash table like `DeltaTable`, but it never removes entries: a later change of a key replaces the earlier
 /// one.
 @safe
 struct SystemRowTable: ~Copyable {
-    /// One change.
+    /// The latest write or removal of one system row.
     struct Entry {
         var hash: UInt64
         var key: ByteRun

@@ -49,8 +49,8 @@ package struct Znode: Equatable, Sendable {
     /// A placeholder for the caller to fill in.
     package static var empty: Znode { Znode(id: .none, zxid: .zero, time: .zero, dataByteCount: -1) }
 
-    /// The metadata that clients see. On the wire, cversion counts child creations and deletions: 2 x creates -
-    /// children.
+    /// The metadata that clients see. On the wire, cversion counts both child creations and child deletions. Deletions
+    /// equal creations minus current children, so cversion is 2 x `createCount` - `childCount`.
     @inline(__always)
     package var stat: Stat {
         var stat = Stat()

@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// A reusable buffer for one znode read from the base. It holds copies of the znode's bytes.
+/// A reusable buffer for one znode read from the store. It holds copies of the znode's bytes.
 ///
 /// The buffer is not thread-safe and must have a single owner.
 package final class ZnodeBuffer {
@@ -29,13 +29,13 @@ package final class ZnodeBuffer {
         set { fields.rowChecksum = newValue }
     }
 
-    /// `hash64` of the data when it is large; else 0.
+    /// `hash64` of the data if the data is too large to be stored in the row; otherwise 0.
     package var dataHash: UInt64 {
         get { fields.dataHash }
         set { fields.dataHash = newValue }
     }
 
-    /// Whether the data is large and was not read. `data` is then empty.
+    /// Whether the data is stored outside the row because of its size, and was not read. `data` is then empty.
     package var isDataLeftOut: Bool {
         get { fields.isDataLeftOut }
         set { fields.isDataLeftOut = newValue }
@@ -77,7 +77,8 @@ package final class ZnodeBuffer {
         isDataLeftOut = false
     }
 
-    /// Starts large data, whose chunks the caller then passes to `appendData`.
+    /// Prepares to receive data that is stored outside the row in chunks. The caller then passes each chunk to
+    /// `appendData`.
     package func beginData() { fields.dataRange = bytes.count..<bytes.count }
 
     /// Appends the next chunk of large data. No other field may be set between chunks.

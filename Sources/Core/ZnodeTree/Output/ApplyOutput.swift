@@ -3,15 +3,15 @@ package import ZooKeeperWire
 
 /// A reusable collector for the output of applying a proposal.
 ///
-/// The three lists are each in command order. For each command, a connection must receive its watch events first, then
-/// its result, then its session events.
+/// `results`, `events` and `sessionEvents` are each in command order. For each command, a connection must receive its
+/// watch events first, then its result, then its session events.
 package final class ApplyOutput {
     // An output has a single owner, so run-time exclusivity checks would only cost time.
 
     /// One result per client command. Internal commands have none.
     @safe @exclusivity(unchecked) package var results: [CommandResult] = []
 
-    /// In firing order.
+    /// The changes that may trigger watches, in the order in which the watches must fire.
     @safe @exclusivity(unchecked) package var events: [TreeEvent] = []
 
     @safe @exclusivity(unchecked) package var sessionEvents: [SessionEvent] = []
@@ -64,8 +64,9 @@ package final class ApplyOutput {
         return bytes.bytes(offset..<(offset + Int(event.aclByteCount)), ownedBy: self)
     }
 
-    /// Deduplicates the copies of long ACLs. The key is the ACL's address in the delta, which is stable while a slot is
-    /// applied. One command may change a znode ten thousand times, and the znode's ACL may be a megabyte long.
+    /// Remembers which long ACLs were already copied into `bytes`, so that events share one copy. One command may
+    /// change a znode ten thousand times, and the znode's ACL may be a megabyte long. The key is the ACL's memory
+    /// address in the delta, which is stable while a slot is applied.
     @safe @exclusivity(unchecked) private var longLists = HashTable<UInt, LongList>()
     private static let longListByteCount = 256
 
@@ -74,6 +75,8 @@ package final class ApplyOutput {
         var offset: Int
     }
 
+    /// Copies an event's ACL into `bytes`, unless it is long and was copied before.
+    ///
     /// - Returns: the offset of the copy in `bytes`.
     private func copy(_ acl: RawSpan) -> Int {
         let (byteCount, offset) = (acl.byteCount, bytes.count)
@@ -185,7 +188,8 @@ package struct CommandResult: Sendable {
     /// The command's zxid, or the last assigned zxid if the command took none.
     package var zxid: Zxid
     package var outcome: CommandOutcome
-    /// For the reply header. A multi that failed has `ok` here, as in ZooKeeper, and its errors in the body.
+    /// The error code for the reply header. A multi that failed has `ok` here, as in ZooKeeper, and its errors in the
+    /// body.
     package var error: ErrorCode
     /// The offset of the reply body in the output's bytes.
     package var bodyOffset: Int

@@ -27,7 +27,8 @@ package struct SessionEvent: Equatable, Sendable {
     package var password: SessionPassword
     package var isHidden: Bool
     package var zxid: Zxid
-    /// For `refused`, the command's sequence number, which identifies the attachment's failed attempt.
+    /// For `refused`, the sequence number of the rejected open or attach command. It tells the attachment which of its
+    /// attempts failed.
     package var sequence: UInt64
 
     package init(

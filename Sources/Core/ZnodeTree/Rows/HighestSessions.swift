@@ -9,7 +9,8 @@ package struct HighestSessions: Equatable, Sendable {
 
     package init() {}
 
-    /// The highest id with this top byte; `none` if there was none.
+    /// The highest session ID that `replica` has assigned, that is, the highest with that top byte; `none` if there is
+    /// none.
     package subscript(replica: UInt8) -> SessionID {
         for id in ids where UInt8(truncatingIfNeeded: id >> 56) == replica { return SessionID(rawValue: id) }
         return .none

@@ -19,7 +19,7 @@ package struct MembershipRow: Equatable, Sendable {
         self.newest = newest
     }
 
-    /// Appends the payload of the row.
+    /// Appends the encoded row, without the checksum that precedes it in the store.
     func encode(into builder: ByteBuilder) {
         builder.append(littleEndian: previousFirstSlot.rawValue)
         builder.append(littleEndian: firstSlot.rawValue)

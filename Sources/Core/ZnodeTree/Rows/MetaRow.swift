@@ -87,7 +87,7 @@ package struct MetaRow: Equatable, Sendable {
         }
     }
 
-    /// Reads and decodes the meta row of a base. Returns nil if the base is empty.
+    /// Reads and decodes the checkpoint's metadata row from the store. Returns nil if the store is empty.
     ///
     /// - Throws: `StorageFault` if the row is corrupt or was written by a newer version.
     package static func read(from reader: any ZnodeBaseReader) throws(StorageFault) -> MetaRow? {

@@ -19,17 +19,17 @@ package enum ZnodeKey {
 
     private static let secondSeed: UInt64 = 0xA5A5_5A5A_0F0F_F0F0
 
-    /// Whether a name takes the hashed form.
+    /// Whether a name is too long for a key, so that the key holds a prefix and a hash of it instead.
     @inlinable
     package static func isHashed(nameByteCount: Int) -> Bool { nameByteCount > Limits.inlineNameByteCountMax }
 
-    /// Whether a name taken from a key is in the hashed form.
+    /// Whether a name taken from a key is the prefix and hash of a longer name, rather than a complete name.
     package static func isHashedForm(_ keyName: RawSpan) -> Bool {
         keyName.byteCount == hashedNameByteCount
             && (keyName.byte(at: hashedPrefixByteCount)) == UInt8(ascii: "/")
     }
 
-    /// Appends the hashed form of a long name.
+    /// Appends the key form of a name that is too long for a key: a prefix of the name, "/" and a 16-byte hash.
     package static func appendHashedForm(of name: RawSpan, to builder: ByteBuilder) {
         builder.append(name.extracting(0..<hashedPrefixByteCount))
         builder.append(bigEndian: UInt8(ascii: "/"))

@@ -10,7 +10,7 @@ package enum ZnodeRow {
     struct Flags: OptionSet {
         var rawValue: UInt8
 
-        /// The key has the hashed form, and the full name follows.
+        /// The name is too long for the key, which holds only its prefix and hash. The row contains the full name.
         static var longName: Flags { Flags(rawValue: 1 << 0) }
         /// An ACL follows. Without this flag, the znode has the open ACL.
         static var acl: Flags { Flags(rawValue: 1 << 1) }
@@ -19,11 +19,12 @@ package enum ZnodeRow {
         /// The data is stored outside the row. The row holds only its size and hash.
         static var largeData: Flags { Flags(rawValue: 1 << 3) }
         static var owner: Flags { Flags(rawValue: 1 << 4) }
-        /// mzxid and mtime differ from czxid and ctime and follow.
+        /// The row contains mzxid and mtime. Without this flag, they equal czxid and ctime.
         static var modified: Flags { Flags(rawValue: 1 << 5) }
-        /// pzxid, the counts of children and the digest of their names follow.
+        /// The row contains pzxid, the number of children ever created, the current number of children and the digest
+        /// of their names.
         static var parent: Flags { Flags(rawValue: 1 << 6) }
-        /// version and aversion are not both 0 and follow.
+        /// The row contains version and aversion. Without this flag, both are 0.
         static var versions: Flags { Flags(rawValue: 1 << 7) }
     }
 
@@ -137,9 +138,10 @@ extension ZnodeRow {
         package var hash: UInt64
     }
 
-    /// Verifies and decodes a row. Large data is left out: the store reads it and compares `dataHash`.
+    /// Verifies and decodes a row. Data that is stored outside the row is not read: the store reads it separately and
+    /// checks it against the buffer's `dataHash`.
     ///
-    /// - Parameter verifying: false if the caller compared the checksum already.
+    /// - Parameter verifying: false if the caller has already verified the checksum.
     /// - Throws: `RowError` if the row is malformed, leaving the buffer's contents unspecified. No input traps.
     package static func decode(
         key: RawSpan, value: RawSpan, into buffer: ZnodeBuffer, verifying: Bool = true
@@ -189,7 +191,8 @@ extension ZnodeRow {
         return (node.id, LargeData(byteCount: count, hash: try reader.fixed()))
     }
 
-    /// Reads the fixed part.
+    /// Reads the row's layout byte, flags and numeric fields into `node`: everything between the checksum and the long
+    /// name, ACL and data.
     @_lifetime(reader: copy reader)
     private static func decodeFields(
         from reader: inout RowReader, into node: inout Znode

@@ -5,7 +5,8 @@ package import ZooKeeperWire
 package struct Session: Equatable, Sendable {
     package var id: SessionID
     package var password: SessionPassword
-    /// The session may expire after this long without contact from its client. 0 for hidden sessions.
+    /// The session may expire after this long without contact from its client. 0 for the session of an embedding
+    /// process (`isHidden`), which never times out.
     package var timeoutMilliseconds: UInt32
     /// The replica to which the client is connected.
     package var replica: ReplicaID

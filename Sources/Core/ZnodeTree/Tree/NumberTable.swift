@@ -15,7 +15,7 @@ struct NumberTable {
 
     private func home(_ key: UInt64) -> Int { Int(truncatingIfNeeded: mixedBits(key)) & (slots.count - 1) }
 
-    /// The slot that holds `key`, or the slot where it would be inserted.
+    /// The index of the bucket that holds `key`, or of the bucket where it would be inserted.
     private func slot(_ key: UInt64) -> Int {
         var index = home(key)
         while slots[index].key != key, slots[index].key != 0 { index = (index + 1) & (slots.count - 1) }

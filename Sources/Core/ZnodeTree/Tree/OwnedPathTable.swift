@@ -56,9 +56,11 @@ struct OwnedPathTable {
         free.append(index)
     }
 
-    /// Calls `body` with the znodes of all owners in `placeCount` positions, starting at `place`.
+    /// Scans `placeCount` positions of the table, starting at `place`, and calls `body` with each znode found, whatever
+    /// its owner.
     ///
-    /// A znode never changes its position. Returns the next position, or nil at the end of the table.
+    /// A znode never changes its position, so the scan can be resumed later. Returns the position at which to resume,
+    /// or nil at the end of the table.
     func forEach(from place: Int, placeCount: Int, _ body: (_ node: NodeID, _ path: [UInt8]) -> Void) -> Int? {
         let end = min(place + placeCount, entries.count)
         guard place < end else { return nil }

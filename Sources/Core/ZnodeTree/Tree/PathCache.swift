@@ -2,8 +2,9 @@ internal import CoreTypes
 
 /// Maps the path of a parent znode to its ID, so that a deep path costs one lookup instead of one per component.
 ///
-/// The cache is two-way set-associative: a third path in a pair of slots evicts the older entry. The table grows when
-/// evictions are frequent. An entry is never stale, because IDs are never reused and deleting a znode removes its path.
+/// The cache is two-way set-associative: each path maps to a pair of buckets, and a third path in the same pair evicts
+/// the older entry. The table grows when evictions are frequent. An entry is never stale, because IDs are never reused
+/// and deleting a znode removes its path.
 @safe
 struct PathCache: ~Copyable {
     /// Uses raw bytes so that a lookup needs no retain. The cache owns the path's memory.
@@ -35,7 +36,7 @@ struct PathCache: ~Copyable {
         unsafe entries.deallocate()
     }
 
-    /// The slots of a path; the newer entry is in the first.
+    /// The two buckets in which a path with this hash may be cached. The newer entry is in the first.
     @inline(__always)
     private func pair(_ hash: UInt64) -> Range<Int> {
         let first = Int(truncatingIfNeeded: hash) & (unsafe entries.count &- 2)

@@ -6,7 +6,8 @@ struct PathParts: ~Escapable {
     let parent: RawSpan
     /// The part after the last slash.
     let name: RawSpan
-    /// False for "//name". Its parent part is the root's path, but no znode can have such a path.
+    /// False for a path of the form "//name". Splitting it gives the root as the parent, but no znode can have such a
+    /// path, so a lookup must not find "/name".
     let isReachable: Bool
 
     /// Returns nil if the path has no slash.
@@ -28,7 +29,8 @@ extension RawSpan {
         var end = byteCount
         while end >= 8 {
             let others = integer(at: end &- 8, UInt64.self) ^ 0x2F2F_2F2F_2F2F_2F2F
-            // Sets the high bit of each byte that is 0. No carry crosses from byte to byte.
+            // The XOR above turned every slash into a zero byte. This sets the high bit of exactly those bytes; no
+            // carry crosses from one byte to the next.
             let slashes = ~(((others & lows) &+ lows) | others | lows)
             if slashes != 0 { return end &- 1 &- slashes.leadingZeroBitCount / 8 }
             end &-= 8

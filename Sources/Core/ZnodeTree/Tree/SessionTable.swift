@@ -6,9 +6,10 @@ struct SessionTable {
     /// A session and the state of its row.
     struct Record {
         var session: Session
-        /// The row checksum that the digest currently includes, or 0 if it includes none.
+        /// The checksum of this session's row that the tree digest currently includes, or 0 if it includes none.
         var rowChecksum: UInt64 = 0
-        /// The row is out of date and not part of the digest.
+        /// The session has changed since its row was last encoded. The tree digest does not include it until the row is
+        /// encoded again.
         var isDirty = true
         fileprivate var isOpen = true
         fileprivate var ephemerals = OwnedPathTable.List()
@@ -36,8 +37,8 @@ struct SessionTable {
     /// All open sessions, in no particular order.
     var open: [Session] { records.filter(\.isOpen).map(\.session) }
 
-    /// Returns the open sessions in `placeCount` positions starting at `place`, and the next position, or nil at the
-    /// end.
+    /// Scans `placeCount` positions of the table, starting at `place`. Returns the open sessions found and the position
+    /// at which to resume, which is nil at the end of the table.
     ///
     /// A session never changes its position, so a scan in several steps finds every session that stays open throughout.
     func open(from place: Int, placeCount: Int) -> (sessions: [Session], next: Int?) {
@@ -92,7 +93,7 @@ struct SessionTable {
         index(of: session).flatMap { ephemerals.next(in: records[$0].ephemerals, behind: place) }
     }
 
-    /// Returns false if the session does not exist.
+    /// Records that `session` owns an ephemeral znode. Returns false if the session does not exist.
     mutating func addEphemeral(_ node: NodeID, path: [UInt8], of session: SessionID) -> Bool {
         guard let index = index(of: session) else { return false }
         ephemerals.append(node, path: path, to: &records[index].ephemerals)

@@ -5,7 +5,7 @@ struct UndoLog {
     enum Step {
         /// The entry was added by the multi.
         case inserted(DeltaIndex)
-        /// The entry's previous value.
+        /// The multi changed the entry. The `DeltaEntry` is its value before the change.
         case changed(DeltaIndex, DeltaEntry)
     }
 
@@ -13,11 +13,13 @@ struct UndoLog {
     var meta: MetaRow
     var eventCount: Int
     var byteCount: Int
-    /// Tombstones that no lower layer needs. They are removed from the delta when the multi succeeds.
+    /// The entries of deleted znodes that need no tombstone, because there is nothing to hide in the frozen delta or
+    /// the store. They are kept for a possible rollback, and removed from the delta when the multi succeeds.
     var removed: [DeltaIndex] = []
 }
 
-/// A znode with an owner was created or deleted.
+/// The creation or deletion of an ephemeral, container or TTL znode. It is applied to the indexes of those znodes after
+/// the command has succeeded.
 struct OwnerChange {
     var node: NodeID
     var owner: ZnodeOwner

@@ -5,10 +5,12 @@ internal import ZooKeeperWire
 extension ZnodeTree {
     package var aclState: ACLState { meta.aclState }
 
-    /// Takes over the leader's setting. Call it before the proposal's version becomes active.
+    /// Updates the tree's `ACLState` from the leader's `skipACL` setting in a proposal header. Call it before the
+    /// proposal's command version becomes active, because it uses the old version to recognize a new tree.
     mutating func adoptACLSetting(of header: ProposalHeader) {
         guard header.version >= CommandVersion.fifth, let setting = header.aclSetting else { return }
-        // An imported tree is at slot 1. In any other tree, that slot can at most have opened sessions.
+        // A tree is new if no client can have written to it yet. That still holds after slot 1: an import leaves the
+        // tree at slot 1, and in any other tree slot 1 can at most have opened sessions.
         let isNewTree = meta.commandVersion == 1 && meta.appliedSlot.rawValue <= 1
         meta.aclState = meta.aclState.applying(setting, isNewTree: isNewTree)
     }
@@ -16,7 +18,9 @@ extension ZnodeTree {
     /// Whether a client with these identities has a permission on a znode with this ACL.
     func allows(_ permission: Permissions, _ list: RawSpan, _ identities: RawSpan) -> Bool {
         if meta.aclState.isSkipping { return true }
-        // A command must have the same result as in earlier releases. A read is local, so it need not wait for the version.
+        // Since command version 5, the SASL user `super` matches every `sasl` ACL entry. A replicated command must have
+        // the same result as on replicas that run earlier releases, so it uses that rule only once version 5 is active.
+        // A read is answered locally, so it always uses the rule.
         let honorsSASLSuper = !isApplying || meta.commandVersion >= CommandVersion.fifth
         return AccessCheck.allows(permission, list, identities, honorsSASLSuper: honorsSASLSuper)
     }

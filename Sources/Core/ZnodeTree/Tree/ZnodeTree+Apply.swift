@@ -21,11 +21,12 @@ extension ZnodeTree {
         if dirtySessions.count >= Self.dirtySessionCountMax { refreshSessions() }
     }
 
-    /// The number of out-of-date row checksums at which they are recomputed after a slot. This bounds the time needed
-    /// to freeze the delta or compute the digest.
+    /// Once this many changed znodes have an out-of-date row checksum, the checksums are recomputed at the end of the
+    /// slot. This bounds the time needed to freeze the delta or compute the digest.
     private static let staleEntryCountMax = 1_024
-    /// The corresponding limit for session rows. It is higher because every write makes its session's row dirty again.
-    /// This many sessions can write between two checkpoints without a recomputation.
+    /// Once this many sessions have an out-of-date row, the rows are encoded again at the end of the slot. The limit is
+    /// higher than that for znodes, because every write makes its session's row out of date again. Fewer sessions than
+    /// this can keep writing between two checkpoints without any recomputation.
     private static let dirtySessionCountMax = 16_384
 
     private mutating func applyCommands(_ proposal: RawSpan, _ output: ApplyOutput) throws(StorageFault) {
@@ -58,8 +59,9 @@ extension ZnodeTree {
         case .reap: try reap(body, commandIndex, output)
         case .noOp: break
         case .changeMembership:
-            // The sequence field holds the server list version that the change was planned for. A change planned for an
-            // older list could make the cluster depend again on servers that were removed.
+            // For this command, `header.sequence` holds the version of the server list for which the leader planned the
+            // membership change. Ignore the change if the list has changed since, because it could make the cluster
+            // depend again on servers that were removed.
             if try header.sequence == servers()?.version ?? 0 { changeMembership(body) }
         case .setServers: try setServers(body, commandIndex, output)
         case nil:

@@ -1,9 +1,11 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Primitive changes of entries. They keep the undo log, the digest, the owner indexes and the counters up to date.
+/// The low-level operations that add, change and delete entries in the active delta. They keep the undo log, the tree
+/// digest, the indexes of ephemeral, container and TTL znodes, and the counters up to date.
 extension ZnodeTree {
-    /// To be called before an entry is changed.
+    /// Call this before changing an entry. It saves the entry for a multi's rollback, and marks its row checksum as out
+    /// of date.
     mutating func willChange(_ index: DeltaIndex) {
         keep(index)
         markStale(index)
@@ -38,8 +40,11 @@ extension ZnodeTree {
         return index
     }
 
-    /// Creates the entry of a new znode. The caller's lookup found either nothing in the lower layers, or a deletion
-    /// that stays there for the lifetime of this delta. Deleting the znode again therefore needs no new tombstone.
+    /// Creates the active delta's entry for a new znode, reusing a tombstone with the same key if there is one.
+    ///
+    /// A newly inserted entry does not get the `existsBelow` flag. The caller's lookup found either no row with this
+    /// key in the frozen delta and the store, or a tombstone in the frozen delta, which stays in effect for the
+    /// lifetime of the active delta. So if the znode is deleted again, it needs no tombstone.
     private mutating func place(_ node: Znode, _ name: borrowing NameKey, parent: NodeID) -> DeltaIndex {
         heads.childAppeared(name.keyName, of: parent)
         let former = active.find(parent: parent, keyName: name.keyName, nameHash: name.hash)
@@ -110,7 +115,8 @@ extension ZnodeTree {
             switch step {
             case .inserted(let index): active.remove(index)
             case .changed(let index, let entry):
-                // The table owns the list links. The links in the saved entry may be out of date.
+                // Restore the saved entry but keep the current `next` and `previous` links of the sibling list. The
+                // table maintains those links, and the saved ones may be out of date.
                 let (next, previous) = (active[index].next, active[index].previous)
                 active[index] = entry
                 active[index].next = next
@@ -134,7 +140,7 @@ extension ZnodeTree {
         ownerChanges.append(OwnerChange(node: node, owner: owner, path: path, isAdded: isAdded))
     }
 
-    /// Updates the indexes of ephemeral and reapable znodes after a command has succeeded.
+    /// Updates the indexes of ephemeral, container and TTL znodes after a command has succeeded.
     mutating func settleOwners() {
         guard !ownerChanges.isEmpty else { return }
         for change in ownerChanges { settle(change) }

@@ -1,7 +1,7 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Listing children. Entries in the deltas override the rows of the base.
+/// Listing children. Entries in the deltas override the rows in the store.
 extension ZnodeTree {
     // MARK: In any order
 
@@ -83,7 +83,8 @@ extension ZnodeTree {
         var frozen: ChildOrder.Cursor?
         /// The next entry, or nil at the end.
         var current: DeltaEntry?
-        /// The number of tombstones skipped before the first live child, and that child's key.
+        /// `passedCount` is the number of tombstones skipped before the first live child, and `first` is that child's
+        /// key. They decide whether to cache the child in `ChildHeads`.
         var passedCount = 0
         var first: [UInt8]?
     }
@@ -124,7 +125,8 @@ extension ZnodeTree {
         _ overlay: inout Overlay, with parent: NodeID, behind start: RawSpan, _ body: (borrowing ChildView) -> Bool
     ) throws(StorageFault) {
         var isDone = false
-        /// Passes the deltas' entries to `body`: those before `keyName` if `isBounded`, otherwise all of them.
+        /// Passes the live children from the deltas to `body`: those that sort before `keyName` if `isBounded`,
+        /// otherwise all that remain.
         func emitEntries(_ overlay: inout Overlay, before keyName: RawSpan, isBounded: Bool) {
             while !isDone, let entry = overlay.current {
                 if isBounded, unsafe !RawSpan(entry.keyName).precedes(keyName) { return }
@@ -160,7 +162,7 @@ extension ZnodeTree {
         case last
     }
 
-    /// Calls `body` with the base's children of `parent` in key order until it returns false.
+    /// Calls `body` with the children of `parent` that are in the store, in key order, until it returns false.
     ///
     /// - Parameter choose: decides for each key whether to skip the row, read it, or stop.
     private func scanBase(

@@ -35,7 +35,7 @@ extension ZnodeTree {
         }
     }
 
-    /// Runs the checks that need the final path, then adds the znode.
+    /// Runs the checks that need the znode's final path, including any sequence suffix, and then adds the znode.
     private mutating func place(
         _ node: Znode, at path: RawSpan, _ nameOffset: Int, _ parent: DeltaIndex, _ acl: [UInt8],
         _ data: RawSpan, _ context: borrowing CommandContext, _ output: ApplyOutput
@@ -48,7 +48,8 @@ extension ZnodeTree {
         let quotas = try quotas(over: path)
         try check(quotas, path, adding: change, context: context, output)
         let newQuota = try quota(completedBy: path, in: parent, output)
-        // Build the key only now: every lookup overwrites the buffer that holds the key form of a long name.
+        // Build the key only now. The key of a name that is too long to be stored as is lives in a shared buffer, which
+        // each of the lookups above may overwrite.
         let name = nameKey(path.extracting(nameOffset..<path.byteCount))
         let index = unsafe add(node, name, to: parent, acl: acl.span.bytes, data: data, path: path)
         count(change, for: quotas)
@@ -63,7 +64,8 @@ extension ZnodeTree {
     private mutating func checkAbsence(of name: RawSpan, in parent: DeltaIndex) throws(TreeFailure) {
         let name = nameKey(name)
         let sibling = try load(active[parent].node.id, name)
-        // The sibling may be a different long name with the same key; see `ZnodeKey`.
+        // The key is taken. Usually the znode already exists, but the key may also belong to a different long name with
+        // the same prefix and hash (see `ZnodeKey`). That collision is rejected as a bad argument.
         if !sibling.isNone { throw .refused(isNamed(sibling, name) ? .nodeExists : .badArguments) }
     }
 
@@ -95,7 +97,8 @@ enum SequenceSuffix {
     /// The number of digits of a non-negative number. A minus sign replaces the first digit.
     private static let width = 10
 
-    /// Appends ten digits, or a sign and nine, or a sign and ten where the counter has overflowed.
+    /// Appends the counter as ten digits. After the counter has overflowed it is negative, and is written as a minus
+    /// sign and nine digits, or ten if it needs them.
     static func append(_ number: Int32, to builder: ByteBuilder) {
         if number < 0 { builder.append(bigEndian: UInt8(ascii: "-")) }
         let magnitude = number.magnitude

@@ -3,10 +3,10 @@ internal import ZooKeeperWire
 
 /// The resume position of `prefetchEphemerals`, which prefetches the ephemerals of ending sessions.
 package struct EphemeralPrefetchPosition: Sendable {
-    /// The offset of the first command that is not yet processed.
+    /// The byte offset, in the proposal, of the first command that is not yet processed.
     fileprivate var command = ProposalHeader.encodedByteCount
     fileprivate var commandCount: UInt32?
-    /// The last prefetched ephemeral of that command's session.
+    /// The last ephemeral prefetched for the session that the command at offset `command` ends.
     fileprivate var ephemeral: OwnedPathTable.Place?
 
     package init() {}

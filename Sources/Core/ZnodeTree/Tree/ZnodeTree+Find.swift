@@ -87,7 +87,10 @@ extension ZnodeTree {
         return try lookBelow(index, parent, keyName: keyName, nameHash: nameHash, wantsData)
     }
 
-    /// - Parameter index: the active delta's entry for the key, which lacks the data, or `none`.
+    /// Continues a lookup in the frozen delta and the store.
+    ///
+    /// - Parameter index: the active delta's entry for the key if that entry lacks the znode's large data; `none` if
+    ///   the active delta has no entry.
     @inline(never)
     private func lookBelow(
         _ index: DeltaIndex, _ parent: NodeID, keyName: RawSpan, nameHash: UInt64, _ wantsData: Bool
@@ -149,15 +152,16 @@ extension ByteRun {
     }
 }
 
-/// A znode that a read found in a delta or in the base's read buffer. It is a trivial type whose bytes are valid until
-/// the next change or lookup in the tree.
+/// A znode that a read found in a delta or in the buffer for rows read from the store. It is a trivial type whose bytes
+/// are valid until the next change or lookup in the tree.
 struct FoundNode {
     var node: Znode
     var acl: ByteRun
     var data: ByteRun
-    /// The data is large and is stored in a lower layer than the rest of the znode.
+    /// The data is too large to be stored in the znode's row and has not been read, so `data` does not hold it. It is
+    /// in the frozen delta or the store.
     var isDataBelow: Bool
-    /// The name in its key form, by which siblings are sorted.
+    /// The name as it appears in the row's key (see `ZnodeKey`). Siblings are sorted by it.
     var keyName: ByteRun
     /// The full name.
     var name: ByteRun
@@ -191,9 +195,9 @@ extension FoundNode {
     }
 }
 
-/// A znode name prepared for lookups in the deltas and the base.
+/// A znode name prepared for lookups in the deltas and the store.
 struct NameKey: ~Escapable {
-    /// The key form: the name itself, or the hashed form of a long name.
+    /// The name as it appears in a key: the name itself, or a prefix and a hash if the name is too long.
     let keyName: RawSpan
     /// `hash64` of `keyName`.
     let hash: UInt64
@@ -302,8 +306,8 @@ extension ZnodeTree {
         return adoptBuffer(parent, keyName: name.keyName, nameHash: name.hash)
     }
 
-    /// Copies an entry from the frozen delta. The store either has its row already or will have it after the
-    /// checkpoint.
+    /// Copies an entry from the frozen delta into the active delta. The copy is flagged `existsBelow`, because the
+    /// store either has the znode's row already or will have it after the checkpoint.
     private mutating func adopt(_ entry: DeltaEntry) -> DeltaIndex {
         let index = unsafe active.insert(
             entry.node, parent: entry.parent, keyName: RawSpan(entry.keyName), nameHash: entry.nameHash,

@@ -1,7 +1,8 @@
 package import CoreTypes
 package import ZooKeeperWire
 
-/// The Stat of a znode imported from another system, with the counters in their stored form.
+/// The Stat of a znode imported from another system. It holds the number of child creations, as ZooKeeper stores it,
+/// instead of the cversion that clients see.
 package struct ImportedStat: Equatable, Sendable {
     package var czxid: Zxid
     package var mzxid: Zxid
@@ -31,7 +32,7 @@ package struct ImportedStat: Equatable, Sendable {
 }
 
 /// Lets offline tools build a tree, znode by znode, from another system's data. These methods are not replicated
-/// commands, and a running replica never calls them. The resulting state is the base of a new cluster.
+/// commands, and a running replica never calls them. A new cluster starts from the resulting state.
 extension ZnodeTree {
     /// Creates or replaces a znode. Its parent must exist, and the session of an ephemeral must be open.
     ///
@@ -45,7 +46,8 @@ extension ZnodeTree {
         if !path.isRootPath, (try? PathRules.validate(path)) == nil { return false }
         var index = try node(at: path)
         if !index.isNone, active[index].node.owner != stat.owner {
-            // The owner indexes refer to the znode by its ID, so a new owner requires recreating it.
+            // The indexes of ephemeral, container and TTL znodes refer to the znode by its ID. To change its owner,
+            // delete the znode and create it again.
             guard try deleteImported(path, zxid: stat.mzxid) else { return false }
             index = .none
         }
@@ -58,7 +60,8 @@ extension ZnodeTree {
             let (createCount, pzxid) = (active[parent].node.createCount, active[parent].node.pzxid)
             index = unsafe add(
                 node, nameKey(parts.name), to: parent, acl: acl, data: bytes.span.bytes, path: path)
-            // Restore these fields, because the parent's own imported record determines them.
+            // `add` changed the parent's creation count and pzxid. Restore them, because the parent's own imported Stat
+            // determines them.
             active[parent].node.createCount = createCount
             active[parent].node.pzxid = pzxid
             meta.nextNodeID = NodeID(rawValue: meta.nextNodeID.rawValue + 1)
@@ -151,8 +154,8 @@ extension ZnodeTree {
         meta.highestSessions.note(id)
     }
 
-    /// Opens a session whose open command was in a lost part of the log. Its ID must be higher than all that its
-    /// replica has opened.
+    /// Opens the session of a command whose `openSession` was in a lost part of the log. The session ID must be higher
+    /// than every ID that the same replica has assigned so far; otherwise the session may already have ended.
     ///
     /// - Returns: the index of the session's record. Always nil unless `allowsSequenceGaps` is set.
     mutating func adopt(_ header: CommandHeader) -> Int? {

@@ -1,7 +1,8 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// Initialises a tree, either as a new server's tree or from the system rows of a base.
+/// Initialises a tree, either as a new server's tree or from the system rows (sessions and other state besides znodes)
+/// in the store.
 extension ZnodeTree {
     /// Creates the initial znodes of ZooKeeper 3.9. Their times and zxids are 0, and their parents do not count them as
     /// creations.
@@ -39,7 +40,8 @@ extension ZnodeTree {
         }
     }
 
-    /// Reads sessions, ephemerals, reapables and the membership into memory.
+    /// Reads the sessions, the paths of ephemeral, container and TTL znodes, and the membership from the store into
+    /// memory.
     mutating func loadSystemRows() throws(StorageFault) {
         let reader = reader
         try reader.forEachRow(SystemKey.sessionPrefix) { (key, value, payload) throws(StorageFault) in
@@ -100,8 +102,8 @@ extension ZnodeTree {
         return true
     }
 
-    /// Clients read a zxid as a signed integer. The range above this value lasts 146 years at a billion commands per
-    /// second.
+    /// The highest zxid to which `resetForNewCluster` may skip. Clients read a zxid as a signed integer, so it must
+    /// stay below 2^63. The remaining range lasts 146 years at a billion commands per second.
     private static let zxidMax: UInt64 = 1 << 62
 }
 

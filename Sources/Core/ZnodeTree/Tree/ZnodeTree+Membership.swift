@@ -10,8 +10,9 @@ extension ZnodeTree {
 
     /// Schedules a new membership.
     ///
-    /// The command has no effect unless the newest membership is the one that it expects and already governs this slot.
-    /// At most one change is therefore pending, and a duplicate command takes effect only once.
+    /// The command has no effect unless the newest membership is the one that the command expects to replace, and that
+    /// membership is already active in the slot being applied. At most one change is therefore pending, and a duplicate
+    /// command takes effect only once.
     mutating func changeMembership(_ body: RawSpan) {
         let slot = meta.appliedSlot.next
         guard let change = try? ChangeMembershipBody(body), change.expectedFirstSlot == membershipFirstSlot,
@@ -35,7 +36,7 @@ extension ZnodeTree {
         storedMembership = row
     }
 
-    /// Loads the membership row from the base, if there is one.
+    /// Loads the membership row from the store, if there is one.
     mutating func loadMembership() throws(StorageFault) {
         let reader = reader
         try reader.forEachRow(SystemKey.membership) { (key, value, payload) throws(StorageFault) in

@@ -1,7 +1,8 @@
 internal import CoreTypes
 internal import ZooKeeperWire
 
-/// The remaining client writes. Each runs its checks in ZooKeeper's order (`PrepRequestProcessor.pRequest2Txn`).
+/// The client writes `delete`, `setData` and `setACL`, and a multi's `check`. Each runs its checks in ZooKeeper's order
+/// (`PrepRequestProcessor.pRequest2Txn`).
 extension ZnodeTree {
     mutating func delete(
         _ request: borrowing DeleteRequest, context: borrowing CommandContext, output: ApplyOutput

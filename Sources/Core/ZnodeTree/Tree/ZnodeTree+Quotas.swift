@@ -13,7 +13,8 @@ extension ZnodeTree {
     /// The ID of `/zookeeper/quota`, which exists in every tree and is never deleted.
     static let quotasNode = NodeID(rawValue: 3)
 
-    /// A quota that covers a change. Both indexes stay valid until the next change.
+    /// A quota that covers the path of a change: the active delta's entries for its `zookeeper_limits` and
+    /// `zookeeper_stats` znodes. Both indexes stay valid until the tree is next changed.
     struct Quota {
         var limits: DeltaIndex
         var stats: DeltaIndex
@@ -88,7 +89,8 @@ extension ZnodeTree {
         }
     }
 
-    /// Adds a completed change to each quota's usage. Skips a quota that was deleted earlier by the same session end.
+    /// Adds a completed change to each quota's usage. Skips a quota whose `zookeeper_stats` znode has been deleted
+    /// since the lookup. That happens if the znode was an ephemeral of a session whose ephemerals are being deleted.
     mutating func count(_ change: QuotaUsage, for quotas: [Quota]) {
         for quota in quotas where !active[quota.stats].isRemoved {
             let values = QuotaValues(bytes(quota.stats))
@@ -99,8 +101,9 @@ extension ZnodeTree {
         }
     }
 
-    /// The data of a quota znode, or empty if it is too long to be valid. Data that is large enough to be only in the
-    /// store is thus never read, and every replica makes the same decision.
+    /// The data of a quota znode, or empty if it is longer than 256 bytes and so cannot be valid. Large data may be in
+    /// memory on one replica and only in the store on another. Ignoring it everywhere avoids a read, and lets every
+    /// replica make the same decision.
     @_lifetime(borrow self)
     private func bytes(_ index: DeltaIndex) -> RawSpan {
         let entry = active[index]
@@ -118,14 +121,16 @@ extension ZnodeTree {
 
     // MARK: Recounting
 
-    /// A quota that a new znode completes, and the initial usage for its `zookeeper_stats`.
+    /// A quota that takes effect because the second of its two znodes, `zookeeper_limits` and `zookeeper_stats`, is
+    /// being created. Holds the initial usage to write to `zookeeper_stats`.
     struct NewQuota {
-        /// Nil if the new znode is `zookeeper_stats` itself.
+        /// The entry of the quota's `zookeeper_stats` znode; nil if that is the znode being created.
         var stats: DeltaIndex?
         var usage: QuotaUsage
     }
 
-    /// The quota that a new znode completes; nil if it completes none.
+    /// If the znode being created at `path` is the second of a quota's two znodes, `zookeeper_limits` and
+    /// `zookeeper_stats`, counts the current usage and returns the new quota. Otherwise returns nil.
     ///
     /// - Complexity: O(znodes in the quota's subtree). A multi that would count too many znodes is rejected.
     mutating func quota(
@@ -150,7 +155,8 @@ extension ZnodeTree {
         var usage = QuotaUsage(nodeCount: 1, byteCount: Int64(max(top.dataByteCount, 0)))
         var waiting = [top]
         while let next = waiting.popLast() {
-            // Only the total decides, because the order of the children may differ between replicas.
+            // Reject the command if it counts too many znodes. Whether it does depends only on the total number of
+            // znodes, not on the order in which they are visited, because that order may differ between replicas.
             guard effort.count(UInt64(next.childCount), of: meta.nodeCount) else { throw .refused(.badArguments) }
             try forEveryChild(of: next) { child in
                 usage.nodeCount += 1
@@ -187,7 +193,8 @@ extension ZnodeTree {
         }
     }
 
-    /// The znodes under `/zookeeper/quota` that have children, each with the path that it represents.
+    /// The znodes under `/zookeeper/quota` that have children, and so may hold a quota. Each comes with the path that
+    /// its quota would apply to: `/a/b` for `/zookeeper/quota/a/b`.
     private mutating func quotaPlaces(countMax: Int) throws(TreeFailure) -> [(node: NodeID, path: [UInt8])] {
         var found: [(node: NodeID, path: [UInt8])] = [(Self.quotasNode, [])]
         var next = 0
@@ -238,8 +245,9 @@ extension ZnodeTree {
     }
 }
 
-/// Tracks the work that one command does beyond the znodes that it specifies, so that a small request cannot traverse
-/// the whole tree without bound. The accounting is deterministic, so all replicas reject the same commands.
+/// Tracks how many znodes one command visits besides those named in its request, as in a recursive delete or the
+/// initial count of a quota. This keeps a small request from causing unbounded work. The accounting is deterministic,
+/// so all replicas reject the same commands.
 struct CommandEffort {
     /// The number of znodes counted for new quotas.
     private var countedCount: UInt64 = 0
@@ -251,7 +259,8 @@ struct CommandEffort {
 
     private static let stepCount = 4_096
 
-    /// Adds to the count and returns whether it is within the budget, which allows a few traversals of the whole tree.
+    /// Records that `znodeCount` more znodes were counted for a new quota. Returns false once the command has exceeded
+    /// its budget: three times the number of znodes in the tree, but at least 100,000.
     mutating func count(_ znodeCount: UInt64, of treeCount: UInt64) -> Bool {
         countedCount += znodeCount
         return countedCount <= max(3 * treeCount, 100_000)
@@ -317,8 +326,8 @@ private struct QuotaValues {
         if name.equals("byteHardLimit") { byteCountHardMax = value }
     }
 
-    /// Parses a number up to the next equals sign, which ZooKeeper appends to the soft limits for backward
-    /// compatibility.
+    /// Parses a non-negative number that ends at an equals sign or at the end of the text; -1 if it is invalid.
+    /// ZooKeeper appends an equals sign to the soft limits for backward compatibility.
     private static func number(_ text: RawSpan) -> Int64 {
         var value: Int64 = 0
         for offset in 0..<text.byteCount {

@@ -66,7 +66,8 @@ extension ZnodeTree {
     /// The fixed-size part of a znode, without an ACL check. Returns nil if the znode does not exist.
     package mutating func znode(at path: RawSpan) throws(TreeFailure) -> Znode? { try find(path)?.node }
 
-    /// The Stat that decides whether a restored watch fires. Returns nil if the znode does not exist.
+    /// The Stat that decides whether a watch fires immediately when a client sets it again after a reconnect
+    /// (`setWatches`). Returns nil if the znode does not exist.
     package mutating func statForWatch(_ path: RawSpan, identities: RawSpan) throws(TreeFailure) -> Stat? {
         guard let found = try find(path) else { return nil }
         guard unsafe allows(.read, RawSpan(found.acl), identities) else { throw .refused(.noAuth) }
@@ -139,7 +140,8 @@ extension ZnodeTree {
         return count
     }
 
-    /// Whether the identities are the superuser's, or the root's ACL grants them all permissions by name.
+    /// Whether the client is the superuser, or the root's ACL grants all permissions to its authenticated identities.
+    /// Entries of the schemes `world` and `ip` do not count.
     package mutating func isOwner(identities: RawSpan) throws(TreeFailure) -> Bool {
         let root: StaticString = "/"
         guard let found = try find(unsafe RawSpan(_unsafeStart: UnsafeRawPointer(root.utf8Start), byteCount: 1)) else {
@@ -169,8 +171,8 @@ extension ZnodeTree {
         ACL(entries).encode(into: bytes)
     }
 
-    /// Calls `body` with all children of a znode in unspecified order. Afterwards, throws a fault if any child was
-    /// missing.
+    /// Calls `body` with all children of a znode in unspecified order. Afterwards, throws a storage fault if the
+    /// children found do not match the parent's child count and digest of child names.
     func forEveryChild(of node: Znode, _ body: (borrowing ChildView) -> Void) throws(TreeFailure) {
         var count: UInt32 = 0
         var digest: UInt64 = 0

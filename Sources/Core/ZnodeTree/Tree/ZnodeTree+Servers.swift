@@ -5,8 +5,9 @@ internal import ZooKeeperWire
 /// list exists after the first `reconfig`. Until then, each server uses the list in its configuration.
 extension ZnodeTree {
     private static let serversPath = Array("/zookeeper/config".utf8)
-    /// The znode version that marks a server list, as in ZooKeeper. No other command sets this version, so it
-    /// distinguishes a list from data that clients wrote before command version 3.
+    /// The data version that `/zookeeper/config` has while it holds a server list, as in ZooKeeper. Only `reconfig`
+    /// sets this version, so it distinguishes a server list from data that clients wrote to that znode before command
+    /// version 3.
     private static let versionOfList: Int32 = -1
 
     var hasServerList: Bool { meta.commandVersion >= CommandVersion.third }
@@ -40,7 +41,8 @@ extension ZnodeTree {
         guard change.wantedVersion == -1 || UInt64(bitPattern: change.wantedVersion) == version else {
             throw .refused(.badVersion)
         }
-        // Another reconfig was applied after this one was prepared.
+        // The new list was derived from version `formerVersion`. If that is no longer the current version, another
+        // reconfig was applied in between, and this one would undo it.
         guard change.formerVersion == version else { throw .refused(.reconfigInProgress) }
         let data = change.text + Array("\nversion=\(String(context.zxid.rawValue, radix: 16))".utf8)
         put(data, version: Self.versionOfList, at: index)
@@ -54,7 +56,8 @@ extension ZnodeTree {
         active[index].node.stat.encode(into: output.bytes)
     }
 
-    /// Executes a `reconfig` from the owner of a replica. The command has no session and gets no reply.
+    /// Executes a `reconfig` that the operator of a replica issued directly, with superuser rights. The command has no
+    /// session and gets no reply.
     mutating func setServers(_ body: RawSpan, _ commandIndex: Int32, _ output: ApplyOutput) throws(StorageFault) {
         let owner = Identities.owner
         let context = unsafe CommandContext(

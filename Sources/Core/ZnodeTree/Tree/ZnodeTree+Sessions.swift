@@ -6,7 +6,8 @@ extension ZnodeTree {
     mutating func openSession(
         _ header: CommandHeader, _ body: RawSpan, _ commandIndex: Int32, _ output: ApplyOutput
     ) {
-        // A duplicate, resent because a leader change lost the result. The command has already taken effect.
+        // If this attachment already holds the session, the command is a duplicate that was resent after a leader
+        // change. It has already taken effect, so ignore it.
         if sessions.session(header.session)?.attachment == header.attachment { return }
         guard let open = try? OpenSessionBody(body), ZnodeOwner.allows(header.session),
             meta.highestSessions.allows(header.session), sessions.count < Limits.sessionCountMax
@@ -23,9 +24,10 @@ extension ZnodeTree {
 
     /// Moves a session to another attachment.
     ///
-    /// The header's sequence field holds the attachment that is expected to hold the session, or 0 for any. The command
-    /// is rejected if a different attachment holds it. Otherwise a late duplicate could take the session back and reset
-    /// its sequence number, and the commands resent with it would execute twice.
+    /// The header's sequence field holds the attachment that is expected to hold the session now, or 0 for any. The
+    /// command is rejected if a different attachment holds it. Without that check, a late duplicate of an earlier
+    /// attach could move the session back to its old attachment and reset the sequence number. Duplicates of that
+    /// attachment's commands would then execute a second time.
     mutating func attachSession(
         _ header: CommandHeader, _ body: RawSpan, _ commandIndex: Int32, _ output: ApplyOutput
     ) {
@@ -90,7 +92,7 @@ extension ZnodeTree {
     }
 
     /// Scans `placeCount` positions of the table of containers and TTL znodes, starting at `place`. Returns the znodes
-    /// that are eligible for deletion, and the next position, or nil at the end.
+    /// that are eligible for deletion, and the position at which to resume, which is nil at the end of the table.
     ///
     /// - Complexity: O(positions). Each znode is looked up without being copied into the delta.
     package mutating func reapCandidates(
@@ -128,7 +130,8 @@ extension ZnodeTree {
         var quotas: [Quota]
     }
 
-    /// The number of znodes between two calls of `ApplyOutput.onLongWork`, which is a few milliseconds of work.
+    /// The number of znodes to process between two calls of `ApplyOutput.onLongWork`. That many take a few
+    /// milliseconds.
     private static let stepCount = 4_096
 
     /// Deletes znodes in the given order. Children must precede their parents.
@@ -173,8 +176,8 @@ extension ZnodeTree {
         return found
     }
 
-    /// The entry of a parent. Reuses the previous ephemeral's parent if possible, because a session's ephemerals are
-    /// usually siblings.
+    /// The active delta's entry for the parent znode at `path`. Skips the lookup if the previous ephemeral, `last`, has
+    /// the same parent, because a session's ephemerals are usually siblings.
     private mutating func parentOfNext(_ path: RawSpan, behind last: DoomedZnode?) throws(TreeFailure) -> DeltaIndex? {
         if let last, unsafe last.path.span.bytes.extracting(0..<last.parentByteCount).equals(path) {
             return last.parent
@@ -182,7 +185,8 @@ extension ZnodeTree {
         return try existing(path)
     }
 
-    /// The entry at a path that is known to be well formed.
+    /// Copies the znode at `path` and its parent into the active delta. Returns the znode's entry, or nil if it does
+    /// not exist. The path must be well formed.
     @discardableResult
     private mutating func find(_ path: [UInt8]) throws(StorageFault) -> DeltaIndex? {
         do throws(TreeFailure) {

@@ -20,24 +20,26 @@ package struct ZnodeTree: ~Copyable {
     let base: any ZnodeBase
     /// The changes since the last freeze.
     var active = DeltaTable()
-    /// The changes that a checkpoint is writing to the base.
+    /// The changes that a checkpoint is writing to the store.
     var frozen: Delta?
-    /// Cached key orders, for parents that were listed in order and have many entries in the frozen delta.
+    /// For each parent that was listed in key order and has many children in the frozen delta, a cached sorted list of
+    /// those children.
     var frozenOrders = ByParent<ChildOrder>()
     var heads = ChildHeads()
     var reader: any ZnodeBaseReader
-    /// Znodes with this ID or a higher one were created after the last checkpoint, so they have no children in the
-    /// base.
+    /// Znodes with this ID or a higher one were created after the last checkpoint. They have no children in the store,
+    /// so a lookup of their children can skip it.
     var firstNodeNotInBase: NodeID
-    /// The contents of the next checkpoint's meta row. The digests are updated lazily.
+    /// The metadata that the next checkpoint will write to the store. Its digests are updated lazily; `digest()` brings
+    /// them up to date.
     var meta: MetaRow
-    /// Entries whose checksum is missing from the digest. The list may contain duplicates and entries that are up to
-    /// date.
+    /// The active delta's entries whose row checksum must be recomputed and added to the tree digest. The list may
+    /// contain duplicates and entries that are already up to date.
     var staleEntries: [DeltaIndex] = []
     var sessions = SessionTable()
     /// Sessions whose row is out of date. The list may contain duplicates and closed sessions.
     var dirtySessions: [SessionID] = []
-    /// Nil if the initial membership was never changed.
+    /// The newest membership and its predecessor; nil if the initial membership was never changed.
     var storedMembership: MembershipRow?
     /// The checksum of the membership row, or 0 if there is none.
     var membershipChecksum: UInt64 = 0
@@ -46,18 +48,20 @@ package struct ZnodeTree: ~Copyable {
     /// Containers and TTL znodes.
     var reapables = OwnedPathTable()
     var reapableList = OwnedPathTable.List()
-    /// The work done by the current command.
+    /// The number of znodes that the current command has visited, which is used to limit its work.
     var effort = CommandEffort()
-    /// False if the tree is known to have no quotas. It is reset whenever a quota may have been created.
+    /// False only if the tree is known to have no quotas, so that writes can skip the quota lookup. It is set to true
+    /// whenever a quota may have been created.
     var mayHaveQuotas = true
     var paths = PathCache()
     var rowScratch = RowScratch()
-    /// If true, a command executes even if its predecessor is lost. Tools that salvage a corrupt log set this. A
-    /// replica never does, because its clients resend missing commands.
+    /// If true, a session's command executes even if earlier commands of that session are missing. Tools that salvage a
+    /// corrupt log set this. A replica never does, because its clients resend missing commands.
     package var allowsSequenceGaps = false
     /// The undo log of the multi in progress, or nil outside a multi.
     var undo: UndoLog?
-    /// The owner changes of the current command. They take effect when the command succeeds.
+    /// The ephemeral, container and TTL znodes that the current command has created or deleted. The indexes of those
+    /// znodes are updated only when the command succeeds.
     var ownerChanges: [OwnerChange] = []
     /// True while the commands of a proposal are executed.
     var isApplying = false
@@ -69,7 +73,7 @@ package struct ZnodeTree: ~Copyable {
     let pathBuilder = ByteBuilder(capacity: 1_024)
     private let neverLoaded = NeverLoaded()
 
-    /// Opens the tree that a base holds; an empty base gives the tree of a fresh server.
+    /// Opens the tree stored in `base`. If the store is empty, returns the initial tree of a new server.
     package static func open(_ base: any ZnodeBase) throws(StorageFault) -> ZnodeTree {
         let reader = try base.makeReader()
         let stored = try MetaRow.read(from: reader)
@@ -116,8 +120,8 @@ package struct ZnodeTree: ~Copyable {
         sessions.open.sorted { $0.id < $1.id }
     }
 
-    /// Returns the open sessions in `placeCount` positions of the session table, starting at `place`, and the next
-    /// position, or nil at the end.
+    /// Scans `placeCount` positions of the session table, starting at `place`. Returns the open sessions found and the
+    /// position at which to resume, which is nil at the end of the table.
     ///
     /// A scan that continues to the end sees every session that stays open throughout, even if the tree changes between
     /// calls.
@@ -135,7 +139,7 @@ package struct ZnodeTree: ~Copyable {
     /// The delta that the current checkpoint must write to the store, if any.
     package var frozenDelta: Delta? { frozen }
 
-    /// Releases the base's reader. Afterwards, only znodes in the deltas can be read.
+    /// Releases the reader of the store. Afterwards, only znodes in the deltas can be read.
     package mutating func close() { reader = ClosedReader() }
 
     /// Freezes the active delta for a checkpoint and starts a new, empty one.
@@ -154,9 +158,9 @@ package struct ZnodeTree: ~Copyable {
         return delta
     }
 
-    /// Releases the frozen delta after the checkpoint has written it to the base.
+    /// Releases the frozen delta after the checkpoint has written it to the store.
     ///
-    /// - Throws: if the new state of the base cannot be read. The tree is then unchanged.
+    /// - Throws: if the new state of the store cannot be read. The tree is then unchanged.
     package mutating func dropFrozen() throws(StorageFault) {
         guard let delta = frozen else { return }
         try reader.renew()

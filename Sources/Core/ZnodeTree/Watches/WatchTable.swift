@@ -17,23 +17,25 @@ package import ZooKeeperWire
 ///   checks each ancestor. With no watches, firing costs one comparison. A closed attachment's watches are cleaned up
 ///   incrementally.
 package struct WatchTable: Sendable {
-    /// Maps a path to its index in `sets`. Only the set stores the path, because there may be millions of paths.
+    /// A hash table from a watched path to its index in `sets`. The table holds only the index and compares against the
+    /// path in the `WatchSet`, so that each of possibly millions of paths is stored once.
     private var paths = HashTable<UInt32, Void>()
     private var sets: [WatchSet] = []
     private var freeSets: [Int] = []
-    /// For each watcher, the sets that may contain it and its number of watches.
+    /// For each watcher, its number of watches and the indexes in `sets` of the paths that it may be watching.
     private var watchers = HashTable<AttachmentID, WatcherEntry>()
 
     /// The total number of watches. A watcher counts once per path and kind.
     package private(set) var count = 0
     /// The number of recursive watches, including those of closed attachments that are not cleaned up yet.
     private var recursiveCount = 0
-    /// Closed attachments that await cleanup, with the sets that may still contain them. Their watches no longer fire.
+    /// Closed attachments that await cleanup, each with the indexes in `sets` of the paths where it may still be
+    /// listed. Their watches no longer fire.
     private var remains: [(watcher: AttachmentID, sets: [Int])] = []
 
     private struct WatcherEntry: Sendable {
-        /// May contain duplicates and sets that no longer contain the watcher. It is compacted at twice the necessary
-        /// length.
+        /// The indexes in `WatchTable.sets` of the paths that this watcher watches. The list may contain duplicates and
+        /// paths that it no longer watches. It is compacted when it grows to about twice the number of watches.
         var sets: [Int] = []
         var count = 0
     }
@@ -228,7 +230,8 @@ package struct WatchTable: Sendable {
         }
     }
 
-    /// Removes duplicates and the sets that no longer contain the watcher.
+    /// Compacts a watcher's list of `WatchSet` indexes by removing duplicates and the sets that no longer contain the
+    /// watcher.
     private static func clean(_ list: inout [Int], _ watcher: AttachmentID, _ sets: [WatchSet]) {
         list.sort()
         var kept: [Int] = []
@@ -304,7 +307,7 @@ package enum WatchRearming: Equatable, Sendable {
         return mzxid > relativeZxid ? .fire(.nodeDataChanged) : .arm
     }
 
-    /// Restores a watch that exists set on a missing znode.
+    /// Restores a watch that an `exists` request set on a znode that did not exist.
     package static func exist(isThere: Bool) -> WatchRearming {
         isThere ? .fire(.nodeCreated) : .arm
     }

@@ -27,7 +27,7 @@ package struct DirectoryRepair {
         /// Copies corrupt slots from the logs of other replicas.
         case copySlots
         case rebuildStore
-        /// Recreates the directory from a snapshot of the recoverable data, which planning has already written.
+        /// Recreates the directory from a snapshot of the recoverable data. `plan()` has already written that snapshot.
         case resetForNewCluster(PointInTimeSnapshot.Written)
         /// Finishes an interrupted repair.
         case finish
@@ -75,7 +75,8 @@ package struct DirectoryRepair {
     /// recoverable data.
     package func plan() throws(EngineError) -> Plan {
         var plan = Plan()
-        // Hold the lock, because another repair may be running.
+        // Open the directory to hold its lock during this check, because the check may delete files and another repair
+        // may be running.
         let isUnderWay = try withExtendedLifetime(try open()) { () throws(EngineError) in try isReplacementInProgress()
         }
         if isUnderWay {
@@ -92,7 +93,8 @@ package struct DirectoryRepair {
             return plan
         }
         let isStoreDamaged = damaged.contains { $0.part == "store" }
-        // The log may be in a separate directory. A plan made without it would be wrong.
+        // If the data directory has no log and no log directory was specified, the log may be stored elsewhere. Ask the
+        // operator, because a plan that wrongly treats the log as lost would discard its writes.
         let hasSegments =
             (try? DurableLog.owner(fileSystem: fileSystem, directory: directory.directory.logPath)) != .some(nil)
         guard hasSegments || logPath != nil else {
@@ -120,15 +122,17 @@ package struct DirectoryRepair {
         }
         if case .resetForNewCluster? = plan.steps.last { return plan }
         if isStoreDamaged, plan.obstacles.isEmpty { try planStore(directory, &plan) }
-        // Truncate last, because the store determines which slots the log must have.
+        // Move the step that truncates the log to the end of the plan, after any rebuild of the store. The store's
+        // checkpoint determines which slots the log must have.
         if let place = plan.steps.firstIndex(where: { if case .cutLog = $0 { true } else { false } }) {
             plan.steps.append(plan.steps.remove(at: place))
         }
         return plan
     }
 
-    /// Whether an earlier repair was interrupted while swapping in the new directory. If that repair had not started
-    /// the swap, its new directory is stale and is removed.
+    /// Whether an earlier repair was interrupted while it replaced the data directory's contents with a newly built
+    /// directory. If that repair had built a new directory but not begun the replacement, the new directory is stale
+    /// and this method removes it.
     private func isReplacementInProgress() throws(EngineError) -> Bool {
         guard case .restored(let new, .some)? = try DataDirectory.state(in: made, fileSystem) else { return false }
         if case .restored(let own, nil)? = try DataDirectory.state(in: FilePath(path), fileSystem),
@@ -187,7 +191,8 @@ package struct DirectoryRepair {
         }
     }
 
-    /// Plans the log repair of a sole voter. Any record that a start needs is either intact or lost.
+    /// Plans the repair of a sole voter's transaction log. No other voter has a copy, so a record that the server needs
+    /// at startup is normally either intact or lost for good.
     private func planForSoleVoter(
         _ directory: StoppedDirectory, isStoreDamaged: Bool, _ plan: inout Plan
     ) throws(EngineError) {
@@ -216,7 +221,8 @@ package struct DirectoryRepair {
                 let slots = cut.slots.map { ", slots \($0.lowerBound) to \($0.upperBound)" } ?? ""
                 plan.steps.append(.cutLog("\(cut.path), offset \(cut.offset)\(slots)"))
             }
-            // Corrupt segments that precede those a start reads are obsolete, and can be moved aside.
+            // A starting server reads the log only from the segment that holds the first slot after the checkpoint.
+            // Earlier segments are obsolete, so corrupt ones among them can be moved aside.
             let needed = log.segments.lastIndex { $0.highestSlotBefore <= checkpoint } ?? 0
             let damaged = try damagedSegments(directory)
             if let last = log.segments[..<needed].lastIndex(where: { damaged.contains($0.path) }), !isStoreDamaged,
@@ -243,7 +249,9 @@ package struct DirectoryRepair {
         }
     }
 
-    /// A member's torn groups stay in its log, and need no repair. Any other corruption is refused as in a standalone log.
+    /// Chooses the recovery policy for reading a sole voter's log. If the only damage is writes torn by a crash, the
+    /// directory's own policy applies: a cluster member keeps such records in its log, and they need no repair. With
+    /// any other corruption, the standalone policy applies, which refuses the log.
     private func soleVoterPolicy(_ directory: StoppedDirectory, _ checkpoint: Slot) -> RecoveryPolicy {
         guard let log = try? directory.openLog(firstSlotNeeded: checkpoint.next).recovered, !log.mayMissRecords,
             log.accepted.allSatisfy({ $0.state == .whole || $0.isTorn })
@@ -251,8 +259,8 @@ package struct DirectoryRepair {
         return directory.state.policy
     }
 
-    /// Plans to move aside the oldest segments, through an unusable one, if the remaining segments hold everything that
-    /// a start reads.
+    /// Returns a step that moves aside the oldest log segments, up to and including an unusable one. Returns nil unless
+    /// the remaining segments hold every slot after the checkpoint, which is all that a starting server reads.
     private func damagedFront(_ directory: StoppedDirectory, _ checkpoint: Slot) -> Step? {
         let place = directory.directory.logPath
         let log = try? StoppedLog(

@@ -26,7 +26,9 @@ struct CompressedSnapshot {
         return target
     }
 
-    /// As a file name's extension. A snapshot that was downloaded from the admin server has none, so its first bytes decide.
+    /// The snapshot's compression format, in the form of a file name extension such as `gz` or `snappy`. The first
+    /// bytes of the file take precedence over its actual extension, because a snapshot downloaded from ZooKeeper's
+    /// admin server has no extension.
     private func compression() throws(EngineError) -> String? {
         let start = try ZooKeeperStream(path).peek(from: 0, byteCountMax: Self.snappyMagic.count)
         if start.starts(with: [0x1F, 0x8B]) { return "gz" }
@@ -36,7 +38,7 @@ struct CompressedSnapshot {
     private func unpackSnappy(to target: FilePath) throws(EngineError) {
         let stream = try ZooKeeperStream(path)
         guard try stream.bytes(8) == Self.snappyMagic else { throw stream.damaged("not a Snappy file") }
-        // Skip the two version numbers.
+        // Skip the two 32-bit version numbers in the Snappy stream's header.
         _ = try stream.int64()
         let output = try file { () throws(FileError) in try RealFileSystem().open(target, [.write, .create]) }
         var offset: UInt64 = 0
@@ -73,7 +75,8 @@ struct CompressedSnapshot {
             let tag = Int(packed[next])
             next += 1
             if tag & 3 == 0 {
-                // A tag value of 60 or more means that the length follows in 1 to 4 bytes.
+                // This element is a literal, and the tag's upper six bits give its length minus one. Values of 60 to 63
+                // instead mean that this number follows in the next 1 to 4 bytes.
                 guard let more = tag >> 2 < 60 ? tag >> 2 : number((tag >> 2) - 59), next + more + 1 <= packed.count
                 else {
                     return nil

@@ -6,9 +6,11 @@ internal import ZnodeTree
 
 /// Which znodes are containers or have a TTL, according to ZooKeeper's files. The client protocol does not reveal that.
 ///
-/// A znode keeps its type for life, so the files need not be current. They only lack the znodes that were created later.
+/// A znode's type never changes, so the files need not be current. Outdated files only lack the znodes that were
+/// created later.
 package struct ZnodeTypes {
-    /// Identifies one znode, unlike a path, which can be deleted and created again with another type.
+    /// Identifies one znode by its path, creation zxid and creation time. A path alone is not enough, because a znode
+    /// can be deleted and created again with another type.
     struct Creation: Hashable {
         var path: [UInt8]
         var zxid: UInt64
@@ -21,17 +23,19 @@ package struct ZnodeTypes {
         }
     }
 
-    /// The result of giving a live copy its types.
+    /// The result of restoring the container and TTL types of znodes that were copied from a running ZooKeeper.
     package struct Report: Sendable {
         package var containerCount = 0
         package var ttlCount = 0
-        /// Znodes that the files do not contain. They stay persistent.
+        /// The number of copied znodes that ZooKeeper's files do not contain. Their type is unknown, so they stay
+        /// persistent.
         package var unknownCount = 0
         package var unknownExamples: [[UInt8]] = []
     }
 
     private var reapables: [Creation: ZnodeOwner] = [:]
-    /// Hashes of the other znodes, which may be very many. A collision can only hide a warning.
+    /// Hashes of the znodes that are neither containers nor TTL znodes. Only hashes are kept, because there may be very
+    /// many. A collision can only hide the warning that a znode's type is unknown.
     private var others: Set<Int> = []
 
     /// - Parameters:
@@ -53,13 +57,15 @@ package struct ZnodeTypes {
             do throws(EngineError) {
                 try add(ZooKeeperLog(path: log))
             } catch {
-                // A log that grows while it is read can look corrupt. The znodes in its rest are reported as unknown.
+                // ZooKeeper may still be appending to this log, which can make it look corrupt. Skip the rest of the
+                // file; znodes created there are reported as having an unknown type.
                 onStep("warning: skipping the rest of a transaction log: \(error)")
             }
         }
     }
 
-    /// `ZnodeOwner.none` for a persistent znode; nil if the files do not contain the znode.
+    /// The type of a znode, encoded as its owner: a container, a TTL, or `ZnodeOwner.none` for any other znode. Nil if
+    /// ZooKeeper's files do not contain the znode.
     func owner(of creation: Creation) -> ZnodeOwner? {
         reapables[creation] ?? (others.contains(creation.hashValue) ? ZnodeOwner.none : nil)
     }
@@ -78,7 +84,8 @@ package struct ZnodeTypes {
     }
 
     private mutating func add(_ creation: Creation, _ owner: ZnodeOwner) {
-        // One multi can create a path, delete it and create it again. The last creation counts.
+        // One multi can create a path, delete it and create it again, so two creations can have the same path, zxid and
+        // time. The later one overwrites the earlier one.
         reapables[creation] = owner.isReapable ? owner : nil
         if !owner.isReapable { others.insert(creation.hashValue) }
     }

@@ -58,7 +58,8 @@ package struct ZooKeeperExport {
         output.bytes.append(bigEndian: Int32(0x5A4B_534E))
         output.bytes.append(bigEndian: Int32(2))
         output.bytes.append(bigEndian: Int64(-1))
-        // ZooKeeper derives a session's password from its ID, so a client with any other password could not reconnect.
+        // Export only the sessions whose password equals the one that ZooKeeper derives from the session ID. ZooKeeper
+        // does not store passwords, so the client of any other session could not reconnect.
         let sessions = tree.tree.openSessions.filter { $0.password == ZooKeeperTreeBuilder.password(of: $0.id) }
         output.bytes.append(juteVectorCount: sessions.count)
         for session in sessions {
@@ -78,7 +79,8 @@ package struct ZooKeeperExport {
             if place.node.owner.isTTL { expiringCount += 1 }
             let list = try ACL(tree.acl(of: place.path)).stored
             var data = try tree.contents(of: place.path).data
-            // Clear the data, because it lists the Aviary servers.
+            // Export `/zookeeper/config` with empty data, because it lists the Aviary servers, which are not members of
+            // the ZooKeeper ensemble.
             if data != nil, place.path.elementsEqual("/zookeeper/config".utf8) { data = [] }
             write(place, data, acl: lists[list] ?? -1, to: output)
             count += 1

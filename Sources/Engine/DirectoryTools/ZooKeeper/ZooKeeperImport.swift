@@ -15,10 +15,12 @@ package struct ZooKeeperImport {
     package struct Report: Sendable {
         package enum Digest: String, Sendable { case matches, differs, none }
 
-        /// Nil if everything came from the log.
+        /// The ZooKeeper snapshot that the import started from. Nil if there was none, and all data came from the
+        /// transaction log.
         package var snapshot: FilePath?
         package var transactionCount = 0
-        /// The zxid of the last write. After importing an ensemble, new zxids start higher; see `base`.
+        /// The zxid of the last imported write. If the source was an ensemble, the new directory continues at a higher
+        /// zxid, which `base` records.
         package var lastZxid = Zxid.zero
         package var lastTime = WallClockTime.zero
         package var znodeCount: UInt64 = 0
@@ -29,7 +31,8 @@ package struct ZooKeeperImport {
         package var base: RestoredBase?
     }
 
-    /// The highest zxid that can be imported. Clients treat a zxid as signed, and later zxids need headroom.
+    /// The highest zxid that can be imported. Clients treat a zxid as a signed 64-bit number, so this limit leaves room
+    /// for later writes before zxids would turn negative.
     static let zxidMax = Zxid(rawValue: 1 << 62)
 
     private let snapshots: FilePath
@@ -85,7 +88,9 @@ package struct ZooKeeperImport {
         return report
     }
 
-    /// A standalone ZooKeeper holds no elections, so its clients have seen nothing later than its last write.
+    /// Returns an upper bound on the zxids that ZooKeeper's clients may have seen, given the zxid of the last write. In
+    /// an ensemble, each election exposes a higher zxid even without a write. A standalone ZooKeeper holds no
+    /// elections, so its clients have seen nothing later than `last`.
     private func highestVisibleZxid(after last: Zxid) -> Zxid {
         let text = (try? fileSystem.readFile(snapshots.appending("acceptedEpoch"), byteCountMax: 64)) ?? []
         let accepted = UInt64(String(decoding: text, as: UTF8.self).filter { !$0.isWhitespace }) ?? 0
@@ -120,7 +125,9 @@ package struct ZooKeeperImport {
         }
         let start = Zxid(rawValue: snapshot?.zxid ?? 0)
         var last = start
-        // The name of a newer, unreadable snapshot proves that its transaction exists.
+        // Newer snapshots were unreadable, but the zxid in each one's file name proves that a transaction with that
+        // zxid existed. The log must contain these zxids, or writes are missing. A zxid with counter 0 marks the start
+        // of an epoch and has no transaction.
         var unmatched = try self.files("snapshot.", in: snapshots).filter {
             $0.zxid > start.rawValue && Zxid(rawValue: $0.zxid).counter > 0
         }

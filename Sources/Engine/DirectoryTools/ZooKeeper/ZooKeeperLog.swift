@@ -40,7 +40,7 @@ struct ZooKeeperLog {
     ///   refuses to start with such a file.
     func read(_ body: (Transaction) throws(EngineError) -> Void) throws(EngineError) {
         let stream = try ZooKeeperStream(path)
-        // ZooKeeper stopped before it wrote the header.
+        // An empty file is not corrupt: ZooKeeper created it, but stopped before it wrote the header.
         if stream.remainingByteCount == 0 { return }
         guard try stream.int32() == Self.magic, try stream.int32() == 2 else {
             throw stream.damaged("not a ZooKeeper transaction log")
@@ -71,9 +71,9 @@ struct ZooKeeperLog {
         return Int64(sum.value)
     }
 
-    /// Checks that an unreadable record is the torn tail of the log, which only zeros may follow. ZooKeeper assumes
-    /// that of every unreadable record. But an intact record never follows a torn one, so finding one proves
-    /// corruption.
+    /// Handles an unreadable record at offset `start`. Returns nil if the record can be a write that a crash left
+    /// incomplete at the end of the log. ZooKeeper assumes this of every unreadable record. But an intact record never
+    /// follows an incomplete one, so this method searches for one and reports corruption if it finds it.
     private func end(_ stream: ZooKeeperStream, _ start: UInt64) throws(EngineError) -> [UInt8]? {
         let rest = try stream.peek(from: start, byteCountMax: 1 << 26)
         // Search for an end-of-record marker followed by the four zero bytes that start the next checksum.
@@ -118,8 +118,9 @@ struct ZooKeeperLog {
         switch OpCode(rawValue: type) {
         case .createSession: return [.openSession(timeoutMilliseconds: UInt32(clamping: try reader.int32()))]
         case .closeSession:
-            // Since 3.6 the paths of the session's ephemerals may follow, then a digest. A digest alone has 12 bytes and starts
-            // with its version, 2; a list of two paths is longer.
+            // Since ZooKeeper 3.6, a close-session record may list the paths of the session's ephemerals, and may end
+            // with a tree digest. A digest starts with its version, 2, which looks like the count of a list of two
+            // paths. The length tells them apart: a digest alone has exactly 12 bytes, and such a list is longer.
             var paths: [[UInt8]] = []
             var ahead = reader
             let isDigest = try reader.remaining == 12 && ahead.int32() == ZooKeeperDigest.version
@@ -177,7 +178,7 @@ struct ZooKeeperLog {
         if OpCode(rawValue: type) == .create || OpCode(rawValue: type) == .create2, try reader.boolean() {
             owner = ZnodeOwner(session)
         }
-        // Records from before ZooKeeper 3.4 end here.
+        // Create records from before ZooKeeper 3.4 end here, without the parent's count of created children.
         let parentCount = reader.remaining >= 4 ? try reader.int32() : -1
         if OpCode(rawValue: type) == .createTTL { owner = ZnodeOwner(ttlMilliseconds: try reader.int64()) ?? .none }
         return .create(

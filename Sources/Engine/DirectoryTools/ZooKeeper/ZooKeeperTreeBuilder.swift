@@ -19,7 +19,8 @@ struct ZooKeeperTreeBuilder {
     private var unknownAccess: Set<[UInt8]> = []
     /// The highest `mzxid` in the snapshot.
     private var newestWrite = Zxid.zero
-    /// The digest that the current tree must have.
+    /// The digest that ZooKeeper recorded for the tree as of the last snapshot or transaction added. Nil if ZooKeeper
+    /// recorded none for that state.
     private(set) var digest: UInt64?
 
     private static let config = Array("/zookeeper/config".utf8)
@@ -34,12 +35,13 @@ struct ZooKeeperTreeBuilder {
         let digest = try snapshot.read { id, timeout throws(EngineError) in
             found.open(id, timeoutMilliseconds: timeout)
         } onNode: { node throws(EngineError) in
-            // Use the time of the newest write, not the highest time. One timestamp far in the future would freeze the
-            // new cluster's clock.
+            // Track the `mtime` of the znode with the highest `mzxid`, not the highest `mtime`. The new cluster's time
+            // never goes back, so one timestamp far in the future would freeze its clock.
             if node.stat.mzxid >= found.newestWrite {
                 (found.newestWrite, found.lastTime) = (node.stat.mzxid, node.stat.mtime)
             }
-            // A follower may have applied a write that had not reached its log when it stopped.
+            // Take the zxids in the snapshot into account too, because they can be newer than the log: a ZooKeeper
+            // follower may have applied a write that had not reached its log when it stopped.
             if node.path != Self.config {
                 found.lastZxid = min(max(found.lastZxid, node.stat.mzxid, node.stat.pzxid), ZooKeeperImport.zxidMax)
             }
@@ -68,7 +70,8 @@ struct ZooKeeperTreeBuilder {
                 "\(String(decoding: path, as: UTF8.self)): the znode's ACL is in neither the snapshot nor the log")
         }
         for session in unconfirmed.sorted() { try close(session, lastZxid) }
-        // Use slot 1, because slot 0 means that there is no base.
+        // The imported tree becomes the state at slot 1, from which the new log starts. Slot 0 cannot be used, because
+        // it means that a log has no base.
         tree.tree.endImport(slot: Slot(rawValue: 1), lastZxid: zxid, lastTime: lastTime)
     }
 
@@ -82,7 +85,9 @@ struct ZooKeeperTreeBuilder {
         case .closeSession(let paths):
             unconfirmed.remove(by.session)
             try close(by.session, by.zxid)
-            // The snapshot may have a later znode at such a path, which the log has just overwritten and will create again.
+            // Also delete the listed ephemerals by path, regardless of their current owner. The fuzzy snapshot may
+            // already hold a later znode at such a path, which replaying the earlier transactions has overwritten. A
+            // later transaction creates that znode again.
             for path in paths { try delete(path, by.zxid) }
         case .create(let path, let data, let acl, let owner, let parentCount):
             try create(path, data, acl, owner, parentCount, by)
@@ -104,7 +109,8 @@ struct ZooKeeperTreeBuilder {
         _ by: ZooKeeperLog.Transaction
     ) throws(EngineError) {
         let parent = Self.parent(of: path)
-        // The parent was deleted before the snapshot reached it. The log has the deletion later.
+        // Skip the create if the parent is missing. ZooKeeper writes snapshots while it serves writes, so the parent
+        // was deleted before the snapshot reached it. The log contains that deletion later.
         guard try tree.znode(at: parent) != nil else { return }
         if try tree.znode(at: path) == nil {
             if owner.isEphemeral { expect(owner.session) }
@@ -113,7 +119,8 @@ struct ZooKeeperTreeBuilder {
                 createCount: 0, aversion: 0, owner: owner)
             try put(path, stat, acl, data)
         } else {
-            // The snapshot may have lacked this znode's ACL.
+            // The fuzzy snapshot already includes this znode, but may lack its ACL, so set the ACL from the
+            // transaction.
             try set(path, data: nil, acl: acl) { _ in }
         }
         try change(parent) { stat in
@@ -128,7 +135,8 @@ struct ZooKeeperTreeBuilder {
         try tree.changing { () throws(TreeFailure) in
             _ = unsafe try tree.tree.deleteImported(path.span.bytes, zxid: zxid)
         }
-        // The snapshot may have the parent from before the deletion, but already lack the child.
+        // Update the parent's `pzxid` even if the child was already missing. The fuzzy snapshot may have recorded the
+        // parent before the deletion, and its children afterwards.
         try change(Self.parent(of: path)) { $0.pzxid = max($0.pzxid, zxid) }
     }
 
@@ -160,10 +168,12 @@ struct ZooKeeperTreeBuilder {
     private mutating func put(
         _ path: [UInt8], _ stat: ImportedStat, _ acl: [UInt8], _ data: [UInt8]?
     ) throws(EngineError) {
-        // Skip this znode, because it lists the old servers.
+        // Do not import `/zookeeper/config`, because it lists the old ZooKeeper servers.
         if path == Self.config { return }
         unknownAccess.remove(path)
-        // A TTL has zeros in these bits, but a session ID from server 255 does not.
+        // ZooKeeper marks a TTL znode by 0xFF in the top byte of `ephemeralOwner`, where a session ID has its server's
+        // ID. An ephemeral of server 255 therefore looks like a TTL znode. Detect it by bits 40 to 55, which are zero
+        // for a real TTL.
         guard !stat.owner.isTTL || stat.owner.rawValue >> 40 & 0xFFFF == 0 else {
             throw EngineError(
                 .directoryNotUsable,

@@ -16,12 +16,13 @@ internal import ZooKeeperWire
 /// the rest: the bootstrap record; empty if there is none
 /// ```
 package struct BootstrapFacts: Hashable, Sendable {
-    /// The sender's configured voters, in ascending order; empty for a formerly standalone directory that has no record
-    /// yet.
+    /// The sender's configured voters, in ascending order. Empty if the sender was a standalone server and has no
+    /// bootstrap record yet.
     package var configuredVoters: [ReplicaID]
     /// The sender's bootstrap record, if it has one. A record is sent only after it is durable.
     package var founding: BootstrapRecord?
-    /// The snapshot that the sender was restored from; nil if it was empty or already belongs to a cluster.
+    /// The snapshot that the sender's directory was restored from; nil if the directory started empty or already
+    /// belongs to a cluster.
     package var base: RestoredBase?
 
     private static let version: UInt8 = 1

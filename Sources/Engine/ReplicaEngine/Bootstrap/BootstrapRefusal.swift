@@ -23,7 +23,8 @@ package enum BootstrapRefusal: Error, Hashable, Sendable, CustomStringConvertibl
     case sameReplica(ReplicaID)
     /// The configuration does not list this peer.
     case notConfigured(peer: ReplicaID)
-    /// The configuration has another ID for the replica number of an initial member.
+    /// The configuration lists a different server ID than the bootstrap record does for the same internal replica
+    /// number.
     case otherServerID(configured: ServerID, founded: ServerID)
 
     /// True if this replica must stop. False if it should close the connection to the peer and reconnect later.
@@ -89,7 +90,7 @@ package enum BootstrapRefusal: Error, Hashable, Sendable, CustomStringConvertibl
         }
     }
 
-    /// The commands that change the voters.
+    /// Returns the instructions, with `aviaryctl` commands, that change the voters from `present` to `wanted`.
     private func change(from present: [ServerID], to wanted: [ServerID]) -> String {
         let added = wanted.filter { !present.contains($0) }.map { "'\($0.rawValue)=HOST:PEER_PORT;CLIENT_PORT'" }
         let removed = present.filter { !wanted.contains($0) }.map { "\($0.rawValue)" }

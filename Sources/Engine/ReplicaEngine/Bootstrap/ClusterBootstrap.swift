@@ -28,15 +28,15 @@ package import CoreTypes
 ///   before `connected` was called for that connection.
 package struct ClusterBootstrap: Hashable, Sendable {
     private enum Phase: Hashable {
-        /// This replica has no record, and has not received one.
+        /// This replica has no bootstrap record, and has not received one.
         case waiting
-        /// This replica was standalone, with this cluster ID. It reports only that it is not empty and has no record
-        /// yet.
+        /// This replica was a standalone server, with this cluster ID. It tells its peers only that it has data and no
+        /// bootstrap record yet.
         case alone(ClusterID)
-        /// A record is being synced. The replica sends no facts meanwhile, because a crash could make either report
-        /// false.
+        /// The bootstrap record is being synced. Meanwhile the replica tells its peers neither that it has a record nor
+        /// that it has none, because after a crash either claim could be false.
         case persisting(BootstrapRecord)
-        /// The record is durable.
+        /// The bootstrap record is durable.
         case founded(BootstrapRecord)
         /// The bootstrap cannot continue until an operator intervenes.
         case refused
@@ -44,7 +44,8 @@ package struct ClusterBootstrap: Hashable, Sendable {
 
     private struct Peer: Hashable {
         var identity: ReplicaIdentity
-        /// Nil until the peer has sent its facts, or if they were rejected.
+        /// The configuration and bootstrap state that the peer reported; nil until it has reported them, or if they
+        /// were rejected.
         var facts: BootstrapFacts?
     }
 
@@ -58,13 +59,14 @@ package struct ClusterBootstrap: Hashable, Sendable {
     private var isListed = false
     /// The snapshot that the directory was restored from; nil if it was empty. It never changes within an incarnation.
     private let base: RestoredBase?
-    /// The cluster ID to use if this replica creates the record.
+    /// A random cluster ID, used if this replica is the one that creates the bootstrap record.
     private let drawn: ClusterID
     /// True if an operator asserts that no cluster existed before. This replica then bootstraps one as soon as a quorum
     /// is connected.
     private let isInitializing: Bool
     private var phase: Phase
-    /// A sole voter with an empty directory may have lost its disk, and only its observers can tell.
+    /// Whether the bootstrap waits for the observers to report. A sole voter with an empty directory may have lost its
+    /// disk, and only its observers can tell it that a cluster already exists.
     private var awaitsObservers: Bool
     /// The connected peers, in ascending order of ID, without duplicates.
     private var peers: [Peer] = []
@@ -175,20 +177,21 @@ package struct ClusterBootstrap: Hashable, Sendable {
         bootstrapIfReady(&effects)
     }
 
-    /// The record of `found`, `adopt` or `mustBeReadmitted` is durable.
+    /// Called once the bootstrap record from a `found`, `adopt` or `mustBeReadmitted` effect has been synced to disk.
     package mutating func recordIsDurable(into effects: inout [BootstrapEffect]) {
         switch phase {
         case .persisting(let record): phase = .founded(record)
         case .waiting, .alone, .founded, .refused: invariantBroken("no record was to be made durable", #fileID, #line)
         }
         if let facts { for peer in peers { effects.append(.send(facts, to: peer.identity.replica)) } }
-        // Handle the facts that arrived during the sync.
+        // Validate the peers' reports that arrived while the bootstrap record was being synced.
         for index in peers.indices { judge(index, &effects) }
     }
 
     // MARK: Rules
 
-    /// The facts to send to peers; nil while none may be sent.
+    /// The configuration and bootstrap state to report to peers; nil while the record is being synced, or after a fatal
+    /// mismatch.
     private var facts: BootstrapFacts? {
         switch phase {
         case .waiting: waitingFacts
@@ -198,12 +201,14 @@ package struct ClusterBootstrap: Hashable, Sendable {
         }
     }
 
-    /// The facts of this replica while it has no record. It can bootstrap only with peers that report the same facts.
+    /// What this replica reports to peers while it has no bootstrap record: its configured voters and its base. It can
+    /// bootstrap only with peers that report the same.
     private var waitingFacts: BootstrapFacts {
         BootstrapFacts(configuredVoters: configured.voters, founding: nil, base: base)
     }
 
-    /// Validates a peer's facts, and adopts its record if appropriate.
+    /// Validates the configuration and bootstrap state that the peer at `index` reported, and adopts the peer's
+    /// bootstrap record if appropriate.
     private mutating func judge(_ index: Int, _ effects: inout [BootstrapEffect]) {
         guard let facts = peers[index].facts else { return }
         let peer = peers[index].identity.replica
@@ -230,12 +235,13 @@ package struct ClusterBootstrap: Hashable, Sendable {
         }
     }
 
-    /// Adopts a voter's record, if this replica has none. Observers' records are not used, because the initiator asks
-    /// only the voters whether a record already exists.
+    /// Adopts the bootstrap record that a voter sent, when this replica has none. Observers' records are not used,
+    /// because the replica that creates a record asks only the voters whether one already exists.
     ///
-    /// The membership may have changed since the bootstrap, so `voters` holds the sender's current voters. A new
-    /// server's configuration lists itself in addition to them. Such a server is either absent from the record, or has
-    /// an ID that has since lost its vote.
+    /// The membership may have changed since the bootstrap, so `voters` holds the sender's current voters. This
+    /// replica's configured voters must match the record or `voters`, unless it is a new server, whose configuration
+    /// lists itself in addition. A new server is either absent from the record, or reuses the ID of an initial member
+    /// that has since lost its vote.
     private mutating func take(
         _ record: BootstrapRecord, toldWith voters: [ReplicaID], _ effects: inout [BootstrapEffect]
     ) {
@@ -246,7 +252,8 @@ package struct ClusterBootstrap: Hashable, Sendable {
             return stop(.votersMismatch(configured: configured.voters, founded: voters), &effects)
         }
         if base != nil, !record.contains(own) {
-            // The members' history may not start from this directory's snapshot.
+            // The cluster was bootstrapped without this restored directory, so the cluster's history may not start from
+            // the snapshot that the directory holds.
             stop(.restoredOutsideCluster(cluster: record.cluster), &effects)
         } else if record.contains(own) || isObserver(in: record) {
             phase = .persisting(record)
@@ -257,7 +264,8 @@ package struct ClusterBootstrap: Hashable, Sendable {
         }
     }
 
-    /// An observer never votes, so it cannot have forgotten a vote, and the initiator does not wait for it.
+    /// Whether the bootstrap record lists this replica as an observer. An observer may adopt the record whatever its
+    /// incarnation: it never votes, so it cannot have forgotten a vote, and the bootstrap does not wait for it.
     private func isObserver(in record: BootstrapRecord) -> Bool {
         record.membership.index(of: own.replica).map { !record.membership.members[$0].isVoter } ?? false
     }
@@ -290,7 +298,8 @@ package struct ClusterBootstrap: Hashable, Sendable {
         effects.append(.found(record))
     }
 
-    /// Whether a connected peer has no record, and has the same voters and base as this replica.
+    /// Whether `replica` is connected and ready to bootstrap: it has reported no bootstrap record, and the same voters
+    /// and base as this replica.
     private func isReady(_ replica: ReplicaID) -> Bool {
         peers.contains { peer in
             peer.identity.replica == replica && peer.identity.incarnation != ClusterBootstrap.unknownIncarnation
@@ -298,7 +307,8 @@ package struct ClusterBootstrap: Hashable, Sendable {
         }
     }
 
-    /// The identity that a record created now would list for a member.
+    /// The identity that a bootstrap record created now would list for a member. An absent member gets
+    /// `unknownIncarnation`.
     private func identityNow(_ replica: ReplicaID) -> ReplicaIdentity {
         if replica == own.replica { return own }
         let unknown = ReplicaIdentity(replica: replica, incarnation: ClusterBootstrap.unknownIncarnation)

@@ -31,8 +31,8 @@ package final class DataDirectory: Sendable {
     private var runNumberPath: FilePath { path.appending("life") }
     private var identityPath: FilePath { path.appending("identity") }
     package var identityCopyPath: FilePath { path.appending(Self.identityCopyName) }
-    /// An archive also holds a file of this name. It identifies the archive's source without making the archive look
-    /// like a data directory.
+    /// The file name of the identity file's backup copy. A log archive also holds a file of this name, which identifies
+    /// the archive's source without making the archive look like a data directory.
     package static let identityCopyName = "identity.copy"
 
     /// The default location of the log.
@@ -118,8 +118,9 @@ package final class DataDirectory: Sendable {
             guard error.kind == .damaged, let copy = try? Self.state(from: identityCopyPath, fileSystem) else {
                 throw error
             }
-            // An older version that did not update the copy may have bootstrapped the cluster since. In that case a log
-            // exists.
+            // A copy that says "not bootstrapped yet" may be outdated, because an older binary that does not update the
+            // copy may have bootstrapped the cluster since. A transaction log would then exist, so trust such a copy
+            // only if there is no log.
             if case .founded = copy { return copy }
             guard (try? DurableLog.owner(fileSystem: fileSystem, directory: logPath)) == .some(nil) else { throw error }
             return copy
@@ -164,7 +165,8 @@ package final class DataDirectory: Sendable {
             do throws(EngineError) {
                 try replace(identityPath, with: state)
             } catch {
-                // The copy is sufficient until the disk has free space.
+                // Ignore a full disk: the intact copy of the identity file is sufficient until the corrupt original can
+                // be rewritten.
                 guard error.kind == .diskFull else { throw error }
             }
         } else if (try? Self.state(from: identityCopyPath, fileSystem)) != state {
@@ -177,8 +179,9 @@ package final class DataDirectory: Sendable {
     /// Writes the identity of a replica that belongs to a cluster; durable on return.
     func write(_ identity: DirectoryIdentity) throws(EngineError) { try write(DirectoryState.founded(identity)) }
 
-    /// Writes the copy first, so that it is never older than the identity file. A reader of a newer copy can safely use
-    /// the new state, because all data that an identity refers to is durable before either file is written.
+    /// Writes the identity file and its backup copy. The copy is written first, so that it is never older than the
+    /// identity file. If a crash leaves the copy newer, it is still safe to use, because all data that an identity
+    /// refers to is durable before either file is written.
     package func write(_ state: DirectoryState) throws(EngineError) {
         try replace(identityCopyPath, with: state)
         try replace(identityPath, with: state)
@@ -199,11 +202,12 @@ package final class DataDirectory: Sendable {
         log.withArchive { archive, isOpen in _ = try? archive.keep(file, while: isOpen) }
     }
 
-    /// Returns a run number that no earlier start of this directory has used. Durable on return.
+    /// Increments the directory's start counter, stored in the file `life`, and returns a run number that no earlier
+    /// start has used. Durable on return.
     ///
-    /// If the file `life` is missing, counting starts at `least`, which is above the numbers used by versions without
-    /// that file. A corrupt file does not prevent the start. The number is then random, and unlikely to match a run
-    /// whose sessions are still open.
+    /// If the file is missing, counting starts at `least`, which is above the numbers used by versions without that
+    /// file. A corrupt file does not prevent the start. The number is then random, and unlikely to match a run whose
+    /// sessions are still open.
     func takeRunNumber(atLeast least: UInt64) throws(EngineError) -> UInt64 {
         do throws(FileError) {
             var number = least

@@ -131,7 +131,8 @@ package struct DirectoryCheck {
             let found = try DurableLog.inspect(
                 fileSystem: directory.fileSystem, directory: directory.logPath, policy: policy, firstSlotNeeded: .none)
             let isUndamaged = found.report.damages.isEmpty && found.report.cut?.mayHaveBeenAcknowledged != true
-            // A member's log may hold intact later copies of its corrupt records. Startup writes the membership again.
+            // In a cluster member's log, a corrupt record is harmless if the log holds an intact later copy of it. A
+            // corrupt membership record is harmless too, because startup writes the membership again.
             let lacksNothing =
                 policy == .cluster && !found.mayMissRecords
                 && found.accepted.allSatisfy { $0.state == .whole }

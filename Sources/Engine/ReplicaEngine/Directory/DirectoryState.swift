@@ -26,7 +26,8 @@ package enum DirectoryState: Equatable, Sendable {
     private static let versionOfRestored = 3
     /// The format version for a directory whose log may hold command versions above 1.
     private static let versionOfCommands = 4
-    /// The version of a member that has an extended server ID, or whose cluster began with one.
+    /// The format version for a member that has an extended server ID (one that differs from its one-byte replica
+    /// number), or whose cluster had such an ID among its initial members.
     private static let versionOfServerIDs = 5
     /// A longer file is not a valid identity. The largest membership, with the longest IDs, needs three fifths of this size.
     static let byteCountMax = 8_192
@@ -174,7 +175,8 @@ package enum DirectoryState: Equatable, Sendable {
                 initialMembers: members))
     }
 
-    /// The lines of version 2 or 4, then `server-ids` with this server's ID and the extended IDs of the initial members.
+    /// Parses format version 5: the lines of version 2 or 4, followed by a `server-ids` line with this server's ID and
+    /// the extended server IDs of the initial members.
     private static func identityWithServerIDs(_ lines: [String]) -> DirectoryIdentity? {
         let words = lines.last.flatMap { value("server-ids", $0) }?.split(separator: " ") ?? []
         let (numbers, rest) = (words.compactMap { Int($0) }, Array(lines.dropLast()))
@@ -187,7 +189,8 @@ package enum DirectoryState: Equatable, Sendable {
         return identity.hasExtendedIDs ? identity : nil
     }
 
-    /// `member 2 voter 00…`
+    /// Formats a member as a line of the identity file, with its replica number, role and incarnation: `member 2 voter
+    /// 00…`
     private static func line(_ member: Member) -> String {
         "member \(member.identity.replica.rawValue) \(member.isVoter ? "voter" : "observer") "
             + "\(member.identity.incarnation.value)"
@@ -221,7 +224,7 @@ package struct DirectoryIdentity: Equatable, Sendable {
     package var cluster: ClusterID
     package var incarnation: Incarnation
     package var replica: ReplicaID
-    /// The ID that `replica` stands for.
+    /// The configured server ID that corresponds to the internal replica number `replica`.
     package var serverID: ServerID
     /// The IDs of `initialMembers`.
     package var initialServerIDs = ServerIDTable()
@@ -247,8 +250,9 @@ package struct DirectoryIdentity: Equatable, Sendable {
     /// Whether this identity was written by a standalone server.
     var isStandalone: Bool { initialMembers == nil }
 
-    /// A member's log is never cut, even a sole voter's: its last group may hold a slot that earlier voters acknowledged.
-    /// Consensus decides what becomes of a torn record.
+    /// How startup treats a torn record at the end of the log. A standalone server truncates it. A cluster member's log
+    /// is never truncated, even a sole voter's, because its last group may hold a slot that was acknowledged under an
+    /// earlier set of voters. Consensus decides what becomes of the torn record.
     var policy: RecoveryPolicy { isStandalone ? .alone : .cluster }
 
     /// Whether no other replica votes on the last slots of the log. If so, every accepted value is chosen.
@@ -273,7 +277,8 @@ struct RunNumber: RawRepresentable, Equatable {
     /// Always below 2^62, so incrementing cannot overflow.
     var rawValue: UInt64
 
-    /// The number of consecutive runs whose attachment IDs are distinct.
+    /// An attachment ID includes the run number modulo this value, so IDs are distinct across this many consecutive
+    /// process runs.
     static let countInAttachments: UInt64 = 1 << 20
 
     init(rawValue: UInt64) { self.rawValue = rawValue }

@@ -51,8 +51,8 @@ final class IncomingSnapshot: Sendable {
     /// new store. Any thread.
     var storedByteCount: UInt64 { storedCount.load(ordering: .relaxed) }
 
-    /// Adds to the progress. Returns false if the process is shutting down. The next run then fetches the snapshot
-    /// again.
+    /// Adds `byteCount` to the reported progress of verifying or storing the snapshot. Returns false if the process is
+    /// shutting down and the work should stop. The next process run then fetches the snapshot again.
     func stored(_ byteCount: Int) -> Bool {
         storedCount.add(UInt64(byteCount), ordering: .relaxed)
         return !isCancelled.load(ordering: .relaxed)

@@ -11,7 +11,8 @@ final class Installation {
         case receiving
         /// The file is complete. It is being verified, and a new store is being built from it next to the current one.
         case preparing
-        /// The new store is durable. The installation waits for its log record, at this position, to be synced.
+        /// The new store is durable. The installation waits until the log record that makes the snapshot the log's new
+        /// base, at this log position, is synced.
         case recording(PreparedStore, LogSequence)
     }
 
@@ -22,7 +23,8 @@ final class Installation {
     var name = SnapshotName.none
     /// The number of bytes received.
     var offset: UInt64 = 0
-    /// The donor's last reported progress in preparing the snapshot; nil once a piece has arrived.
+    /// The progress that the sending peer last reported while writing or verifying its snapshot; nil once a piece of
+    /// the file has arrived.
     var donorWork: (doneByteCount: UInt64, byteCount: UInt64)?
     /// The number of received pieces that are not yet written.
     var unwrittenPieceCount = 0
@@ -36,18 +38,19 @@ final class Installation {
     /// and a snapshot at the applied slot itself is acceptable.
     var isRepair: Bool { repairReason != nil }
     let repairReason: String?
-    /// When a donor last sent a piece, or reported work on one.
+    /// When a sending peer last delivered a piece of the snapshot, or reported progress in preparing the snapshot.
     var lastProgress: Tick
 
     /// The timeout of a request for a piece.
     static let pieceMilliseconds: UInt64 = 1_000
-    /// The delay before asking again after a donor has reported that it has no snapshot.
+    /// The delay before asking again after the peer has answered that it has no suitable snapshot.
     static let refusalMilliseconds: UInt64 = 250
     /// The number of times a request is repeated before another peer is asked.
     static let repetitionCountMax = 3
     /// The delay before restarting after a failure, such as a disk error.
     static let retryMilliseconds: UInt64 = 2_000
-    /// A repair without a donor gives up after this time. The peers' stores may all have failed too.
+    /// A replica that needs a snapshot to replace its failed store stops if no peer has made progress in supplying one
+    /// for this long. The peers' stores may all have failed too.
     static let repairMillisecondsMax: UInt64 = 60_000
 
     init(from donor: ReplicaID, repairReason: String?, now: Tick) {
@@ -58,7 +61,8 @@ final class Installation {
         beginTick = now
     }
 
-    /// Whether so many pieces are unwritten that no further piece is requested.
+    /// Whether so many received pieces of the snapshot are waiting to be written to disk that no further piece is
+    /// requested.
     var isWriting: Bool { unwrittenPieceCount >= Self.unwrittenPieceCountMax }
 
     private static let unwrittenPieceCountMax = 2

@@ -37,7 +37,8 @@ final class SnapshotOffers: Sendable {
         var file: any File
         /// The peers that were sent the last piece.
         var receivers: Set<ReplicaID> = []
-        /// If true, no new transfer uses this file, but transfers in progress may continue.
+        /// True if the file may have become corrupt since it was verified. No new transfer then uses it, but transfers
+        /// in progress may continue.
         var isDoubted = false
     }
 
@@ -52,9 +53,10 @@ final class SnapshotOffers: Sendable {
     private let pieceByteCount: Int
     private let state = Mutex(State())
 
-    /// Older offers are dropped. A peer that is still receiving one must restart.
+    /// The maximum number of verified snapshot files kept open for peers. Beyond it the oldest is closed, and a peer
+    /// that is still receiving that file must restart its transfer.
     private static let offerCountMax = 3
-    /// The size of one portion of the verification, in pieces.
+    /// How much of a snapshot file one verification step reads, as a multiple of the size of a piece sent to a peer.
     private static let piecesPerPortion = 4
 
     init(_ snapshots: SnapshotDirectory, _ fileSystem: any FileSystem, pieceByteCount: Int) {

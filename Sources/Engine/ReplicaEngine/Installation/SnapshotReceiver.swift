@@ -13,10 +13,12 @@ internal import ZooKeeperWire
 final class SnapshotReceiver {
     private let incoming: IncomingSnapshot
     @safe @exclusivity(unchecked) private var installation: Installation?
-    /// The applied slot when peers last said that their logs lack the next one, and how often they said it.
+    /// How many times peers have reported that their logs no longer hold the slot that this replica needs next, and
+    /// this replica's applied slot at the time. The count restarts when the applied slot changes.
     private var need = (slot: Slot.none, count: 0)
 
-    /// One peer's response is not enough, because another peer's log may reach further back.
+    /// The number of "my log no longer holds that slot" responses after which this replica requests a snapshot. One is
+    /// not enough, because another peer's log may reach further back.
     private static let needCountMin = 2
 
     init(_ directory: DataDirectory, _ identity: DirectoryIdentity, commandVersionMax: UInt16) {
@@ -63,7 +65,8 @@ final class SnapshotReceiver {
     /// Whether a peer could replace a failed store. A sole voter must not depend on its observers, which may be down or may need a snapshot from it.
     func canRepair(_ engine: ReplicaEngine) -> Bool { engine.voters != [engine.options.replica] }
 
-    /// See `ReplicaEngine.storeFailed`.
+    /// Starts replacing a failed store with a peer's snapshot, or stops the engine if no peer can supply one. See
+    /// `ReplicaEngine.storeFailed`.
     func repair(_ reason: String, _ engine: ReplicaEngine) {
         let leader = engine.forwarder.leader
         guard canRepair(engine), let other = nextPeer(after: leader, engine) else { return engine.stop(reason) }
@@ -88,7 +91,8 @@ final class SnapshotReceiver {
     }
 
     private func nextPeer(after replica: ReplicaID, _ engine: ReplicaEngine) -> ReplicaID? {
-        // A replica that is far behind may know none of the current members.
+        // Consider connected peers as well as known members, because a replica that is far behind may know none of the
+        // current members.
         let others = Set(engine.members.map(\.identity.replica) + engine.links.connected)
             .subtracting([engine.options.replica]).sorted()
         return others.first { $0 > replica } ?? others.first
@@ -103,7 +107,8 @@ final class SnapshotReceiver {
             engine.notices.append("receiving a snapshot from a peer: \(status)")
         }
         guard installation.phase == .receiving else { return }
-        // The values have come from a peer's log after all.
+        // The applied slot has advanced, so a peer's log supplied the missing values after all and the snapshot is no
+        // longer needed.
         if !installation.isRepair, engine.appliedSlot != need.slot { return end(engine) }
         guard engine.now >= installation.deadline, !installation.isWriting else { return }
         if let reason = installation.repairReason,
@@ -123,7 +128,8 @@ final class SnapshotReceiver {
         installation.deadline = engine.now.adding(milliseconds: Installation.pieceMilliseconds)
     }
 
-    /// The snapshot must be of a later slot than this one.
+    /// The slot that a peer's snapshot must be later than to be useful. Normally that is the applied slot. To replace a
+    /// failed store it is the slot before, because a snapshot at the applied slot will also do.
     private func lastUselessSlot(_ installation: Installation, _ engine: ReplicaEngine) -> Slot {
         installation.isRepair && engine.appliedSlot > .none ? engine.appliedSlot.previous : engine.appliedSlot
     }
@@ -137,7 +143,8 @@ final class SnapshotReceiver {
         }
         installation.lastProgress = engine.now
         guard bytes.byteCount > 0 else {
-            // The donor is preparing the snapshot, so no other peer is asked.
+            // An empty piece is a progress report: the peer is still preparing the snapshot. Keep waiting for it
+            // instead of asking another peer.
             installation.repetitionCount = 0
             installation.deadline = engine.now.adding(milliseconds: Installation.pieceMilliseconds)
             return installation.donorWork = (offset, name.byteCount)
@@ -194,7 +201,8 @@ final class SnapshotReceiver {
 
     // MARK: Switching stores
 
-    /// The new store is durable next to the old one. Records that in the log.
+    /// Called when the store built from the peer's snapshot is durable next to the old store. Appends a log record that
+    /// makes the snapshot the log's new base.
     func storeIsPrepared(_ prepared: PreparedStore, _ engine: ReplicaEngine) {
         pieceWritten(nil, engine)
         guard let installation, installation.phase == .preparing else { return }
@@ -208,7 +216,8 @@ final class SnapshotReceiver {
         }
     }
 
-    /// Switches to the new store once its record is durable and no thread uses the old store.
+    /// Switches to the store built from the peer's snapshot, once the log record of the new base is durable and no
+    /// thread uses the old store.
     func switchIfRecorded(_ engine: ReplicaEngine) {
         guard let installation, case .recording(let prepared, let sequence) = installation.phase,
             engine.log.durableSequence >= sequence, engine.checkpointer.isIdle

@@ -11,18 +11,19 @@ struct SnapshotRequestQueue {
     /// The earliest time for the next read. The rate limit leaves disk and network bandwidth for other work.
     private var restTick = Tick(rawValue: 0)
     private var limit: RateLimit
-    /// No existing snapshot was suitable, so a new one is being written.
+    /// True while a new snapshot is being written for a peer, because no existing snapshot was suitable.
     var awaitsSnapshot = false
     /// The progress of the most recently requested transfer.
     private var lastStatus = TransferStatus()
-    /// When a peer last sent a request; nil if no snapshot files need to be released.
+    /// When a peer last sent a request; nil if none has since the snapshot files kept open for peers were last
+    /// released.
     private var questionTick: Tick?
     private var notice = ProgressNotice()
 
     /// A request that makes no progress for this long is abandoned. Either the disk hangs, or the transfer thread is
     /// busy with other work.
     static let hangMilliseconds: UInt64 = 30_000
-    /// A peer that sends no request for this long has finished or failed.
+    /// A peer that sends no request for this long is assumed to have finished or abandoned its snapshot transfer.
     private static let silenceMilliseconds: UInt64 = 600_000
 
     init(bytesPerSecond: UInt64) { limit = RateLimit(byteCountPerSecond: bytesPerSecond, nowNanoseconds: 0) }
@@ -30,7 +31,8 @@ struct SnapshotRequestQueue {
     /// Queues a request. It replaces any earlier request from that peer, because a peer waits for one response at a
     /// time.
     ///
-    /// - Returns: whether the request is a repetition. If so, the caller should send a progress report.
+    /// - Returns: whether the peer has repeated a request that is still queued. If so, the caller should send it a
+    ///   progress report.
     mutating func take(_ question: SnapshotOffers.PieceRequest) -> Bool {
         guard let index = questions.firstIndex(where: { $0.receiver == question.receiver }) else {
             questions.append(question)

@@ -20,7 +20,7 @@ final class SnapshotSender {
 
     /// A peer requests a piece of a snapshot.
     func receive(_ request: SnapshotOffers.PieceRequest, _ engine: ReplicaEngine) {
-        // A request without a name must start at the beginning.
+        // A request that specifies no snapshot starts a new transfer, so its offset must be 0.
         guard request.name != .none || request.offset == 0 else { return }
         let now = engine.now
         requests.heard(now: now)
@@ -51,7 +51,8 @@ final class SnapshotSender {
         engine.maintenance.transfers.perform(job) { .done }
     }
 
-    /// The transfer thread has worked on a request.
+    /// Handles the transfer thread's result for a peer's request: a piece to send, progress in verifying the snapshot,
+    /// or no suitable snapshot.
     func finished(_ answer: SnapshotOffers.Answer, _ request: SnapshotOffers.PieceRequest, _ engine: ReplicaEngine) {
         let now = engine.now
         var status = TransferStatus(step: .writing, peer: request.receiver)
@@ -71,7 +72,8 @@ final class SnapshotSender {
             note(status, engine)
         case .none:
             requests.worked(on: request, byteCount: 0, isAnswered: true, now: now)
-            // A new snapshot cannot continue a transfer, and is useless to a peer that is ahead of this replica.
+            // Write a new snapshot only if the peer can use it. A peer in the middle of a transfer needs the rest of
+            // the snapshot that it specified, and a peer that is not behind this replica gains nothing.
             let wouldHelp = request.name == .none && engine.appliedSlot > request.after
             requests.awaitsSnapshot = wouldHelp && engine.checkpointer.requestSnapshotForPeer(engine)
             if requests.awaitsSnapshot { sendProgress(status, engine) } else { refuse(request.receiver, engine) }
@@ -85,12 +87,13 @@ final class SnapshotSender {
         engine.maintenance.transfers.perform(job) { .offered(.none, request) }
     }
 
-    /// Says that this replica has no suitable snapshot, and is not writing one.
+    /// Tells a requesting peer that this replica has no suitable snapshot, and is not writing one.
     private func refuse(_ receiver: ReplicaID, _ engine: ReplicaEngine) {
         engine.links.send(.snapshotPiece(.none, offset: 0), to: receiver)
     }
 
-    /// Says that a piece will follow. It is sent only in response to a request, so the peer stops waiting if this replica fails.
+    /// Tells a requesting peer that its snapshot piece is still being prepared, so that it keeps waiting. The report is
+    /// sent only in response to a request, so if this replica fails, the reports stop and the peer times out.
     private func sendProgress(_ status: TransferStatus, _ engine: ReplicaEngine) {
         note(status, engine)
         let slot = max(engine.appliedSlot, Slot.none.next)
@@ -105,10 +108,11 @@ final class SnapshotSender {
 }
 
 extension PeerMessage {
-    /// Says that a piece will follow, and how much of the preparation is done.
+    /// Makes a progress report, which tells a peer that the requested snapshot piece will follow and how much of the
+    /// preparation is done.
     ///
-    /// It is an empty piece at an offset other than 0, which every release can decode, and which one that does not know its
-    /// meaning ignores.
+    /// The report is encoded as an empty snapshot piece at a nonzero offset. Every release can decode that message, and
+    /// a release without progress reports ignores it.
     static func atWork(_ slot: Slot, doneByteCount: UInt64, byteCount: UInt64) -> PeerMessage {
         .snapshotPiece(SnapshotName(slot: slot, byteCount: byteCount, checksum: 0), offset: max(doneByteCount, 1))
     }

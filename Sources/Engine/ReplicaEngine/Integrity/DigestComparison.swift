@@ -31,7 +31,8 @@ struct DigestComparison {
     /// A voter's digest differs from this replica's, and no quorum has agreed on a digest since.
     private(set) var isDisputed = false
 
-    /// Whether a peer has sent its digest at a slot, and this replica's is still missing.
+    /// Whether a peer has sent its digest for `slot`, and this replica has not recorded its own digest for that slot
+    /// yet.
     func lacksOwn(at slot: Slot) -> Bool { rows.contains { $0.slot == slot && $0.own == nil } }
 
     /// The number of slots under comparison at a time. A replica that lags further is not compared.

@@ -6,8 +6,9 @@ internal import ZnodeTree
 
 /// Compares this replica's tree with those of the others, and acts on a mismatch.
 ///
-/// The digest covers every row with its zxids and timestamps, and is kept in checkpoints and snapshots. So it also reveals
-/// replicas that applied different values long ago. Replicas compare it at fixed slots, and at least once a second.
+/// The digest is a hash of every znode and session, including zxids and timestamps. It is stored in checkpoints and
+/// snapshots, so it also reveals replicas that applied different values long ago. Replicas compare digests at every
+/// slot that is a multiple of `digestPeriodSlotCount`, and at least once a second.
 final class DigestExchange {
     @safe @exclusivity(unchecked) private var comparison = DigestComparison()
     private var reportTick = Tick(rawValue: 0)
@@ -21,13 +22,16 @@ final class DigestExchange {
     /// Called after a snapshot has replaced the tree.
     func reset() { comparison = DigestComparison() }
 
-    /// Reports the digest at the fixed slots, and at any slot for which a peer has sent its own.
+    /// Called after `slot` was applied. Broadcasts this replica's digest if the slot is a multiple of
+    /// `digestPeriodSlotCount`, or if a peer has already sent its digest for that slot.
     func applied(_ slot: Slot, _ engine: ReplicaEngine) {
         guard let period = engine.options.cluster?.digestPeriodSlotCount else { return }
         if slot.rawValue % period == 0 || comparison.lacksOwn(at: slot) { report(engine) }
     }
 
-    /// The leader starts a comparison, because no replica is ahead of it. An idle replica does too, since there may be no leader.
+    /// Starts a digest comparison once a second, by broadcasting the digest at the applied slot. A peer can answer only
+    /// if it has not passed that slot. So the leader starts comparisons, because no replica is ahead of it. A replica
+    /// that has applied nothing for a second does so too, because there may be no leader.
     func tick(_ engine: ReplicaEngine) {
         guard engine.now >= reportTick else { return }
         reportTick = engine.now.adding(milliseconds: Self.periodMilliseconds)
@@ -62,7 +66,8 @@ final class DigestExchange {
             let reason =
                 "digest mismatch: the replicas' trees differ at slot \(slot.rawValue), and no quorum agrees on one"
             record(.disputed, reason, engine)
-            // The others need this replica's digest to reach the same verdict.
+            // Send the queued digest before stopping. The peers need it to conclude, like this replica, that no quorum
+            // agrees.
             engine.links.flush()
             engine.stop("\(reason); \(DigestMismatch.remedy(engine.directory))")
         }

@@ -16,13 +16,13 @@ enum DigestMismatch: String, CaseIterable {
         (try? directory.fileSystem.exists(path(in: directory))) == true
     }
 
-    /// Durable on return.
+    /// Writes the marker file for this mismatch, with `reason` as its content. The file is durable on return.
     func record(_ reason: String, in directory: DataDirectory) throws(FileError) {
         let bytes = Array("\(reason)\n".utf8)
         try unsafe directory.fileSystem.replaceFile(path(in: directory), with: bytes.span.bytes)
     }
 
-    /// Removes the records after the store was replaced.
+    /// Deletes the marker files of digest mismatches. Called after the store was replaced.
     static func forget(in directory: DataDirectory) throws(FileError) {
         for mismatch in allCases where mismatch.isRecorded(in: directory) {
             try directory.fileSystem.remove(mismatch.path(in: directory))

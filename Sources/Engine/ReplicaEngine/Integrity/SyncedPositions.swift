@@ -14,7 +14,8 @@ final class SyncedPositions {
     /// By replica. Kept in memory only.
     @safe @exclusivity(unchecked) private var positions = [SyncedPosition?](repeating: nil, count: 256)
 
-    /// Records what a message proves to be durable at its sender.
+    /// Records the slot or ballot that a message proves its sender to have synced. For example, a replica sends
+    /// `accepted` only after it has synced the slots.
     func note(_ message: PeerMessage, from sender: ReplicaIdentity) {
         var (ballot, slot) = (Ballot.none, Slot.none)
         switch message {
@@ -31,7 +32,9 @@ final class SyncedPositions {
         positions[index] = SyncedPosition(incarnation: sender.incarnation, promised: ballot, slot: slot)
     }
 
-    /// Tells a voter that has just connected how far it had synced. An old image of a non-voter does no harm.
+    /// Tells a voter that has just connected the highest slot and ballot that it is known to have synced, so that it
+    /// can detect a start from an old disk image. Non-voters are skipped, because their lost state cannot affect a
+    /// quorum.
     func remind(_ peer: ReplicaID, _ engine: ReplicaEngine) {
         guard let position = positions[Int(peer.rawValue)], engine.voters.contains(peer),
             engine.links.versions[peer]?.messages ?? 0 >= PeerWire.versionWithSynced
@@ -42,10 +45,11 @@ final class SyncedPositions {
     /// Stops this replica, and marks its directory, if it has lost what a peer knows it to have synced.
     static func check(_ position: SyncedPosition, from peer: ReplicaID, _ engine: ReplicaEngine) {
         let promised = engine.consensus.promised
-        // Slots that came with a snapshot count too, even if the store that held them is lost.
+        // Slots covered by an installed snapshot are not in the log, but count as synced, even if the store that held
+        // them was lost since.
         let slot = max(engine.consensus.lastAcceptedSlot, engine.log.firstRetainedSlot.previous)
         guard position.incarnation == engine.identity.incarnation, position.promised > promised || position.slot > slot,
-            // Without fsync, the operator has accepted the loss.
+            // If the log was written with fsync disabled, the operator has accepted that a crash loses recent writes.
             !engine.replay.log.wasUnsafeNoSync
         else { return }
         let reason =
@@ -60,13 +64,15 @@ final class SyncedPositions {
         engine.stop("\(reason); \(remedy(directory))")
     }
 
-    /// Refuses a directory that was found to be an old copy. The peers that knew it may have restarted since.
+    /// Throws if a marker file says that the data directory is an outdated copy. The marker is needed because the peers
+    /// that detected this keep their evidence only in memory, and may have restarted since.
     static func refuseMarked(_ directory: DataDirectory) throws(EngineError) {
         guard (try? directory.fileSystem.exists(markerPath(in: directory))) == true else { return }
         throw EngineError(.damaged, "\(directory.path): the data directory is an old copy; \(remedy(directory))")
     }
 
-    /// Only the file's presence counts. It holds one line for the operator.
+    /// The path of the file that marks the data directory as an outdated copy. Only the file's presence matters. It
+    /// holds one line of explanation for the operator.
     private static func markerPath(in directory: DataDirectory) -> FilePath { directory.path.appending("outdated") }
 
     private static func remedy(_ directory: DataDirectory) -> String {

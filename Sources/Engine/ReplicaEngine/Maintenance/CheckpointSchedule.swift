@@ -26,7 +26,8 @@ package struct CheckpointSchedule {
     var isRequested = false
     /// When to retry after a failed checkpoint.
     var retryTick: Tick?
-    /// The running checkpoint has idle priority: it runs only while no other thread needs the CPU.
+    /// Whether the running checkpoint has idle priority, which means that it runs only while no other thread needs the
+    /// CPU.
     private var hasIdlePriority = false
     /// Until this time, no checkpoint uses idle priority, because the last one that did took too long.
     private var idlePriorityTick = Tick(rawValue: 0)
@@ -34,7 +35,7 @@ package struct CheckpointSchedule {
     /// How long a checkpoint may run at idle priority. If it needs longer, the machine has no spare CPU time or its
     /// disk is slow.
     private static let idlePriorityMilliseconds: UInt64 = 1_000
-    /// How long checkpoints avoid idle priority after one has exceeded that limit.
+    /// How long checkpoints avoid idle priority after one has run longer than `idlePriorityMilliseconds`.
     private static let hurryingMilliseconds: UInt64 = 60_000
 
     // MARK: Snapshot
@@ -49,8 +50,9 @@ package struct CheckpointSchedule {
 
     // MARK: The log on disk
 
-    /// Each group is padded to whole blocks, so unbatched writes occupy about twenty times their size on disk. The
-    /// padded size counts towards a snapshot only once it reaches this minimum.
+    /// The number of bytes written to the log, including padding, from which the padding counts towards triggering a
+    /// snapshot. Below it, only the size of the applied proposals counts. Each group is padded to whole blocks, so
+    /// unbatched writes occupy about twenty times their size on disk.
     private static let writtenByteCountPerSnapshotMin = 256 * 1_048_576
     private var writtenSinceCheckpoint = 0
     private var writtenSinceSnapshot = 0
@@ -64,8 +66,8 @@ package struct CheckpointSchedule {
         }
     }
 
-    /// Whether to time the next apply. Reading the thread's clock costs two system calls, which is more than a small
-    /// proposal of fast commands, so those are only sampled.
+    /// Whether to measure how long the next proposal takes to apply. Reading the thread's clock takes two system calls,
+    /// which cost more than applying a small proposal of fast commands. Such proposals are therefore only sampled.
     func isWorthTiming(bytes: Int) -> Bool {
         bytes >= 16_384 || untimedCount >= 16 || commandNanoseconds == 0 || commandNanoseconds >= 20_000
     }
@@ -86,7 +88,7 @@ package struct CheckpointSchedule {
         self.deltaByteCount = deltaByteCount
     }
 
-    /// The store was opened, or has grown.
+    /// Recomputes the number of commands that triggers a checkpoint. Called when the store was opened or has grown.
     mutating func noteStore(byteCount: Int) { commandCountDue = Self.commandCountDue(storeByteCount: byteCount) }
 
     /// The number of commands after which a checkpoint would copy its maximum number of pages.
@@ -118,7 +120,8 @@ package struct CheckpointSchedule {
         return isRequested || deltaByteCount >= options.deltaByteCountCheckpoint
             || commandsSinceCheckpoint >= min(options.commandsPerCheckpointMax, commandCountDue)
             || activeReplayNanoseconds >= options.replayMillisecondsCheckpoint * 1_000_000
-            // A snapshot frees the log only up to a checkpoint.
+            // A snapshot is taken from the last checkpoint, so it makes the log obsolete only up to that checkpoint. A
+            // log that grows fast on disk therefore needs checkpoints too.
             || writtenSinceCheckpoint >= Self.writtenByteCountPerSnapshotMin / 2
             || now >= checkpointTick.adding(milliseconds: options.checkpointIntervalMilliseconds)
     }
@@ -194,8 +197,9 @@ package struct CheckpointSchedule {
 
     /// Whether to write a snapshot of the last checkpoint now.
     ///
-    /// - Parameter isSendingSnapshot: a peer is receiving the current snapshot, and will then need the log after it, which a new
-    ///   snapshot would release. So a new snapshot waits until the log is twice as long.
+    /// - Parameter isSendingSnapshot: a peer is receiving the current snapshot. It will then need the log after that
+    ///   snapshot, which a new snapshot would release. So during a transfer, the log must grow to twice the usual size
+    ///   before it triggers a new snapshot.
     func isSnapshotDue(
         now: Tick, isSendingSnapshot: Bool = false, storeByteCount: @autoclosure () -> Int, options: EngineOptions
     ) -> Bool {

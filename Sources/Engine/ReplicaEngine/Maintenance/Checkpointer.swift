@@ -14,16 +14,16 @@ final class Checkpointer {
     private struct SnapshotRequest {
         /// Nil for a snapshot in the data directory, which releases the log before it.
         var path: FilePath?
-        /// The checkpoint must have reached this slot.
+        /// The snapshot may start only once a checkpoint has reached this slot, because it is written from the store.
         var slot: Slot
-        /// A caller waits for it, so it runs at a higher priority.
+        /// Whether a caller is waiting for the snapshot. If so, it is written at a higher priority.
         var isAwaited = false
         var done: Completion = { _ in }
 
         var isOwn: Bool { path == nil }
     }
 
-    /// A delta that can be written once the log is durable through `sequence`.
+    /// A frozen delta whose checkpoint may start once the transaction log is durable through `sequence`.
     private struct FrozenDelta {
         var delta: Delta
         var sequence: LogSequence
@@ -35,13 +35,13 @@ final class Checkpointer {
     @safe @exclusivity(unchecked) private var frozen: FrozenDelta?
     @safe @exclusivity(unchecked) private var requests: [SnapshotRequest] = []
     @safe @exclusivity(unchecked) private var scrubbing: ScrubSchedule
-    /// The log's written bytes at the last tick.
+    /// The total number of bytes written to the transaction log, as of the last tick.
     private var logByteCount: UInt64 = 0
     private var idleCheckTick: Tick
 
     private static let checkpointRetryMilliseconds: UInt64 = 2_000
     private static let snapshotRetryMilliseconds: UInt64 = 60_000
-    /// Applies after a scrub that could not read the store.
+    /// The delay before the next scrub, after a scrub that could not read the store.
     private static let scrubRetryMilliseconds: UInt64 = 3_600_000
     /// How often an idle store may release the pages that it has read.
     private static let idleCheckMilliseconds: UInt64 = 1_000
@@ -61,7 +61,7 @@ final class Checkpointer {
             isCut: isCut)
     }
 
-    /// No maintenance thread uses the store.
+    /// Whether no checkpoint, snapshot or scrub is running, so that no maintenance thread uses the store.
     var isIdle: Bool { !schedule.isRunning && !schedule.isSnapshotRunning && scrubbing.running == nil }
 
     func cancelScrub() { scrubbing.running?.cancel() }
@@ -72,7 +72,9 @@ final class Checkpointer {
         add(SnapshotRequest(path: path, slot: engine.appliedSlot, isAwaited: true, done: done), engine)
     }
 
-    /// - Returns: whether a snapshot of the applied state is on its way.
+    /// Requests a snapshot for a lagging peer, unless one is already running or queued.
+    ///
+    /// - Returns: false if no snapshot can be written now.
     func requestSnapshotForPeer(_ engine: ReplicaEngine) -> Bool {
         guard !engine.isInstalling, engine.stopReason == nil, schedule.mayTakeSnapshot(now: engine.now) else {
             return false
@@ -81,7 +83,8 @@ final class Checkpointer {
         return true
     }
 
-    /// A log that begins after a slot can rebuild the store only together with a snapshot, so a missing one is written at once.
+    /// Requests a snapshot if the data directory has none and the log starts after `slot` instead of at the first slot.
+    /// Such a log alone could not rebuild a lost store.
     func replaceMissingSnapshot(logBase slot: Slot) {
         if slot > .none, schedule.snapshotSlot == .none { requests.append(SnapshotRequest(slot: slot)) }
     }
@@ -100,7 +103,8 @@ final class Checkpointer {
         startDueWork(engine)
     }
 
-    /// A store that was never written may have no checkpoint, not even of slot 0.
+    /// Whether no checkpoint is known to exist. A new store may have none, not even of slot 0, and a snapshot needs
+    /// one.
     private func lacksCheckpoint(_ engine: ReplicaEngine) -> Bool {
         schedule.checkpointSlot == .none && engine.counters.checkpoints == 0
     }
@@ -166,9 +170,10 @@ final class Checkpointer {
 
     /// Starts writing the frozen delta once its slots are durable in this replica's log.
     ///
-    /// Invariant (article *Design*, Checkpoints): the checkpoint is never ahead of the durable log. When the delta was frozen,
-    /// the log held each of its slots at or before `sequence`, and the log becomes durable in order. Later slots go into the
-    /// next delta, so this moment comes even on a disk that always lags.
+    /// Invariant (article *Design*, Checkpoints): the checkpoint is never ahead of the durable log. The log records of
+    /// all slots in the frozen delta are at or before `frozen.sequence`, and the log becomes durable in order, so it is
+    /// enough to wait for that sequence number. Later slots go into the next delta and do not raise the number. The
+    /// wait therefore ends even on a disk that always lags behind the writers.
     private func writeFrozen(_ engine: ReplicaEngine) {
         guard let frozen, frozen.sequence <= engine.log.durableSequence else { return }
         self.frozen = nil
@@ -235,7 +240,8 @@ final class Checkpointer {
             schedule.checkpointEnded(slot: report.slot, deltaByteCount: deltaByteCount)
             schedule.noteStore(byteCount: engine.store.byteCount)
         } catch {
-            // The store's replacement waits until no checkpoint runs.
+            // Mark the checkpoint as ended, because a failed store cannot be replaced while a checkpoint counts as
+            // running.
             schedule.isRunning = false
             return engine.storeFailed("reading the store failed after a checkpoint: \(error)")
         }
@@ -255,7 +261,8 @@ final class Checkpointer {
             if isOwn { schedule.snapshotEnded(slot: report.slot) } else { schedule.snapshotEnded() }
             releaseLog(engine)
             done(result)
-            // It also satisfies the requests that arrived while it was written.
+            // A snapshot in the data directory also satisfies the queued requests for such a snapshot, if it covers
+            // their slot.
             let satisfied = requests.filter { isOwn && $0.isOwn && $0.slot <= report.slot }
             requests.removeAll { isOwn && $0.isOwn && $0.slot <= report.slot }
             for request in satisfied { request.done(result) }
@@ -267,7 +274,8 @@ final class Checkpointer {
         }
     }
 
-    /// A corrupt store is replaced if a peer can supply one. Otherwise it keeps serving its intact rows.
+    /// Records the findings of a scrub. If the store is corrupt and a peer can supply a snapshot, the store is
+    /// replaced. Otherwise the replica keeps serving the store's intact rows.
     ///
     /// - Parameter findings: nil if the scrub was cancelled.
     func scrubEnded(_ findings: ScrubFindings?, _ engine: ReplicaEngine) {
@@ -290,7 +298,9 @@ final class Checkpointer {
 }
 
 extension SnapshotDirectory {
-    /// Copies one snapshot a day to the archive, as a starting point for recovery. After a failure, the next one is copied.
+    /// Copies the snapshot at `slot` to the log archive, unless the archive has one that is less than a day older.
+    /// Archived snapshots are the starting points for point-in-time recovery. A failed copy is ignored, because the
+    /// next snapshot is then copied instead.
     fileprivate func archive(
         _ slot: Slot, _ time: WallClockTime, in archive: LogArchive, while isOpen: () -> Bool
     ) {

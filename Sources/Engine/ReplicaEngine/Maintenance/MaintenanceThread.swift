@@ -9,7 +9,8 @@ struct Maintenance: Sendable {
     let snapshots: MaintenanceThread
     /// Reads all files periodically to detect corruption.
     let scrubs: MaintenanceThread
-    /// Sends and receives snapshots. It has a higher priority because a peer or a caller is waiting.
+    /// The thread that sends and receives snapshots. It has a higher priority than the snapshot and scrub threads,
+    /// because a peer or a caller is waiting for its work.
     let transfers: MaintenanceThread
 
     /// - Parameters:
@@ -76,7 +77,8 @@ final class MaintenanceThread: Sendable {
 
     private let name: String
     private let niceness: Int32
-    /// Whether jobs may use idle priority. That requires permission to leave it again.
+    /// Whether jobs may run at idle priority. They may only if the process has permission to raise a thread's priority
+    /// back to normal.
     private let canUseIdlePriority: Atomic<Bool>
     /// The running job must leave idle priority. It is atomic so that `hurry` never waits for a lock held by an
     /// idle-priority thread.
@@ -129,8 +131,8 @@ final class MaintenanceThread: Sendable {
             isHurried.store(true, ordering: .sequentiallyConsistent)
             return (state.idler, didWait)
         }
-        // The thread may have finished the job or started another meanwhile. That job then runs at normal priority,
-        // which is harmless.
+        // Since the lock was released, the maintenance thread may have finished its job and started another. The new
+        // job then loses its idle priority instead, which is harmless.
         if let idler { _ = IdleClass.leave(idler) }
         return idler != nil || didWait
     }
@@ -177,9 +179,10 @@ final class MaintenanceThread: Sendable {
         }
     }
 
-    /// Runs one job on the calling thread. Other threads may call this only if `start` was not called.
+    /// Runs one queued job on the calling thread. A thread other than the maintenance thread may call this only if
+    /// `start` was never called.
     ///
-    /// - Returns: false if there was none.
+    /// - Returns: false if no job was queued.
     func step() -> Bool {
         guard let job = state.withLock({ takeJob(&$0) }) else { return false }
         // Change the scheduling class without holding the lock. An idle-priority thread could be descheduled while

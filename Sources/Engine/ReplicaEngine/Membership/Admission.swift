@@ -3,29 +3,33 @@ internal import CoreTypes
 internal import PeerWire
 internal import ZnodeTree
 
-/// Gives replicas their votes: a new directory that replaces a lost one, and a learner that is to become a voter. The leader
-/// also moves the membership towards the list of servers here. The article *Replication* has the safety argument.
+/// Grants votes to two kinds of replica: one whose new data directory replaces a voter's lost directory, and a learner
+/// that has caught up. On the leader, it also proposes the membership changes that bring the membership in line with
+/// the server list. The article *Replication* has the safety argument.
 final class Admission {
-    /// Whether this replica voted at the last tick; nil before the first one.
+    /// Whether this replica was able to vote at the last tick; nil before the first tick.
     private(set) var isVoting: Bool?
-    /// Leader only: the next step is to remove this replica's own vote, which another leader must do.
+    /// Leader only: whether this replica must transfer leadership, because the next membership change removes its vote
+    /// and only another leader may propose that.
     private(set) var needsSuccessor = false
-    /// Leader only: the last contact with each member, in the incarnation that the membership names.
+    /// Leader only: when each member was last heard from. Messages from a different incarnation than the voter's in the
+    /// membership do not count.
     private(set) var lastContacts: [ReplicaID: Tick] = [:]
     /// Leader only: the learners that have reported that they have caught up.
     private var caughtUp: [ReplicaID: (incarnation: Incarnation, at: Tick)] = [:]
     private var requestTick = Tick(rawValue: 0)
     private var stepTick = Tick(rawValue: 0)
-    /// The candidate that was refused last, and how many times in a row.
+    /// The replica whose request to take over a vote was refused last, and how many times in a row it was refused.
     private var refused: (candidate: ReplicaIdentity, count: Int)?
 
     private static let requestPeriodMilliseconds: UInt64 = 1_000
-    /// A change that has not been applied is proposed again after this time.
+    /// A membership change that has not been applied is proposed again after this time.
     private static let stepPeriodMilliseconds: UInt64 = 200
-    /// A learner that lags by no more than this can get a vote.
+    /// A learner that lags by no more than this many slots counts as caught up, and can get a vote.
     private static let lagSlotCountMax: UInt64 = 256
 
-    /// The leader, the membership or the list of servers has changed, so the next tick need not wait.
+    /// Lets the next tick request a vote or propose a membership change without the usual delay. Called when the
+    /// leader, the membership or the server list has changed.
     func reconsider(now: Tick) { (requestTick, stepTick) = (now, now) }
 
     func peerDisconnected(_ replica: ReplicaID) { caughtUp[replica] = nil }
@@ -55,8 +59,9 @@ final class Admission {
             isVoting == true ? "this server is now a voter" : "this server is no longer a voter")
     }
 
-    /// True for a directory that replaces a voter's lost one, unless it was replaced itself. Also true for a learner that has
-    /// caught up: any earlier, and the voters would wait for it.
+    /// Whether this replica should ask the leader for a vote. It should if its data directory replaces a voter's lost
+    /// directory, unless the directory is itself a former member that was replaced. A learner should ask only once it
+    /// has caught up. If it got its vote earlier, quorums that need it would stall until it had caught up.
     private func needsVote(_ engine: ReplicaEngine) -> Bool {
         let own = engine.consensus.configuration.identity
         if engine.voters.contains(own.replica) { return replacesVoter(own, engine) && !wasMember(own, engine) }
@@ -82,8 +87,8 @@ final class Admission {
         if engine.isLeading, !replacesVoter(sender, engine) { lastContacts[sender.replica] = engine.now }
     }
 
-    /// Handles a peer's request for a vote. It is ignored, and the peer repeats it, unless this replica leads and no change is
-    /// in flight.
+    /// Handles a peer's request to become a voter. The request takes effect only if this replica is the leader and no
+    /// membership change is in flight. The peer repeats it periodically.
     func receiveRequest(from sender: ReplicaIdentity, _ engine: ReplicaEngine) {
         guard sender.replica != engine.options.replica else { return }
         if let id = engine.links.versions[sender.replica]?.serverID, engine.isTaken(for: id) { return }
@@ -96,13 +101,15 @@ final class Admission {
         engine.counters.refusedAdmissions += 1
         let count = refused.map { $0.candidate == sender ? $0.count + 1 : 1 } ?? 1
         refused = (sender, count)
-        // The first refusal is normal: a process that has just died still counts as alive.
+        // Log only the second refusal in a row. The first is normal, because the replaced server counts as alive for
+        // one election timeout after its last message.
         if count == 2 {
             engine.notices.append("server \(engine.serverID(of: sender.replica)) cannot rejoin as a voter: \(obstacle)")
         }
     }
 
-    /// Why a directory cannot take over a vote now; nil if it can.
+    /// Returns the reason why `candidate`, a new incarnation of a voter, cannot take over that voter's vote now; nil if
+    /// it can.
     private func obstacle(to candidate: ReplicaIdentity, _ engine: ReplicaEngine) -> String? {
         if wasMember(candidate, engine) {
             return "incarnation \(candidate.incarnation.value) is a former member that has been replaced; "
@@ -119,7 +126,9 @@ final class Admission {
         engine.isProposing && engine.appliedSlot.next >= engine.membership.firstSlot && engine.decisions.isEmpty
     }
 
-    /// The command takes effect at most once, and only while the list of servers is the one that it was made for.
+    /// Proposes `changed` as the next membership. The command carries the first slot of the current membership and the
+    /// version of the server list. So it takes effect at most once, and only if the server list has not changed
+    /// meanwhile.
     private func propose(_ changed: Membership, _ engine: ReplicaEngine) {
         invariant(mayChange(engine), "a membership change while another one is in flight")
         let body = ChangeMembershipBody(
@@ -136,7 +145,8 @@ final class Admission {
     private func proposeNextStep(_ engine: ReplicaEngine) {
         guard engine.now >= stepTick, mayChange(engine) else { return }
         let nextStepTick = engine.now.adding(milliseconds: Self.stepPeriodMilliseconds)
-        // Activate a new command version even without writes: until then, a member that is lost cannot be removed.
+        // A new command version takes effect only with a proposal, so propose a no-op in case no client writes. Until
+        // the new version is active, a member that has failed permanently cannot be removed.
         if engine.options.cluster?.servers != nil, engine.commandVersionToPropose > engine.commandVersion {
             stepTick = nextStepTick
             _ = engine.submitInternal(.noOp, session: .none, attachment: .none) { _ in }
@@ -154,10 +164,12 @@ final class Admission {
         propose(next, engine)
     }
 
-    /// The next membership. Its voters are this leader, and the wanted voters that already vote or have caught up.
+    /// Returns the next membership on the way to `wanted`. Its voters are this leader, and the wanted voters that
+    /// already vote or have caught up.
     ///
-    /// All votes change in one step, once every connected learner has caught up and a majority of the wanted voters is healthy.
-    /// Changing them one at a time would pass through a membership of two, which either server's failure stops.
+    /// All votes change in one step, once every connected learner has caught up and a majority of the wanted voters is
+    /// healthy. Adding or removing voters one at a time would pass through a membership of two voters, which loses its
+    /// quorum if either fails.
     ///
     /// - Returns: nil if the step must wait.
     private func step(from present: Membership, to wanted: ConfiguredMembers, _ engine: ReplicaEngine) -> Membership? {
@@ -178,13 +190,15 @@ final class Admission {
             }
             members.append(member)
         }
-        // A directory that replaces a lost one cannot cast the lost one's vote.
+        // A voter counts as healthy only if the server that reports is the incarnation in the membership. A new data
+        // directory with the same ID cannot vote in place of the lost one.
         let healthy = members.filter(\.isVoter).map(\.identity).filter { voter in
             engine.health(of: voter.replica) == .current
                 && engine.reports[voter.replica]?.incarnation ?? voter.incarnation == voter.incarnation
         }
         guard healthy.count(where: { wanted.voters.contains($0.replica) }) > wanted.voters.count / 2 else { return nil }
-        // A full list plus this leader is one member too many. The next leader adds the one that is left out.
+        // If the server list has the maximum size and omits this leader, keeping the leader exceeds the member limit by
+        // one. Leave out a non-voter or a new member for now. The next leader adds it.
         if members.count > Membership.memberCountMax,
             let leftOut = members.lastIndex(where: { !$0.isVoter })
                 ?? members.lastIndex(where: { present.index(of: $0.identity.replica) == nil })
@@ -194,7 +208,9 @@ final class Admission {
         return Membership(members)
     }
 
-    /// Without a list of servers, the configuration can give votes to members, but cannot take any away.
+    /// Returns the voters and observers that the cluster should have: those of the server list, if there is one.
+    /// Otherwise they are the current members, where the configuration can promote a member to a voter but cannot
+    /// demote one.
     private func wantedMembers(_ engine: ReplicaEngine) -> ConfiguredMembers {
         if let listed = engine.listedServers?.members { return listed }
         let configured = engine.options.cluster?.voters ?? []

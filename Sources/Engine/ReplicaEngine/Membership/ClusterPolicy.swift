@@ -14,7 +14,7 @@ package struct ClusterPolicy: Equatable, Sendable {
     package private(set) var leaders: [String] = []
     /// The group names and server IDs that must never lead.
     package private(set) var neverLeading: [String] = []
-    /// 0 for no leases.
+    /// The duration of a lease; 0 disables leases.
     package private(set) var leaseMilliseconds: UInt16 = 0
 
     package static let groupPrefix = "aviary.group."

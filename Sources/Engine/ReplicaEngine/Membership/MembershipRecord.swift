@@ -4,8 +4,8 @@ internal import DurableLog
 internal import PeerWire
 internal import ZnodeTree
 
-/// Follows the membership and the list of servers in the tree, and copies the membership to the log for the offline tools.
-/// The article *Replication* has the safety argument.
+/// Tracks the membership and the server list, which are stored in the tree. It also copies each new membership to the
+/// transaction log, where the offline tools read it. The article *Replication* has the safety argument.
 final class MembershipRecord {
     /// The first slot of the newest membership; `none` for the initial one.
     @safe @exclusivity(unchecked) private(set) var firstSlot = Slot.none
@@ -13,17 +13,22 @@ final class MembershipRecord {
     private(set) var recordedChosenSlot: Slot
     /// The cluster's list of servers; nil until it is first changed.
     private(set) var listed: ServerList?
-    /// Whether the list, or without one the membership, leaves this replica out.
+    /// Whether this replica is missing from the server list or, if there is no list, from the membership.
     private(set) var isLeftOut = false
     @safe @exclusivity(unchecked) var removed = RemovedServers()
-    /// The newest membership, until it is in the log.
+    /// The encoded newest membership while it still has to be appended to the log; nil afterwards. `isSoleVoter` says
+    /// whether this replica is its only voter.
     @safe @exclusivity(unchecked) var unrecorded: (bytes: [UInt8], isSoleVoter: Bool)?
-    /// How often the tree had changed its list when the list was last read.
+    /// The tree's count of server list changes when the list was last read. A different count means that the list must
+    /// be read again.
     @safe @exclusivity(unchecked) private var listChangeCount = 0
 
     init(chosenSlot: Slot) { recordedChosenSlot = chosenSlot }
 
-    /// No checkpoint begins while this is false. A record that `append` holds back does not count: it may wait for a quorum.
+    /// Whether the log has the newest membership. No checkpoint begins while this is false.
+    ///
+    /// It is also true while `append` deliberately delays a membership that makes this replica the sole voter. That
+    /// delay lasts until all earlier slots are chosen, which may need a quorum, and checkpoints must not wait for that.
     func isRecorded(chosenSlot: Slot) -> Bool {
         unrecorded.map { $0.isSoleVoter && chosenSlot.next < firstSlot } ?? true
     }
@@ -39,13 +44,16 @@ final class MembershipRecord {
         guard let row = tree.membership, let previous = MembershipCodec.decode(row.previous),
             let newest = MembershipCodec.decode(row.newest)
         else { return }
-        // The tree keeps no older memberships.
+        // Look for removed servers in the initial and the previous membership. The memberships between those two are
+        // not stored.
         for former in [engine.identity.firstMembership, previous] {
             followRemovals(newest, after: former, firstWithheldSlot: row.firstSlot, engine)
         }
         if let recovered {
             let isCurrent = row.newest == recovered.membership && !recovered.isMembershipUncertain
-            // A tree that lags behind the log may have an older membership than the log, but only one that is active.
+            // If the tree lags behind the log's chosen slots, the log may already hold a newer membership, which the
+            // tree's must not supersede. That is possible only if the tree's membership has taken effect within those
+            // slots.
             let mayBeOlder = tree.appliedSlot < recovered.chosenThrough && firstSlot <= recovered.chosenThrough
             if isCurrent || mayBeOlder { return }
         }
@@ -53,7 +61,8 @@ final class MembershipRecord {
         record(engine)
     }
 
-    /// Called after each applied slot, with the tree's values.
+    /// Called after each applied slot, to detect a change of the membership or the server list. `firstSlot` is the
+    /// first slot of the tree's newest membership, and `listChangeCount` is the tree's count of server list changes.
     func applied(_ slot: Slot, firstSlot: Slot, listChangeCount: Int, _ engine: ReplicaEngine) {
         if firstSlot != self.firstSlot { membershipChanged(in: slot, firstSlot: firstSlot, engine) }
         guard listChangeCount != self.listChangeCount else { return }
@@ -124,7 +133,8 @@ final class MembershipRecord {
 
     // MARK: Recording in the log
 
-    /// Appends the newest membership to the log. If the log is full, a later call does.
+    /// Appends the newest membership to the log, unless it is already there. If the log is full, the membership stays
+    /// pending for a later call.
     func record(_ engine: ReplicaEngine) { try? append(engine) }
 
     /// Appends the newest membership to the log. It must be called before appending any value of a slot that the
@@ -142,8 +152,10 @@ final class MembershipRecord {
         unrecorded = nil
     }
 
-    /// Records the chosen prefix. The first record that reaches the newest membership is synced at once, because a new voter
-    /// may vote only after it. Any other goes with the next group.
+    /// Appends a log record which says that all slots through `slot` are chosen.
+    ///
+    /// The first such record that covers every slot before the newest membership takes effect is synced at once,
+    /// because a new voter may vote only after that record is durable. Any other record waits for the next group.
     func append(chosenThrough slot: Slot, _ engine: ReplicaEngine) throws(LogRefusal) -> LogSequence {
         let isFirst = slot.next >= firstSlot && recordedChosenSlot.next < firstSlot
         let sequence = try engine.log.append(chosenThrough: slot, isUrgent: isFirst)

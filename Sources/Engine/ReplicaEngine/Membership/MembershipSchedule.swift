@@ -25,11 +25,12 @@ package enum MembershipSchedule {
 }
 
 extension DirectoryIdentity {
-    /// The lowest run number of this directory.
+    /// The lowest run number of this data directory. A run number counts process starts, and is part of every
+    /// attachment ID.
     ///
     /// A directory that replaces a lost one may apply its predecessor's commands while it catches up, so it must not
     /// reuse the predecessor's attachment IDs. It therefore starts at a pseudo-random number in the upper half of the
-    /// range. The initial members start at 1.
+    /// range. For an initial member the result is 0, and its run numbers start at 1.
     var firstRunNumber: UInt64 {
         let own = ReplicaIdentity(replica: replica, incarnation: incarnation)
         if firstMembership.members.contains(where: { $0.identity == own }) { return 0 }

@@ -10,7 +10,7 @@ final class ProgressReports {
     struct Report {
         var incarnation: Incarnation
         var durableThrough: Slot
-        /// Nil while the replica lags.
+        /// When the replica began to report that it is up to date; nil while it lags.
         var currentSince: Tick?
         var received: Tick
     }
@@ -19,7 +19,7 @@ final class ProgressReports {
     private var others: [ReplicaID: Report] = [:]
     /// The last slot that is applied and durable here.
     private var durableThrough = Slot.none
-    /// The next value of `durableThrough`, once the log is durable through `sequence`.
+    /// A pending update: `durableThrough` advances to `slot` once the log is durable through `sequence`.
     private var mark: (slot: Slot, sequence: LogSequence)?
     private var sent = (durableThrough: Slot.none, isCurrent: false)
     private var dueTick = Tick(rawValue: 0)
@@ -35,7 +35,7 @@ final class ProgressReports {
             let isFresh = engine.freshness.tick.map { engine.now < $0.adding(milliseconds: Self.periodMilliseconds) }
             return isFresh == true && !engine.isInstalling ? .current : .behind
         }
-        // Version 0.1 sends no reports.
+        // Peers that run version 0.1 send no progress reports, so assume that they are up to date.
         if let versions = engine.links.versions[replica], versions.commands < CommandVersion.third { return .current }
         guard let report = others[replica],
             engine.now < report.received.adding(milliseconds: 2 * Self.periodMilliseconds)
@@ -43,7 +43,8 @@ final class ProgressReports {
         return report.currentSince == nil ? .behind : .current
     }
 
-    /// Whether a quorum of the newest membership has synced all slots before that membership.
+    /// Whether a quorum of the newest membership's voters has synced all slots before the one at which that membership
+    /// takes effect.
     func hasQuorumSyncedEarlierSlots(_ engine: ReplicaEngine) -> Bool {
         let count = engine.members.filter(\.isVoter).map(\.identity).count { voter in
             let report = others[voter.replica].flatMap { $0.incarnation == voter.incarnation ? $0 : nil }
@@ -53,7 +54,9 @@ final class ProgressReports {
         return count >= engine.newestMembership.quorumCount
     }
 
-    /// Sends a report once a second, and at once after a change that a reconfiguration may be waiting for.
+    /// Sends a progress report to the peers once a second. A report also goes out at once if this replica has caught
+    /// up, has fallen behind, or has just synced all slots before the newest membership, because a reconfiguration may
+    /// be waiting for that.
     func tick(_ engine: ReplicaEngine) {
         if let mark, mark.sequence <= engine.log.durableSequence {
             durableThrough = max(durableThrough, mark.slot)

@@ -3,21 +3,24 @@ internal import CoreTypes
 
 /// The servers that were removed from the cluster and may still be running.
 ///
-/// A removed server receives the slots that tell it of its removal and answer its last clients, and no later ones. It is known by
-/// its incarnation, so a new directory under the same ID can catch up before it is added.
+/// A removed server still receives the slots that it needs to learn of its removal and to answer its last clients, but
+/// no later ones. The restriction applies only to the removed incarnation, so a new data directory with the same server
+/// ID can catch up before it is added.
 struct RemovedServers {
     private struct Entry {
-        /// Nil until it is heard from, if the membership did not record it, as with observers.
+        /// The removed server's incarnation. The membership does not record it for some members, such as observers. It
+        /// is then nil until the server sends a message.
         var incarnation: Incarnation?
-        /// When its clients have left.
+        /// The end of the grace period, by which the removed server's clients have disconnected.
         var deadline: Tick
-        /// Nil before the deadline.
+        /// The first slot that is not sent to the removed server; nil during the grace period.
         var firstWithheldSlot: Slot?
     }
 
     private var entries: [ReplicaID: Entry] = [:]
 
-    /// A removed server keeps its clients for half a second, and then answers their outstanding requests.
+    /// How long a removed server still receives new slots. It needs that time because it keeps serving its clients for
+    /// half a second, and then answers their outstanding requests.
     private static let graceMilliseconds: UInt64 = 2_000
 
     func contains(_ replica: ReplicaID) -> Bool { !entries.isEmpty && entries[replica] != nil }
@@ -29,7 +32,8 @@ struct RemovedServers {
 
     /// Records the members that a new membership leaves out.
     ///
-    /// - Parameter firstWithheldSlot: nil to give them a grace period from `now`.
+    /// - Parameter firstWithheldSlot: the first slot that the removed members may not receive; nil to give them a grace
+    ///   period that starts `now`.
     mutating func follow(_ newest: Membership, after previous: Membership, firstWithheldSlot: Slot?, now: Tick) {
         entries = entries.filter { newest.index(of: $0.key) == nil }
         for identity in previous.members.map(\.identity) where newest.index(of: identity.replica) == nil {
@@ -43,7 +47,9 @@ struct RemovedServers {
         }
     }
 
-    /// Forgets a server whose ID belongs to another directory now.
+    /// Records a message from `sender`. If the sender has a removed server's ID but another incarnation, it is a new
+    /// data directory, and no longer counts as removed. If the removed incarnation was unknown, the sender's is
+    /// assumed.
     mutating func heard(from sender: ReplicaIdentity) {
         guard contains(sender.replica), let entry = entries[sender.replica] else { return }
         if entry.incarnation == nil {
@@ -53,7 +59,8 @@ struct RemovedServers {
         }
     }
 
-    /// Ends the grace periods that are over. A removed server votes until the memberships that include it have ended.
+    /// Starts withholding slots, from `nextSlot` on, from each removed server whose grace period has ended. A server
+    /// that still belongs to an active membership is skipped, because its vote may be needed.
     mutating func tick(now: Tick, nextSlot: Slot, memberships: [ScheduledMembership]) {
         for (replica, entry) in entries where entry.firstWithheldSlot == nil && now >= entry.deadline {
             guard memberships.allSatisfy({ $0.membership.index(of: replica) == nil }) else { continue }

@@ -6,16 +6,22 @@ struct Nominees {
     var expiry = Tick(rawValue: 0)
 }
 
-/// A certificate without a server ID proves only a host, so the peer is refused until the list names that host. But a
-/// change that needs the new voter for its quorum is refused until that peer has connected.
+/// Lets a new server connect shortly before it is added to the server list.
 ///
-/// The refused change therefore supplies the host for a while, and succeeds when it is repeated. That grants nothing new:
-/// the same client could have added the server as an observer.
+/// A TLS certificate without a server ID proves only the peer's host, so such a peer is refused until the server list
+/// contains that host. But a reconfiguration that needs the new voter for its quorum is refused until that peer has
+/// connected.
+///
+/// To break this cycle, the hosts in the refused reconfiguration are accepted for a while. The peer can then connect,
+/// and the reconfiguration succeeds when it is repeated. This grants the client no new power, because it could have
+/// added the same server as an observer.
 extension ReplicaEngine {
-    /// A waiting server connects again about once a second.
+    /// How long a server from a refused reconfiguration may connect. This is ample, because a refused server retries
+    /// about once a second.
     private static let nominationMilliseconds: UInt64 = 60_000
 
-    /// Remembers the new servers of a change, in place of earlier ones. The caller must have checked the client's permission.
+    /// Remembers the servers that `change` would add, so that they may connect for a while. They replace any servers
+    /// remembered earlier. The caller must have checked the client's permission to reconfigure.
     package func nominate(_ change: ServerChange) {
         guard let present = servers, let next = try? present.changed(by: change) else { return }
         nominees = Nominees(

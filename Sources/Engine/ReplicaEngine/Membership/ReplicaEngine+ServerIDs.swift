@@ -3,7 +3,8 @@ package import CoreTypes
 package import ZnodeTree
 internal import ZooKeeperWire
 
-/// Translates replica numbers to server IDs, and keeps a replica number from being used under two IDs.
+/// Translates between replica numbers, the one-byte internal IDs, and the server IDs that operators configure. Also
+/// prevents two server IDs from using the same replica number.
 extension ReplicaEngine {
     /// The ID to show for a replica. One that this server has never heard of appears under its replica number.
     package func serverID(of replica: ReplicaID) -> ServerID {
@@ -21,8 +22,8 @@ extension ReplicaEngine {
         return members.contains { serverID(of: $0.identity.replica).rawValue == 0 } ? -1 : 0
     }
 
-    /// The ID that holds a replica number according to replicated state; nil if the number is free. No configuration file has
-    /// a part in this.
+    /// The server ID to which the cluster has assigned a replica number; nil if the number is free. The answer comes
+    /// from the server list or the initial membership, never from a local configuration file.
     func assignedID(of replica: ReplicaID) -> ServerID? {
         if let listedServers { return listedServers[replica]?.member.id }
         return identity.initialMembers?.index(of: replica).map { _ in identity.initialServerIDs[replica] }
@@ -31,18 +32,21 @@ extension ReplicaEngine {
     /// Whether the cluster has given this ID's replica number to another ID.
     func isTaken(for id: ServerID) -> Bool { assignedID(of: id.replica).map { $0 != id } ?? false }
 
-    /// Why a peer cannot connect under an ID; nil if it can.
+    /// Returns the reason why a peer may not connect with server ID `id`, whose replica number may belong to another
+    /// ID; nil if it may connect.
     ///
-    /// A replica that lags may not know yet that the number has passed to another ID, and may need this peer to catch up. So it
-    /// accepts the peer for now, unless the peer claims a member's incarnation, and with that its vote.
+    /// If this replica lags, it may not know yet that the cluster has reassigned the replica number to `id`, and it may
+    /// need this peer to catch up. So it accepts the peer for now, unless the peer claims the incarnation of a member,
+    /// which would give it that member's vote.
     package func refusal(of peer: ReplicaIdentity, as id: ServerID) -> String? {
         guard let reason = assignedID(of: peer.replica).flatMap(id.collision(with:)) else { return nil }
         let isMember = activeMemberships.contains { $0.members.contains { $0.identity == peer } }
         return isMember || health(of: options.replica) == .current ? reason : nil
     }
 
-    /// A replica number passes to another ID only after the previous server has left completely. Otherwise the new server would
-    /// seem to have the previous one's vote, and the change would count as complete too early.
+    /// Rejects a new server list that assigns a replica number to another server ID while the previous holder is still
+    /// listed, a member or connected. Otherwise the new server would seem to have the previous one's vote, and the
+    /// reconfiguration would count as complete too early.
     func checkServerIDs(from present: ServerList, to next: ServerList) throws(ServerChangeRefusal) {
         for id in next.ids {
             let isInUse = isMember(id.replica) || links.versions[id.replica] != nil || id.replica == options.replica
@@ -51,7 +55,8 @@ extension ReplicaEngine {
                 throw ServerChangeRefusal(.badArguments, "\(reason), or first remove and stop server \(holder)")
             }
         }
-        // Release 0.2 stops at a list with such an ID.
+        // Release 0.2 stops if the server list contains an extended ID (0, or above 254), so all servers must be
+        // upgraded first.
         guard commandVersion < ServerID.commandVersion,
             let id = (next.ids + next.policy.serverIDs).first(where: \.isExtended)
         else { return }
@@ -69,7 +74,7 @@ extension DirectoryState {
         return ServerIDTable(identity.initialServerIDs.extended + [identity.serverID])
     }
 
-    /// The same, updated by the list of servers in this directory's tree.
+    /// The server IDs from the identity file, updated with those in the server list that `tree` holds.
     package func serverIDs(with tree: inout ZnodeTree) -> ServerIDTable {
         guard let found = try? tree.servers(), let list = try? ServerList(found.text, version: found.version) else {
             return serverIDs

@@ -9,14 +9,14 @@ internal import ZooKeeperWire
 /// list that it was based on is still current. The leader then changes the membership to match (`Admission`). The
 /// article *0012* has the safety argument.
 extension ReplicaEngine {
-    /// The cluster's own server list; nil until the first reconfiguration.
+    /// The replicated server list, which is stored in the tree; nil until the first reconfiguration.
     package var listedServers: ServerList? { membership.listed }
 
-    /// The version of the cluster's own server list; 0 if there is none.
+    /// The version of the replicated server list; 0 if there is none.
     package var listedVersion: UInt64 { membership.listed?.version ?? 0 }
 
-    /// The effective server list: the cluster's own, or else the configured servers that are members. Nil for a
-    /// standalone server.
+    /// The effective server list: the replicated one if it exists, or else the servers in the local configuration that
+    /// are members. Nil for a standalone server.
     package var servers: ServerList? {
         if let listedServers { return listedServers }
         guard let configured = options.cluster?.servers else { return nil }
@@ -47,7 +47,8 @@ extension ReplicaEngine {
     /// All members of the newest membership.
     package var members: [Member] { newestMembership.members }
 
-    /// Whether this replica's vote counts in the next slot. A new voter says so only once it has synced all earlier slots.
+    /// Whether this replica's vote counts in the next slot. For a new voter, this becomes true only once it has synced
+    /// all earlier slots.
     package var isVoting: Bool { consensus.mayVote && admission.isVoting != false }
 
     /// The voters of the newest membership.
@@ -88,7 +89,8 @@ extension ReplicaEngine {
                 .badArguments, "\(far.name) is not on a loopback address; give the servers a secret first")
         }
         let healthy = next.servers.map(\.member.replica).filter { replica in
-            // A removed server can only catch up after it is added.
+            // A removed server receives no slots, so it cannot catch up until it is added again. It counts as healthy
+            // if it is merely connected.
             isCutOff(replica) ? health(of: replica) != .away : health(of: replica) == .current
         }
         let away = next.voters.filter { !healthy.contains($0) }
@@ -109,12 +111,13 @@ extension ReplicaEngine {
         return ServerChangePlan(present: present, next: next, command: command, healthy: healthy)
     }
 
-    /// Release 0.2 stops at a list with a TLS port, and cannot restart with a wildcard host in its `dynamicConfigFile`.
+    /// Rejects a server list with a TLS port or a wildcard host while a server may still run release 0.2. That release
+    /// stops if the list has a TLS port, and cannot restart with a wildcard host in its `dynamicConfigFile`.
     private func requireUpgradedServers(from present: ServerList, to next: ServerList) throws(ServerChangeRefusal) {
         guard next.hasTLSPortOrWildcard else { return }
         let isFirstUse = present.version == 0 || !present.hasTLSPortOrWildcard
         let outdated = Set((present.servers + next.servers).map(\.member.replica)).sorted().filter { replica in
-            // Release 0.2 is the last one without this message version.
+            // A message version below `versionWithSynced` identifies release 0.2 or earlier.
             if let versions = links.versions[replica] { return versions.messages < PeerWire.versionWithSynced }
             return isFirstUse && replica != options.replica && present[replica] != nil && next[replica] != nil
         }
@@ -147,7 +150,8 @@ extension ReplicaEngine {
                 """
             )
         }
-        // The first list is built from one server's configuration, so a mistake there must not change the voters.
+        // The first replicated server list is built from this server's local configuration. Require that configuration
+        // to match the membership, so that a mistake in it cannot change the voters.
         guard
             present.version > 0 || voters.allSatisfy(present.voters.contains) && present.servers.count == members.count
         else {

@@ -62,8 +62,9 @@ package struct ServerEntry: Equatable, Sendable {
     /// `server.N`, or `--server N`, for messages.
     package var name: String { line > 0 ? "server.\(member.id)" : "\(file) \(member.id)" }
 
-    /// The entry as a line of a dynamic configuration. It includes a client address only if the entry has one: a client
-    /// that follows the configuration would abandon all servers other than those listed with an address.
+    /// The entry as a line of a dynamic configuration file. The client part, after the semicolon, is written only if
+    /// the entry has a client port. None is invented, because a client that tracks the configuration would then abandon
+    /// every server that is listed without one.
     package var text: String { text(defaultClientAddress: "0.0.0.0") }
 
     /// - Parameter defaultClientAddress: for a client port without an address; nil writes the port alone.
@@ -185,7 +186,8 @@ package struct ConfiguredServer: Equatable, Sendable {
     /// Whether the host is a wildcard address, which can be listened on but not connected to.
     package var isWildcard: Bool { ConfiguredServer.isWildcard(host) }
 
-    /// Whether it is an observer that the others never dial, because it has no address. It connects to them.
+    /// Whether this is an observer with a wildcard address. The other servers cannot connect to it, so it opens all its
+    /// peer connections itself.
     package var onlyDials: Bool { isObserver && isWildcard }
 
     package static func isWildcard(_ host: String) -> Bool { ["0.0.0.0", "::", "0:0:0:0:0:0:0:0"].contains(host) }

@@ -9,11 +9,12 @@ internal import ZnodeTree
 package struct ServerID: Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: Int
 
-    /// The command version from which a cluster can have extended IDs.
+    /// The first command version that allows extended server IDs, which are 0 and all IDs above 254.
     package static var commandVersion: UInt16 { CommandVersion.fifth }
 
-    /// Extended IDs share the replica numbers 128 to 254. Their count is prime, so IDs at equal distances, such as 1000, 2000
-    /// and 3000, get different numbers. Stored data depends on both constants.
+    /// Extended server IDs (0, and those above 254) are mapped to the replica numbers 128 to 254, modulo 127. Because
+    /// 127 is prime, evenly spaced IDs such as 1000, 2000 and 3000 get different numbers. Stored data depends on both
+    /// constants.
     private static let firstSharedNumber = 128
     private static let sharedNumberCount = 127
 
@@ -32,7 +33,8 @@ package struct ServerID: Hashable, Comparable, Sendable, CustomStringConvertible
     /// The ID that equals a replica number.
     package init(_ replica: ReplicaID) { rawValue = Int(replica.rawValue) }
 
-    /// Whether it differs from its replica number, as 0 and all IDs above 254 do.
+    /// Whether this ID is extended, which means that it differs from its one-byte replica number. That is the case for
+    /// 0 and all IDs above 254.
     package var isExtended: Bool { !(1...Limits.replicaNumberMax).contains(rawValue) }
 
     package var replica: ReplicaID {
@@ -65,14 +67,16 @@ extension [ServerID] {
     }
 }
 
-/// The server ID of each replica number. Only extended IDs are stored, because any other equals its replica number.
+/// Maps replica numbers to server IDs. Only extended IDs (0, and those above 254) are stored, because any other ID
+/// equals its replica number.
 package struct ServerIDTable: Hashable, Sendable {
     /// In ascending order, each with a different replica number.
     package private(set) var extended: [ServerID] = []
 
     package init(_ ids: [ServerID] = []) { for id in ids { insert(id) } }
 
-    /// Nil unless the values are the `extended` IDs of a table.
+    /// Restores a table from its stored `extended` IDs. Returns nil unless all values are extended IDs, in ascending
+    /// order and with distinct replica numbers.
     init?(stored values: [Int]) {
         self.init(values.compactMap(ServerID.init(exactly:)))
         guard extended.map(\.rawValue) == values else { return nil }
@@ -83,7 +87,7 @@ package struct ServerIDTable: Hashable, Sendable {
     /// The server IDs of replicas, for messages.
     package func listed(_ replicas: [ReplicaID]) -> String { replicas.map { self[$0] }.listed }
 
-    /// Replaces the ID that has the same replica number.
+    /// Adds a server ID to the table, replacing any ID with the same replica number.
     package mutating func insert(_ id: ServerID) {
         extended.removeAll { $0.replica == id.replica }
         if id.isExtended { extended.insert(id, at: extended.count { $0 < id }) }

@@ -41,8 +41,10 @@ struct AcceptorState {
         return state
     }
 
-    /// The chosen prefix ends before a torn record, even if its group's header says more. Within the prefix, this replica could
-    /// only answer "unknown" for the slot, and no leader could ever discard a torn copy of it.
+    /// The last slot that this replica treats as chosen after recovery. It stops before the first torn (partly written)
+    /// record of an unapplied slot, even if a group header in the log says that more slots are chosen. If the torn slot
+    /// counted as chosen, this replica could only report its value as "unknown", and no leader could ever discard a
+    /// torn copy of that value.
     private var chosenThrough: Slot {
         let known = max(recovered.chosenThrough, appliedSlot)
         let torn = recovered.accepted.first { $0.isTorn && $0.slot > max(appliedSlot, recovered.baseSlot) }
@@ -76,8 +78,8 @@ struct AcceptorState {
         return batch.descriptor
     }
 
-    /// The unchosen slots before the start of the log for which it has no record. Their segments were either deleted,
-    /// or recycled for a checkpoint that the store no longer holds.
+    /// Returns the slots after `chosen` and before `end`, the log's first retained slot, for which the log has no
+    /// record. Their segments were either deleted, or recycled after a checkpoint that the store has since lost.
     private func gone(before end: Slot, after chosen: Slot) -> [SlotRange] {
         var ranges: [SlotRange] = []
         var next = chosen.next
@@ -89,7 +91,8 @@ struct AcceptorState {
         return ranges
     }
 
-    /// Describes the lost records of chosen slots. A slot up to the log's base has no ballot bound: it may have come
+    /// Describes the chosen, unapplied slots whose log records are corrupt, each with an upper bound on the ballot of
+    /// the lost record if one is known. A slot at or before the log's base has no such bound: its value may have come
     /// from a snapshot, and its log record may hold an older, different value.
     private func damagedSlots(through last: Slot) throws(EngineError) -> [DamagedSlot] {
         var slots: [DamagedSlot] = []
@@ -113,7 +116,8 @@ struct AcceptorState {
     private func damaged(through last: Slot) -> [SlotRange] {
         var ranges: [SlotRange] = []
         var next = appliedSlot.next
-        // An intact record may have been superseded by one that is lost.
+        // If recovery may have missed records, treat all these slots as damaged. Even an intact record may have been
+        // superseded by a missing one.
         if recovered.mayMissRecords { return next <= last ? [SlotRange(first: next, last: last)] : [] }
         func miss(_ first: Slot, _ end: Slot) {
             if first <= end { ranges.append(SlotRange(first: first, last: end)) }

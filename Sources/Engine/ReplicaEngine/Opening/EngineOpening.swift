@@ -80,8 +80,9 @@ struct EngineOpening {
                 + "configuration that lists them or the current members, even if it is the only server left")
     }
 
-    /// Rejects a configuration that omits voters that a former sole voter has gained, which the bootstrap record does
-    /// not show. If the tree may hold a server list, the check is made after the tree is open instead.
+    /// Refuses to start a former sole voter whose configuration omits voters that were added later. The bootstrap
+    /// record lists only the initial voter, so the check uses the newest membership. If the tree may hold a server
+    /// list, the check is made after the tree is open instead.
     private func refuseOtherVoters(_ directory: DataDirectory, _ known: DirectoryIdentity) throws(EngineError) {
         guard known.commandVersion < CommandVersion.third, let configured = options.cluster?.voters,
             !configured.isEmpty, known.initialMembers?.voters.count == 1,
@@ -163,7 +164,8 @@ struct EngineOpening {
             }
             try refuse(commandVersion: tree.commandVersion)
             var identity = try settleIdentity(directory, known, recovered, log, base)
-            // In a restored directory, only the store records the command version so far.
+            // A directory restored from a snapshot has its command version only in the store, so copy the version to
+            // the identity file.
             if tree.commandVersion > identity.commandVersion {
                 identity.commandVersion = tree.commandVersion
                 try directory.write(identity)
@@ -178,7 +180,8 @@ struct EngineOpening {
             return try makeEngine(directory, identity, store, tree, log, recovered, report, life)
         } catch {
             log.close()
-            // Report the truncation now, because the next start will find no trace of it.
+            // Recovery has truncated the log's torn last group. Include that in the error, because the next start will
+            // find no trace of it.
             guard recovered.report.cut?.mayHaveBeenAcknowledged == true else { throw error }
             throw EngineError(
                 error.kind,
@@ -321,8 +324,9 @@ struct EngineOpening {
             }
             try apply(entry.slot, bytes, &tree, output)
             report.activeCommandCount += max(output.results.count, 1)
-            // The previous run may have ended with a checkpoint in progress and almost a full delta on top. Split the
-            // replay, because one checkpoint of both would need twice the memory.
+            // The previous run may have ended with a checkpoint in progress and an almost full active delta, so the
+            // replay can hold two deltas' worth of commands. Split it into two deltas, because a single checkpoint of
+            // all of it would need twice the memory.
             if tree.frozenDelta == nil, report.activeCommandCount >= commandCountMax {
                 _ = tree.freeze()
                 report.activeCommandCount = 0

@@ -11,8 +11,9 @@ internal import ZnodeStore
 /// Invariant: a replica starts empty only if neither the data directory nor the log's directory holds any data.
 /// Otherwise the start fails with an error that identifies the data, before anything is created or written.
 ///
-/// The check therefore runs before the locks are taken. Only a log can appear in between, if another replica starts. So
-/// the log is checked again under its lock before it is changed (`DataDirectory.discardUnusedLog`).
+/// To write nothing, the check runs before the directory locks are taken. The only data that can appear between the
+/// check and the locking is a transaction log, created by another replica that is starting. So the log is checked again
+/// under its lock before it is changed (`DataDirectory.discardUnusedLog`).
 struct FirstStart {
     let path: FilePath
     let logPath: FilePath
@@ -50,7 +51,8 @@ struct FirstStart {
         }
     }
 
-    /// Rejects a log that is in use. Its identity file is either in another directory or was deleted.
+    /// Throws if `directory` holds a transaction log that a replica has used. The data directory has no identity file
+    /// at this point, so either the log belongs to another data directory or the file was deleted.
     ///
     /// A log without promises or accepted values is unused, unless it belongs to another replica that is waiting for
     /// its peers. The article *ReplicaEngine* has the safety argument.

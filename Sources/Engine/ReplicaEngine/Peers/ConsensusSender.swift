@@ -3,19 +3,21 @@ internal import CoreTypes
 internal import DequeModule
 internal import PeerWire
 
-/// Sends the messages of consensus: attaches values, holds messages until their records are durable, and decides which
-/// peers can wait.
+/// Sends the messages of the consensus protocol. It attaches the proposal bytes, holds a message until the log records
+/// that it depends on are durable, and decides which messages may be delayed for batching.
 final class ConsensusSender {
-    /// Messages that wait for records to become durable, in token order.
+    /// Messages that wait for log records to become durable, in the order in which those records were appended.
     @safe @exclusivity(unchecked) private var deferred: Deque<DeferredEnvelope> = []
-    /// Leader only.
+    /// Leader only: tracks which voters acknowledge proposals first.
     @safe @exclusivity(unchecked) var quickest = QuickestPeers()
-    /// By replica: roughly the slot of the last batch that it forwarded, until it is told that the slot is chosen.
+    /// Indexed by replica number: the approximate slot of the last batch that the replica forwarded, for which its
+    /// clients are waiting. Reset once the replica is told that the slot is chosen.
     @safe @exclusivity(unchecked) private var awaited = [Slot](repeating: .none, count: 256)
 
     /// Bytes of values in one response to a fetch. The first value is always sent.
     private static let serveByteCountMax = 1_048_576
-    /// CPU time for one such response. Clients wait meanwhile, and several replicas may fetch in one iteration.
+    /// The CPU time limit for building one response to a fetch. It is short because clients wait meanwhile, and several
+    /// replicas may fetch in one event-loop iteration.
     private static let serveNanosecondsMax: UInt64 = 5_000_000
 
     var hasDeferred: Bool { !deferred.isEmpty }
@@ -54,7 +56,8 @@ final class ConsensusSender {
         awaited[Int(replica.rawValue)] = max(awaited[Int(replica.rawValue)], slot)
     }
 
-    /// Records that a peer has synced a slot. Observers are in no quorum, however fast they are.
+    /// Records that a peer has synced the slots through `last`, to track which peers are fastest. Observers are
+    /// ignored, because they never count towards a quorum.
     func noteAcknowledgement(of last: Slot, by sender: ReplicaIdentity, in membership: Membership) {
         guard membership.voterIndex(of: sender) != nil else { return }
         quickest.acknowledged(last, by: sender.replica, neededCount: membership.quorumCount - 1)
@@ -62,7 +65,8 @@ final class ConsensusSender {
 
     private func send(_ envelope: Envelope, _ engine: ReplicaEngine) {
         let (message, receiver) = (envelope.message, envelope.receiver)
-        // The values would be dropped on arrival. Consensus asks again.
+        // Do not fetch values while the local disk lags, because they would be dropped on arrival. Consensus repeats
+        // the fetch later.
         if case .fetch = message, engine.records.isDiskBehind { return }
         var bytes = engine.noBytes
         if let (slot, _, value) = message.carriedValue, value.kind != .noOp {
@@ -88,16 +92,18 @@ final class ConsensusSender {
         }
     }
 
-    /// Whether a peer can be left out of the only command in flight: a quorum is faster, and the peer has no client that
-    /// could notice the delay (article *0008*).
+    /// Whether the messages to `replica` about the current proposal may be delayed. They may if at most one command is
+    /// in flight, faster peers form a quorum without this peer, and it has no client that could notice the delay
+    /// (article *0008*).
     private func isSpared(_ replica: ReplicaID, _ engine: ReplicaEngine) -> Bool {
         engine.isProposing && engine.pending.slotCount <= 1 && engine.pending.commandCount <= 1
             && awaited[Int(replica.rawValue)] == .none && quickest.areQuicker(than: replica)
             && !engine.sessions.mayHaveClients(replica, engine)
     }
 
-    /// Stops if a new leader depends on a value that this replica reported as intact and can no longer read. Only a restart
-    /// corrects that report, and the cluster would wait until then. Any other value is fetched from another replica.
+    /// Handles a message whose value cannot be read from the log. Stops the replica if a new leader depends on that
+    /// value because this replica reported it as intact. Only a restart corrects that report, and the cluster would be
+    /// blocked until then. Other messages are dropped, because the receiver can fetch the value from another replica.
     private func stopIfAwaited(_ message: Message, _ slot: Slot, _ engine: ReplicaEngine) {
         switch message {
         case .held, .accept:

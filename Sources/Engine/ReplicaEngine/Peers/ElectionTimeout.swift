@@ -7,9 +7,10 @@ internal import CoreTypes
 /// the configured value. One or two stalls change nothing, so failover on a good network is as fast as configured.
 struct ElectionTimeout {
     private let configured: UInt64
-    /// The last heartbeat, or heartbeat reply, on each connection.
+    /// The ballot and arrival time of the last heartbeat, or heartbeat reply, from each peer.
     private var lastHeartbeats: [ReplicaID: (ballot: Ballot, tick: Tick)] = [:]
-    /// Gaps that are long enough to raise the timeout, oldest first.
+    /// The gaps between heartbeats that exceeded half the configured timeout, oldest first. Shorter gaps cannot raise
+    /// the timeout.
     private var gaps: [(milliseconds: UInt64, end: Tick)] = []
 
     private static let memoryMilliseconds: UInt64 = 30_000
@@ -18,7 +19,8 @@ struct ElectionTimeout {
 
     init(milliseconds: UInt64) { configured = milliseconds }
 
-    /// A gap counts only within one ballot: between ballots, the peer had no reason to send heartbeats.
+    /// Records a heartbeat from `peer`, and the gap since its previous one. The gap is ignored if the ballot has
+    /// changed, because the peer had no reason to send heartbeats between two leaderships.
     mutating func noteHeartbeat(from peer: ReplicaID, ballot: Ballot, now: Tick) {
         guard let last = lastHeartbeats.updateValue((ballot, now), forKey: peer), last.ballot == ballot else { return }
         let gap = now.rawValue - last.tick.rawValue
@@ -27,7 +29,8 @@ struct ElectionTimeout {
         gaps.append((gap, now))
     }
 
-    /// The time without a connection says nothing about the link's quality.
+    /// Forgets the peer's last heartbeat, so that the time spent disconnected does not count as a gap between
+    /// heartbeats.
     mutating func disconnected(_ peer: ReplicaID) { lastHeartbeats[peer] = nil }
 
     mutating func milliseconds(now: Tick) -> UInt64 {

@@ -10,12 +10,14 @@ internal import CoreTypes
 /// Contact with a leader alone proves nothing: a replica with a full or slow disk receives every heartbeat, but applies
 /// nothing.
 struct Freshness {
-    /// Nil until the state has been up to date once in this run.
+    /// The latest time such that every write acknowledged before it is applied on this replica. Nil until the replica
+    /// has caught up once since it started.
     private(set) var tick: Tick?
-    /// Once `slot` is applied, the state is as fresh as `tick`.
+    /// A pending update: once `slot` is applied, this replica has every write that was acknowledged before `tick`.
     private var mark: (slot: Slot, tick: Tick)?
 
-    /// Call this many times a second.
+    /// Advances `tick` if the slots that the leader announced are applied. The caller must call this many times a
+    /// second.
     ///
     /// - Parameters:
     ///   - announced: the last slot that the leader has announced as chosen.

@@ -8,33 +8,38 @@ final class LeaderPolicy {
     private enum Reason: Equatable {
         case storeFailed
         case slowDisk
-        /// A new leader lacks values, and its log has no room for them.
+        /// This replica is a new leader that still has to fetch values, and its log has no room for them.
         case cannotCatchUp
         /// A new leader lacks values that other replicas know to be chosen.
         case catchingUp
         case logFull
         case checkpointBehind
-        /// Other replicas may hold the value without knowing that it is chosen. One of them finds out by leading.
+        /// A chosen value is corrupt in this leader's log. Other replicas may hold the value without knowing that it is
+        /// chosen, so they cannot serve a fetch. One of them recovers the value when it becomes the leader.
         case corruptValue
         case losesVote
-        /// A leader that is still recovering when its removal takes effect cannot finish: the members withhold later values
-        /// from it, and its heartbeats prevent an election.
+        /// The leader has lost its vote. If it was removed while still recovering earlier slots, it can never finish,
+        /// because the members withhold later values from removed servers. Its heartbeats would meanwhile prevent an
+        /// election.
         case hasNoVote
         case preferred(ServerID)
 
-        /// How long the reason must last, how long to wait between two attempts, and the text for the server log.
+        /// `patience` is how long the reason must last before the leader steps down, and `retry` is the delay between
+        /// two attempts, both in milliseconds. `text` is for the server log.
         var terms: (patience: UInt64, retry: UInt64, text: String) {
             switch self {
             case .storeFailed: (0, 500, "the store has failed")
             case .slowDisk: (0, 5_000, "the disk is slower than those of a quorum")
             case .cannotCatchUp, .logFull: (500, 500, "the transaction log has no free space")
             case .catchingUp: (500, 500, "this server lacks committed writes")
-            // A checkpoint that makes progress takes less.
+            // A checkpoint that makes normal progress ends within these five seconds, so only a stalled one causes a
+            // leadership transfer.
             case .checkpointBehind: (5_000, 5_000, "writes are waiting for a checkpoint")
             case .corruptValue: (5_000, 5_000, "a committed write is corrupt in the transaction log")
             case .losesVote: (0, 1_000, "this server is losing its vote")
             case .hasNoVote: (500, 1_000, "this server no longer has a vote")
-            // Writes pause during each attempt, and two configurations may each prefer the other server.
+            // Retry rarely, because writes pause during each leadership transfer, and two servers with different
+            // configurations may each prefer the other.
             case .preferred(let id): (0, 10_000, "server \(id) is preferred")
             }
         }
@@ -44,18 +49,22 @@ final class LeaderPolicy {
     private var unfitSince: Tick?
     private var lastAttempt: Tick?
     private var loggedReason: Reason?
-    /// When a leader was last known, or too few voters were connected to elect one.
+    /// The last time at which the cluster either had a leader, or had too few connected voters to elect one. Tracked
+    /// only on a replica that is configured never to lead.
     private var lastLed: Tick?
 
     /// A preferred server must have been up to date for this long, so that one that flaps does not get the leadership.
     private static let probationMilliseconds: UInt64 = 2_000
-    /// Several elections fit into this time.
+    /// How long a connected quorum may be without a leader before a replica that is configured never to lead runs for
+    /// election anyway. It is long enough for several normal elections.
     private static let leaderlessMillisecondsMax: UInt64 = 5_000
 
     /// Tells consensus which replicas should not start an election.
     ///
-    /// A replica that is configured never to lead does so anyway if a quorum has had no leader for long: the others may lack
-    /// values that only it has, or know another policy. It transfers leadership as soon as one of them has caught up.
+    /// A replica that is configured never to lead runs for election anyway if a connected quorum has had no leader for
+    /// `leaderlessMillisecondsMax`. The other replicas may be unable to lead, because they lack values that only this
+    /// one has, or because they follow a different policy. It transfers leadership as soon as one of them has caught
+    /// up.
     func restrictElections(_ engine: ReplicaEngine) {
         let (policy, own, now) = (engine.policy, engine.options.replica, engine.now)
         engine.consensus.hasRoom = engine.hasRoomForValues && !engine.receiver.isRepairing
@@ -78,7 +87,8 @@ final class LeaderPolicy {
         }
         let (now, terms) = (engine.now, reason.terms)
         let since = unfitSince ?? now
-        // A reason that acts at once does not count towards the patience of a later one.
+        // Reset the timer for a reason that needs no waiting time (`patience`), so that its duration does not shorten
+        // the wait for a later reason.
         unfitSince = terms.patience == 0 ? nil : since
         guard now >= since.adding(milliseconds: terms.patience),
             lastAttempt.map({ now >= $0.adding(milliseconds: terms.retry) }) ?? true
@@ -87,7 +97,8 @@ final class LeaderPolicy {
         if loggedReason != reason { engine.notices.append("transferring leadership: \(terms.text)") }
         loggedReason = reason
         switch reason {
-        // A transfer needs a peer that this leader can bring up to date.
+        // Resign instead of transferring leadership. A transfer requires bringing the successor up to date, and this
+        // leader lacks values itself.
         case .cannotCatchUp: engine.step { $0.resign(into: &$1) }
         case .preferred(let id): engine.transferLeadership(to: id.replica)
         default: engine.transferLeadership()

@@ -33,7 +33,7 @@ struct PeerClocks {
     /// Older readings are ignored.
     private static let readingMillisecondsMax: UInt64 = 60_000
 
-    /// No other clock is known.
+    /// Whether no peer's clock is known.
     var isAlone: Bool { common == nil }
 
     /// Records a peer's clock.
@@ -60,7 +60,8 @@ extension ReplicaEngine {
     /// The time that the replicas roughly agree on.
     func clusterTime() -> WallClockTime {
         let own = wallClock()
-        // A new leader has not received the other clocks yet. Until it does, time stands still at worst.
+        // A new leader may not have received its peers' clocks yet, and its own could be far ahead. So it briefly uses
+        // no time later than the last proposal's timestamp. At worst, replicated time pauses during that wait.
         let isWaiting =
             clocks.isAlone && now < leadingSince.adding(milliseconds: PeerClocks.waitMilliseconds) && lastStamp > .zero
             && newestMembership.quorumCount > 1
@@ -77,7 +78,9 @@ extension ReplicaEngine {
         }
     }
 
-    /// The clock is sent in place of a session ID in a `touches` message. Version 0.1 finds no such session, and ignores it.
+    /// Sends this replica's wall clock to a peer. For compatibility, the time takes the place of a session ID in a
+    /// `touches` message, which normally reports active sessions. Version 0.1 finds no session with that ID, and
+    /// ignores it.
     func reportClock(to replica: ReplicaID) {
         let payload = scratch
         payload.removeAll()
@@ -85,6 +88,7 @@ extension ReplicaEngine {
         links.send(.touches(count: 1), payload: payload.bytes, to: replica)
     }
 
-    /// The lowest session ID. The highest byte is the ID of the replica that opened the session.
+    /// The lowest possible session ID, because the highest byte is the nonzero number of the replica that opened the
+    /// session. A lower value in a `touches` message is a wall-clock time.
     static let sessionNumberMin: UInt64 = 1 << 56
 }

@@ -18,7 +18,8 @@ final class PeerLinks {
     weak var outbox: (any PeerOutbox)?
     /// One entry for each connected peer.
     var versions: [ReplicaID: Versions] = [:]
-    /// The ID under which each replica was last connected or listed, for messages about servers that are not in the list.
+    /// The server ID with which each replica number was last connected or listed. It lets log and error messages
+    /// identify servers that are no longer in the server list.
     var lastKnownIDs: [ReplicaID: ServerID] = [:]
     private let encoded = ByteBuilder()
 

@@ -18,7 +18,9 @@ final class Forwarder {
     private static let resendMillisecondsMin: UInt64 = 1_000
     private static let resendMillisecondsMax: UInt64 = 8_000
 
-    /// - Returns: whether the leader or its ballot changed. All batches are then resent.
+    /// Sets the leader to which batches are forwarded.
+    ///
+    /// - Returns: whether the leader or its ballot changed. All outstanding batches are then resent.
     func follow(_ leader: ReplicaID, ballot: Ballot) -> Bool {
         guard leader != self.leader || ballot != self.ballot else { return false }
         (self.leader, self.ballot) = (leader, ballot)
@@ -26,10 +28,12 @@ final class Forwarder {
         return true
     }
 
-    /// Messages in flight on the previous connection are lost.
+    /// Resends all outstanding batches if the peer that has connected is the leader, because messages in flight on the
+    /// previous connection are lost.
     func peerConnected(_ replica: ReplicaID) { if replica == leader { outstanding.rewind() } }
 
-    /// A batch that is still being transmitted is not resent.
+    /// Called when the connection to `replica` has transmitted more data. Postpones the resend timeout if the batches
+    /// for the leader may still be in transit.
     func transferProgressed(to replica: ReplicaID, now: Tick) {
         guard replica == leader, outstanding.mayBeInTransfer else { return }
         resendTick = max(resendTick, now.adding(milliseconds: resendMilliseconds))
@@ -44,7 +48,7 @@ final class Forwarder {
                 batch.isTaken = true
             }
         } else if leader != .none, engine.links.outbox != nil {
-            // A fuller queue would close the connection.
+            // Limit the forwarded bytes in flight, because the connection is closed if its send queue grows too large.
             while let batch = outstanding.nextUnsent(byteCountMax: Limits.windowByteCountMax) { send(batch, engine) }
         }
     }
@@ -71,10 +75,11 @@ final class Forwarder {
         engine.sender.note(sender, awaits: Slot(rawValue: engine.appliedSlot.rawValue + slotCount))
     }
 
-    /// Whether a result is the response to an outstanding command.
+    /// Marks a command as completed, and returns whether `result` is the response that its client is waiting for.
     ///
-    /// A command can appear in several slots. Its first execution is the response. A repetition is not, and neither is a gap:
-    /// the missing command is resent, followed by this one.
+    /// Because of resends, a command can appear in several slots. Only its actual execution yields the response. The
+    /// outcome `repeated` means that it was executed earlier. The outcome `gap` means that an earlier command of the
+    /// session is missing, so both commands will be resent in order.
     func completes(_ result: CommandResult) -> Bool {
         if result.outcome == .gap { outstanding.noteGap() }
         if result.outcome == .gap || result.outcome == .repeated { return false }
@@ -85,7 +90,8 @@ final class Forwarder {
     func releaseCompleted(_ engine: ReplicaEngine) {
         while let batch = outstanding.popDone() {
             engine.proposals.byteCount -= batch.commandByteCount
-            // A batch that was proposed here may still be held for its slot.
+            // Do not reuse a batch that this replica proposed as the leader, because it may still be held as the value
+            // of its slot.
             if !batch.isTaken { engine.proposals.reuse(batch) }
         }
         invariant(engine.proposals.byteCount >= 0, "more bytes were completed than submitted")

@@ -18,11 +18,12 @@ struct OutstandingBatches {
     private var lookedAtNumber: UInt64?
     /// The number of the oldest batch, if a later command has appeared in a slot since that batch was last sent.
     private var overtakenNumber: UInt64?
-    /// The number of commands sent before the last resend that may still appear. They do not count as overtaking the
-    /// oldest batch.
+    /// An upper bound on the commands that were sent before the last resend and may still appear in a slot. Such a
+    /// command says nothing about whether the resent oldest batch was lost, so it does not set `overtakenNumber`.
     private var earlierCommandCount = 0
 
-    /// Less data than this is transmitted quickly, and is cheap to send twice.
+    /// From this many bytes in flight, a resend is postponed while the connection is still transmitting. Less data is
+    /// transmitted quickly, and is cheap to send twice.
     private static let transferByteCountMin = 16_384
 
     var isEmpty: Bool { batches.isEmpty }
@@ -39,7 +40,7 @@ struct OutstandingBatches {
     /// Whether a busy link may still be transmitting the oldest batch, or others that would be resent with it.
     ///
     /// Later traffic can keep a link busy indefinitely, which must not prevent resending a lost batch. A link preserves
-    /// order, so a batch that was overtaken is no longer in transit.
+    /// order, so once a later command has appeared in a slot, the oldest batch cannot still be in transit.
     var mayBeInTransfer: Bool { sentByteCount >= Self.transferByteCountMin && overtakenNumber != firstNumber }
 
     mutating func append(_ batch: ProposalBatch) {
@@ -119,8 +120,9 @@ struct OutstandingBatches {
         return isFound
     }
 
-    /// Drops an attachment's open or attach command after its connection has closed, because that command could take
-    /// the session from its next holder. The attachment's other commands were accepted, and are still executed.
+    /// Stops resending the command that opens or attaches a session (sequence number 0), after its client connection
+    /// has closed. Otherwise that command could take the session away from the client's next connection. The
+    /// attachment's other commands were accepted, and are still executed.
     mutating func forgetAttaching(_ attachment: AttachmentID) {
         for batch in batches { _ = batch.complete(attachment, 0) }
     }

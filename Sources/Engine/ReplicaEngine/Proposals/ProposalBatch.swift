@@ -17,7 +17,8 @@ final class ProposalBatch {
     @safe @exclusivity(unchecked) private var outstanding: [OutstandingCommand] = []
     /// The number of leading entries of `outstanding` that have been applied.
     private var doneCount = 0
-    /// The batch was passed to the proposer, which may still hold it. Proposing it again requires a copy.
+    /// Whether this replica, as the leader, has queued the batch for proposal, and may still hold it for a slot.
+    /// Proposing its commands again then requires a copy.
     var isTaken = false
     /// The batch has a slot, so its bytes no longer change.
     private(set) var isSealed = false
@@ -80,11 +81,12 @@ final class ProposalBatch {
         return (try? ProposalHeader(bytes.bytes))?.version ?? 1
     }
 
-    /// Nothing is left to look up.
+    /// Whether the prefetch of znodes has processed every command in the batch.
     var isLookedUp: Bool { lookedUpCount == commandCount }
 
-    /// Whether the apply time underestimates the replay time, because the lookups, which dominate it, were prefetched.
-    /// A multi is never prefetched, so a batch with one is still worth timing.
+    /// Whether timing this batch's apply would underestimate its replay time after a restart. Znode lookups dominate
+    /// both, and here they were prefetched, which a replay cannot do. A multi is never prefetched, so a batch with one
+    /// is still worth timing.
     var hidesReplayTime: Bool { lookedUpCount > 0 && leftCount == 0 }
 
     /// Prefetches the znodes that the next `count` commands will change. Those commands must not be removed afterwards.

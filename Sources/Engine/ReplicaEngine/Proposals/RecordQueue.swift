@@ -5,8 +5,9 @@ internal import DurableLog
 
 /// The records that consensus has asked to persist, from the request until they are synced.
 ///
-/// Invariant: records enter the log in the order in which consensus issued them. The log becomes durable in order, so a
-/// token is durable once the last record before it is.
+/// Invariant: records enter the log in the order in which consensus issued them. Consensus identifies the records
+/// issued so far by a `PersistToken`. The log becomes durable in order, so all records of a token are durable once the
+/// last of them is.
 struct RecordQueue {
     /// A record, and the bytes of its value.
     struct Held {
@@ -39,7 +40,7 @@ struct RecordQueue {
 
     mutating func append(_ held: Held) { refused.append(held) }
 
-    /// Sets the token that covers the records queued since the last call.
+    /// Sets the token to report to consensus once all records queued so far are durable.
     mutating func append(_ token: PersistToken) { refusedThrough = token }
 
     /// Records that the log has appended the next record.
@@ -63,7 +64,7 @@ struct RecordQueue {
         return token
     }
 
-    /// Whether a record that is not in the log holds a batch.
+    /// Whether `batch` is the value of a record that is still waiting to be appended to the log.
     func holds(_ batch: ProposalBatch) -> Bool { refused.contains { $0.batch === batch } }
 
     /// Whether a value of `slot` or an earlier slot is still waiting to be appended to the log.

@@ -18,8 +18,9 @@ extension DataDirectory {
         }
     }
 
-    /// Records the directory's server ID. Durable on return. The incarnation is kept: it was generated together with
-    /// the base, and so identifies that base.
+    /// Assigns a server ID to a restored directory. Durable on return. The incarnation is kept, because it was
+    /// generated together with the restored state (the base), and peers rely on one incarnation always having the same
+    /// base.
     func prepareRestored(
         _ replica: ReplicaID, _ identity: ReplicaIdentity, _ base: RestoredBase?
     ) throws(EngineError) -> DirectoryState {
@@ -60,7 +61,8 @@ extension DataDirectory {
 }
 
 extension RecoveredLog {
-    /// Accounts for a base record that was synced after recovery.
+    /// Updates this recovery result with the base record that the first start of a restored directory appends after the
+    /// log was recovered.
     mutating func beginAfter(_ base: RestoredBase) {
         self.base = LogBase(slot: base.slot, description: [])
         baseSlot = base.slot

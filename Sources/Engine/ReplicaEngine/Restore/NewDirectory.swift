@@ -51,8 +51,8 @@ package struct NewDirectory {
     /// Files that hold no data, and may therefore exist in the target directory.
     private static let harmless: Set<String> = ["LOCK", "identity.new", "identity.copy", "identity.copy.new", "myid"]
 
-    /// Whether a name is of the kind that file systems and filers put on an empty volume, such as `.snapshot`, `.zfs`,
-    /// `#recycle` or `@eaDir`. No file of a data directory has such a name.
+    /// Whether a name is of the kind that file systems and network storage appliances put on an empty volume, such as
+    /// `.snapshot`, `.zfs`, `#recycle` or `@eaDir`. No file of a data directory has such a name.
     private static func belongsToVolume(_ name: String) -> Bool {
         name == "lost+found" || name.first.map { ".#@~$".contains($0) } == true
     }
@@ -89,7 +89,8 @@ package struct NewDirectory {
                 + "directory, or move these away first")
     }
 
-    /// The entries of a directory, except the volume's own.
+    /// Lists a directory, except for entries that the file system itself creates, such as `lost+found`. Empty if the
+    /// directory is missing.
     private func names(in directory: FilePath) throws(EngineError) -> [String] {
         do throws(FileError) {
             guard try fileSystem.exists(directory) else { return [] }

@@ -3,27 +3,32 @@ internal import CoreTypes
 internal import DequeModule
 internal import ZnodeTree
 
-/// The `sync` requests and linearizable reads that wait until earlier writes are applied here.
+/// Holds `sync` requests and linearizable reads until all writes acknowledged before them are applied on this replica.
+/// Each waiting request is called a barrier.
 final class Barriers {
     private struct Barrier {
-        /// The slot that must be applied; nil until the leader has named it.
+        /// The slot that must be applied before the barrier is released; nil until the leader or a lease has supplied
+        /// it.
         var slot: Slot?
-        /// The last batch of this replica that must be applied too.
+        /// The number of the last batch of this replica's own commands that must also be applied before the barrier is
+        /// released.
         var batchNumber: UInt64 = 0
-        /// The read-index request in flight for it.
+        /// The token of the request in flight that asks the leader for this barrier's slot (its read index).
         var request: ReadToken?
         var attachment: AttachmentID
         var token: UInt64
-        /// A read may rely on a lease; `sync` relies on no clock.
+        /// Whether the barrier may take its slot from a lease instead of asking the leader. A linearizable read may. A
+        /// `sync` may not, because it must not depend on clocks.
         var mayUseLease = false
     }
 
     @safe @exclusivity(unchecked) private var waiting: Deque<Barrier> = []
-    /// No token is used twice, in any process run: a leader may still hold requests of the previous one.
+    /// The last token used for a read-index or lease request. Tokens include the run number, so they are unique across
+    /// restarts. That is needed because the leader may still answer a request from before the restart.
     private var lastToken: UInt64
     /// The newest read-index request, until it is answered.
     private var request: ReadToken?
-    /// Some barriers have no request yet.
+    /// Whether barriers were added since the last read-index request was sent.
     private var hasNew = false
     /// A read in this iteration could use a lease.
     private var wantsLease = false
@@ -32,7 +37,8 @@ final class Barriers {
 
     init(runNumber: UInt64) { lastToken = runNumber &<< 32 }
 
-    /// Adds a barrier whose slot the leader must name.
+    /// Adds a barrier that has no slot yet. The slot will come from the leader or, if `mayUseLease` is set, from a
+    /// lease.
     func add(_ attachment: AttachmentID, token: UInt64, afterBatch number: UInt64, mayUseLease: Bool) {
         waiting.append(Barrier(batchNumber: number, attachment: attachment, token: token, mayUseLease: mayUseLease))
         if mayUseLease { wantsLease = true }
@@ -50,7 +56,8 @@ final class Barriers {
 
     // MARK: Read index
 
-    /// At the end of an iteration, uses the lease and asks the leader for the new barriers. One request is in flight at a time.
+    /// Obtains slots for the new barriers at the end of an event-loop iteration: from the lease where allowed, and
+    /// otherwise with a read-index request to the leader. A new request waits while an earlier one is in flight.
     ///
     /// - Returns: whether a request was made.
     func endIteration(_ engine: ReplicaEngine) -> Bool {
@@ -60,7 +67,8 @@ final class Barriers {
         return true
     }
 
-    /// Makes one request for all barriers that have none. A request that fails is repeated with a new token at the next tick.
+    /// Sends the leader one read-index request for all barriers that have neither a slot nor a request in flight. A
+    /// request that fails is repeated with a new token at the next tick.
     func requestReadIndex(_ engine: ReplicaEngine) {
         hasNew = false
         let token = ReadToken(rawValue: lastToken + 1)
@@ -80,7 +88,8 @@ final class Barriers {
             for index in waiting.indices where waiting[index].request == answer.token { waiting[index].request = nil }
             return
         }
-        // Earlier barriers need no later slot than this one, and a connection's responses must keep their order.
+        // The returned slot also covers all barriers that were added earlier. Cap their slots at it, so that no barrier
+        // is released after a later one: a connection's responses must keep their order.
         guard let last = waiting.lastIndex(where: { $0.request == answer.token }) else { return }
         for index in 0...last { waiting[index].slot = min(waiting[index].slot ?? slot, slot) }
     }
@@ -94,7 +103,9 @@ final class Barriers {
         return engine.consensus.leasedSlot(at: engine.options.clock()).map { $0 <= engine.appliedSlot } ?? false
     }
 
-    /// Renews the lease if that is due, and gives its slot to the barriers before the first `sync` that has none.
+    /// Renews the lease if that is due, and lets waiting reads use the lease's slot instead of asking the leader. It
+    /// stops at the first `sync` that still needs a slot or waits for a later one, so that no read overtakes that
+    /// `sync`.
     private func useLease(_ engine: ReplicaEngine) {
         wantsLease = false
         guard engine.consensus.leaseMilliseconds > 0 else { return }
@@ -112,7 +123,9 @@ final class Barriers {
         release(engine)
     }
 
-    /// The slots of the previous leader's lease may never be filled, so the new leader is asked.
+    /// Clears the slots of all waiting barriers if any came from a lease, so that they are requested from the new
+    /// leader. The previous leader's lease may specify a slot that the new leader never fills, and a barrier would wait
+    /// for it forever.
     func leaderChanged() {
         guard hasUsedLease else { return }
         hasUsedLease = false
@@ -121,13 +134,15 @@ final class Barriers {
 
     // MARK: Releasing
 
-    /// Notifies the gateways of the barriers that are reached.
+    /// Releases the barriers whose slot and preceding local commands have been applied, and notifies their gateways.
     func release(_ engine: ReplicaEngine) {
         guard !waiting.isEmpty else { return }
-        // The commands of this iteration are in no outstanding batch yet.
+        // With no batch outstanding, use the number that the current batch will get. It holds this iteration's
+        // commands, which are not applied yet either.
         let firstOutstanding = engine.forwarder.outstanding.firstAwaitedNumber ?? engine.proposals.batchNumber + 1
         let applied = engine.appliedSlot
-        // Remove them first: a gateway may close the connection, which removes its other barriers.
+        // Remove the reached barriers before notifying any gateway. A gateway may close the connection in its callback,
+        // which modifies `waiting`.
         var reached: [Barrier] = []
         waiting.removeAll { barrier in
             guard let slot = barrier.slot, slot <= applied, barrier.batchNumber < firstOutstanding else { return false }
@@ -137,9 +152,11 @@ final class Barriers {
         for barrier in reached { notify(barrier, engine) }
     }
 
-    /// Releases each barrier whose connection has a later command in the batch that is applied next, even without a slot.
+    /// Called before `batch` is applied. Releases each barrier whose connection has a later command in that batch, so
+    /// that the responses keep their order, even if the barrier has no slot yet.
     ///
-    /// Every write that was acknowledged before the barrier was chosen before that command existed, so it has an earlier slot.
+    /// This is safe: every write acknowledged before the barrier was chosen before the later command was submitted. So
+    /// the write has an earlier slot than the batch, and is already applied.
     func release(before batch: ProposalBatch, _ engine: ReplicaEngine) {
         guard !waiting.isEmpty, !engine.forwarder.outstanding.isEmpty else { return }
         let bytes = batch.bytes

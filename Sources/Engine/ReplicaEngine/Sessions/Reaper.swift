@@ -9,15 +9,17 @@ final class Reaper {
     private var place: Int?
     /// Deletions that this search may still propose.
     private var leftCount = 0
-    /// Places that the search has checked, excluding its last part.
+    /// The number of table positions that the current or last search has checked, excluding its final step. It
+    /// determines the delay until the next search.
     private var checkedCount = 0
     private var proposed: [NodeID: Tick] = [:]
 
-    /// The time between searches in a small table.
+    /// The minimum time between the starts of two searches for containers and TTL znodes to delete.
     private static let periodMilliseconds: UInt64 = 500
-    /// A large table is searched less often, so that searches take at most a twentieth of the time.
+    /// Each search delays the next by one millisecond per this many checked table positions. A large table is thus
+    /// searched less often, and searches take at most a twentieth of the time.
     private static let checkCountPerMillisecond = 10
-    /// A deletion is not proposed again while it may be in flight.
+    /// How long a proposed znode deletion is assumed to be in flight. It is not proposed again during that time.
     private static let repeatMilliseconds: UInt64 = 10_000
     private static let deletionCountMax = 500
 

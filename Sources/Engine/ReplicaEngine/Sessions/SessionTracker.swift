@@ -24,7 +24,8 @@ struct SessionTracker {
     private var firstBucket: UInt64
     /// The unchecked sessions of the last bucket that became due.
     private var due: [SessionID] = []
-    /// The position in the tree's session table from which sessions may be untracked; nil once all are tracked.
+    /// A new leader adds the existing sessions to the tracker incrementally. This is the position in the tree's session
+    /// table at which that scan continues; nil once all sessions are tracked.
     var unseenPlace: Int? = 0
 
     init(periodMilliseconds: UInt64, now: Tick) {

@@ -3,16 +3,17 @@ internal import PeerWire
 internal import ZnodeTree
 internal import ZooKeeperWire
 
-/// This replica's part in the life of sessions: opening and attaching them, reporting their activity, and, at the leader,
-/// expiring them. The sessions themselves are replicated state in the tree.
+/// Manages sessions on this replica: it opens and attaches them, reports their activity to the leader and, on the
+/// leader, expires them. The sessions themselves are replicated state in the tree.
 final class Sessions {
-    /// A connection's request for a session, until it is applied.
+    /// A connection's request to open or attach a session, kept until the resulting command is applied.
     private enum Request {
         /// - seen: the attachment that held the session when the request was made.
         case attach(SessionID, SessionPassword, timeoutMilliseconds: UInt32, seen: UInt64)
         case open(SessionID, timeoutMilliseconds: UInt32, SessionPassword, isHidden: Bool)
 
-        /// False if the refusal belongs to an earlier attempt of the same attachment.
+        /// Whether the refusal `event` is the response to this request, and not to an earlier attempt by the same
+        /// attachment.
         func isRefused(by event: SessionEvent) -> Bool {
             switch self {
             case .attach(_, _, timeoutMilliseconds: _, let seen): event.sequence == seen
@@ -21,7 +22,7 @@ final class Sessions {
         }
     }
 
-    /// Leader only.
+    /// Leader only: tracks the sessions' timeouts.
     @safe @exclusivity(unchecked) private(set) var tracker: SessionTracker
     private var nextNumber: UInt64
     private var requests: [AttachmentID: Request] = [:]
@@ -32,9 +33,11 @@ final class Sessions {
     private var hosts: Set<ReplicaID>?
 
     private static let reportPeriodMilliseconds: UInt64 = 200
-    /// With more sessions than this, every replica is assumed to have clients.
+    /// With more sessions than this, the session table is not scanned for the replicas that hold them, and every
+    /// replica is assumed to have clients.
     private static let hostSessionCountMax = 64
-    /// Checking a session that has been active takes less than a step.
+    /// How many sessions `expire` may check per unit of its `stepCount` work budget. Checking a session that is still
+    /// active is cheaper than expiring one.
     private static let lookCountPerStep = 4
 
     init(nextNumber: UInt64, periodMilliseconds: UInt64, now: Tick) {
@@ -70,8 +73,11 @@ final class Sessions {
         return result
     }
 
-    /// The command can be applied more than once, so it names the session's current attachment and is void if that has changed.
-    /// If the session is not known here yet, it names an attachment that cannot exist, and is retried after its refusal.
+    /// Submits a command that attaches an existing session to a new connection.
+    ///
+    /// A resend can cause the command to be applied more than once. It therefore carries the session's current
+    /// attachment, and has no effect if that has changed. If this replica does not know the session yet, the command
+    /// carries an impossible attachment ID. It is then refused, and retried if the session exists by then.
     func attach(
         _ attachment: AttachmentID, to session: SessionID, password: SessionPassword,
         timeoutMilliseconds timeout: UInt32, _ engine: ReplicaEngine
@@ -104,22 +110,25 @@ final class Sessions {
         guard let gateway = engine.gateways[event.attachment] else { return }
         var event = event
         if event.kind == .opened || event.kind == .attached || event.kind == .refused {
-            // An earlier attempt that is applied again is not the response to the current one.
+            // Ignore the event if no request is pending, or if it refuses a resent copy of an earlier attempt and not
+            // the current request.
             guard let request = requests[event.attachment], event.kind != .refused || request.isRefused(by: event)
             else { return }
             requests[event.attachment] = nil
             _ = engine.forwarder.outstanding.complete(event.attachment, 0)
             if event.kind == .refused, let result = retry(request, event.attachment, engine) {
                 if result == .accepted { return }
-                // "Refused" would tell the client that its session has expired.
+                // The retry could not be submitted. Report the session as moved, because `refused` would tell the
+                // client that its session has expired.
                 event.kind = .moved
             }
         }
         gateway.sessionEvent(event)
     }
 
-    /// Repeats a request that was refused only because of a race: another connection took the session in the meantime, or a
-    /// leader change ordered a later session of this replica first.
+    /// Resubmits a request that was refused only because of a race. An attach is refused if another connection took the
+    /// session in the meantime. An open is refused if, after a leader change, a higher session ID from this replica was
+    /// opened first.
     ///
     /// - Returns: nil if the refusal is final.
     private func retry(_ request: Request, _ attachment: AttachmentID, _ engine: ReplicaEngine) -> SubmitResult? {
@@ -162,7 +171,7 @@ final class Sessions {
         knownHosts(engine)?.contains { $0 != engine.options.replica } ?? true
     }
 
-    /// Nil if there are too many sessions to look through.
+    /// The replicas that hold at least one session; nil if there are too many sessions to scan.
     private func knownHosts(_ engine: ReplicaEngine) -> Set<ReplicaID>? {
         if let hosts { return hosts }
         hosts = engine.shared.withLock { tree in
@@ -173,20 +182,23 @@ final class Sessions {
 
     // MARK: Expiry
 
-    /// A new leader knows nothing of earlier activity, so every session gets its full timeout.
+    /// Restarts session tracking when this replica becomes the leader. It does not know when the sessions were last
+    /// active, so each gets its full timeout.
     func beginLeading(_ engine: ReplicaEngine) {
         tracker = SessionTracker(periodMilliseconds: engine.options.sessionPeriodMilliseconds, now: engine.now)
     }
 
-    /// Proposes the expiry of sessions whose timeout has passed. An expiry takes effect only if the session still has the
-    /// attachment that is seen here.
+    /// Proposes the expiry of sessions whose timeout has passed. The command carries the session's current attachment,
+    /// so it has no effect if the client reconnects before it is applied.
     ///
-    /// - Parameter stepCount: bounds the sessions that are checked, and the ephemerals that expire unless one session has more.
+    /// - Parameter stepCount: the work budget of this call. It limits the number of sessions checked, and the number of
+    ///   ephemerals that the expiries delete. The last session expired may exceed the budget.
     func expire(stepCount: Int, _ engine: ReplicaEngine) {
         invariant(engine.isProposing, "a replica that does not lead expires sessions")
         let (shared, now) = (engine.shared, engine.now)
         if let place = tracker.unseenPlace {
-            // Sessions from before this leadership. Later ones are added by their events.
+            // Start tracking the next portion of the sessions that existed before this replica became the leader. Newer
+            // sessions are added when they are opened or attached.
             let (found, next) = shared.withLock { $0.openSessions(from: place, placeCount: stepCount) }
             for session in found where !session.isHidden { track(session, now: now) }
             tracker.unseenPlace = next
@@ -201,7 +213,8 @@ final class Sessions {
             let result = engine.submitInternal(.expireSession, session: session.id, attachment: session.attachment) {
                 _ in
             }
-            // Try again after another timeout.
+            // If the expiry could not be submitted, track the session again, so that the expiry is retried after
+            // another session timeout.
             if result != .accepted { track(session, now: now) }
         }
     }

@@ -1,7 +1,7 @@
 internal import CoreTypes
 internal import ZnodeTree
 
-/// Lines for the server log, until the driver takes them.
+/// Buffers lines for the server log until the driver collects them.
 final class Notices {
     @safe @exclusivity(unchecked) private var lines: [String] = []
     /// Quotas that were reported, and when each may be reported again.
@@ -24,7 +24,8 @@ final class Notices {
         else { return }
         quotas.append((excess.path, excess.isRefused, now.adding(milliseconds: 60_000)))
         let path = String(decoding: excess.path, as: UTF8.self)
-        // The limits are user input.
+        // The quota limits are text that a client wrote, so drop whitespace and non-ASCII characters before logging
+        // them.
         let limits = String(decoding: excess.limits, as: UTF8.self).filter { $0.isASCII && !$0.isWhitespace }
         let problem = excess.isRefused ? "hard quota exceeded, write refused" : "soft quota exceeded"
         append("\(path): \(problem): \(excess.nodeCount) znodes, \(excess.byteCount) bytes; \(limits)")

@@ -51,7 +51,8 @@ extension ReplicaEngine {
     private var missingQuorum: Outage? {
         let missing = voters.filter { health(of: $0) == .away || isReplaced($0) }
         let quorumCount = voters.count / 2 + 1
-        // A replica that lags may know only voters of long ago, so a leader disproves this.
+        // Report a missing quorum only if no leader is reachable. A lagging replica's list of voters may be outdated,
+        // so those voters can be gone although the cluster has a quorum.
         guard voters.count - missing.count < quorumCount, leader == .none || health(of: leader) == .away else {
             return nil
         }

@@ -37,9 +37,10 @@ extension ReplicaEngine {
     /// The connected peers, members or not, in ascending order.
     package var connectedReplicas: [ReplicaID] { links.connected }
 
-    /// Whether the servers that are to lose their votes can be stopped and erased.
+    /// Whether the servers that a reconfiguration removes as voters can now be stopped and their data erased.
     ///
-    /// Having no vote is not enough: the values that they helped to choose must be durable at a quorum of the new voters.
+    /// It is not enough that they have lost their votes. The values that they helped to choose must also be durable on
+    /// a quorum of the new voters.
     package var hasReleasedLeavers: Bool {
         guard let listed = listedServers else { return true }
         return consensus.memberships.count == 1 && voters.allSatisfy(listed.voters.contains)

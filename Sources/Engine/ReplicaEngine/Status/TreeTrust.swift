@@ -4,13 +4,13 @@ internal import DurableLog
 
 /// Decides whether clients may read this replica's tree while no quorum can confirm it.
 ///
-/// Such a tree may be stale. It must be intact, and must not be a new or rebuilt copy that is still being filled, because
-/// clients would take the missing znodes for deleted.
+/// Such a tree is allowed to be stale. But it must be intact, and must not be a new or rebuilt copy that is still
+/// catching up, because clients would conclude that the missing znodes were deleted.
 package struct TreeTrust {
     /// The last slot that the transaction log showed to be chosen at startup. A rebuilt store can be older.
     private let recoveredSlot: Slot
 
-    /// Call it before the engine has received any message.
+    /// Records how far the log was chosen at startup. Must be called before the engine has received any message.
     package init(_ engine: ReplicaEngine) {
         recoveredSlot = max(engine.chosenSlot.next, engine.log.firstRetainedSlot).previous
     }
@@ -21,11 +21,12 @@ package struct TreeTrust {
         if engine.isLeftOut { return "this server is not a member of the cluster" }
         if engine.isInstalling { return "the store must be replaced with another server's snapshot" }
         if engine.digests.isDisputed { return "the tree differs from another voter's" }
-        // It has been up to date since the process started.
+        // The tree has been up to date at least once since the process started, so it is at worst stale.
         if engine.freshness.tick != nil { return nil }
         if engine.appliedSlot == .none { return "the tree is empty" }
         if engine.appliedSlot < recoveredSlot { return "the store lacks writes that only other servers can supply" }
-        // A directory gets its vote only after it has caught up. Nothing on disk proves that for an observer.
+        // A replica gets its vote only after it has caught up, so a voter's tree was complete at some time. An observer
+        // has no such evidence on disk.
         return engine.consensus.mayVote ? nil : "this server has no vote, and has not caught up since it started"
     }
 }

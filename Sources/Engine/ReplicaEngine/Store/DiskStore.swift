@@ -17,7 +17,8 @@ package final class DiskStore: EngineStore {
     /// Checkpoints in a row that failed with an I/O error.
     private let ioErrorCount = Atomic(0)
 
-    /// About 20 seconds of retries, which outlast a brief outage of network storage.
+    /// The number of consecutive I/O errors after which the store counts as permanently failed. That is about 20
+    /// seconds of checkpoint retries, which outlasts a brief outage of network storage.
     private static let ioErrorCountMax = 10
 
     /// Opens the store of a data directory, or creates an empty one.
@@ -91,7 +92,8 @@ package final class DiskStore: EngineStore {
             }
             let written = try store.writeSnapshot(to: target, origin: origin, fileSystem: fileSystem)
             let final = path ?? snapshots.path(of: written.slot)
-            // A checkpoint may have completed between reading the slot and reading the state.
+            // The file was named after the store's slot before the snapshot began. If a checkpoint completed in
+            // between, the snapshot holds a later slot, and must be renamed.
             if final != target { try rename(target, to: final, in: snapshots) }
             // Verify the snapshot before anything relies on it.
             try verify(final)
@@ -145,7 +147,8 @@ package final class DiskStore: EngineStore {
         close()
         do throws(StoreError) {
             try ZnodeStore.switchToPrepared(in: path)
-            // The recorded crashes concerned the old file.
+            // Reset the crash count that triggers a full page check, because those crashes happened with the store file
+            // that was just replaced.
             deaths.pagesWereVerified()
             deaths.runBegins()
             ioErrorCount.store(0, ordering: .relaxed)

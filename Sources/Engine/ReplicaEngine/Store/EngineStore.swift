@@ -3,15 +3,17 @@ package import SnapshotFile
 package import SystemPackage
 package import ZnodeTree
 
-/// The engine's interface to its store, which holds the base of the tree, receives checkpoints and produces snapshots.
+/// The engine's interface to its store, which holds the tree as of the last checkpoint, receives checkpoints and
+/// produces snapshots.
 ///
 /// The real store uses LMDB. Tests and the simulator use a model with the same contract. Checkpoints and snapshots
 /// block, and run on the maintenance threads. The driver calls the other methods.
 package protocol EngineStore: ZnodeBase {
-    /// For the server log; nil unless its file was converted to another format when it was opened.
+    /// A message for the server log if the store's file was converted to another format when it was opened; otherwise
+    /// nil.
     var conversionNotice: String? { get }
 
-    /// Writes a frozen delta to the base atomically. Durable on return.
+    /// Writes a frozen delta to the store atomically. Durable on return.
     func writeCheckpoint(_ delta: Delta) throws(MaintenanceFailure)
 
     /// Writes a snapshot of the last checkpoint. Durable and verified on return.

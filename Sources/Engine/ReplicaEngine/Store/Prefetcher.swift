@@ -18,28 +18,31 @@ final class Prefetcher: @unchecked Sendable {
     private let lock = Lock()
     private var batches: [ProposalBatch] = []
     private var isStopping = false
-    /// Tells the thread to stop because the driver needs its batches. Otherwise the driver could starve on a lock that
-    /// is free only for nanoseconds.
+    /// Tells the prefetch thread to pause, because the driver needs the batches back. Without this flag, the thread
+    /// would release `lock` only for nanoseconds between lookups, and the driver could starve waiting for it.
     private let isEnding = Atomic<Bool>(false)
     /// A call of `begin` is imminent.
     private let isExpected = Atomic<Bool>(false)
     private let wake = WakeSignal()
     private var thread: DedicatedThread?
 
-    /// Waking the thread does not pay off for fewer commands, or on a single CPU, where it would displace the driver.
+    /// The minimum number of pending commands for which waking the prefetch thread pays off. On a single CPU it never
+    /// does (`isWorthwhile`), because the thread would displace the driver.
     static let commandCountMin = 16
     static let isWorthwhile = DedicatedThread.processorCount > 1
 
     init(_ shared: SharedTree) { self.shared = shared }
 
-    /// Whether a batch is exempt from prefetching. The replay time is estimated from the applies of such batches.
+    /// Whether a batch is exempt from prefetching. A replay after a restart cannot prefetch, so its duration is
+    /// estimated by timing the apply of these exempt batches.
     static func leavesOut(_ batch: ProposalBatch) -> Bool { batch.number.isMultiple(of: batchPeriodLeftOut) }
 
-    /// A prime, so that the exempt batch rotates through all positions in a group.
+    /// One batch in this many is not prefetched. The number is prime, so that the exempt batch rotates through all
+    /// positions in a log group.
     private static let batchPeriodLeftOut: UInt64 = 61
 
-    /// Wakes the thread for a `begin` that follows within microseconds. The caller, which is otherwise idle, then pays
-    /// for the wake-up instead of the driver. Any thread.
+    /// Wakes the prefetch thread ahead of a `begin` call that will follow within microseconds. The caller, which is
+    /// otherwise idle, then pays for the wake-up instead of the driver. May be called from any thread.
     func expect() {
         isExpected.store(true, ordering: .relaxed)
         wake.signal()
@@ -63,7 +66,8 @@ final class Prefetcher: @unchecked Sendable {
         }
         batches.reverse()
         if count < Self.commandCountMin { batches.removeAll(keepingCapacity: true) }
-        // Clear this flag last, because the spinning thread then proceeds with the batches that it finds.
+        // Clear `isExpected` only after `batches` is filled, because the prefetch thread spins on this flag and looks
+        // for batches as soon as it is cleared.
         isExpected.store(false, ordering: .relaxed)
         lock.unlock()
         guard count >= Self.commandCountMin else { return false }

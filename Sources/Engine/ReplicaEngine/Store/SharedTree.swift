@@ -10,7 +10,7 @@ package import ZnodeTree
 package final class SharedTree: @unchecked Sendable {
     // Sendable because `tree` is touched only while `lock` is held.
     private let lock = Mutex<Void>(())
-    // The lock already prevents overlapping accesses.
+    // Swift's runtime exclusivity checks are disabled, because the lock already prevents overlapping accesses.
     @safe @exclusivity(unchecked) private var tree: ZnodeTree
 
     package init(_ tree: consuming ZnodeTree) { self.tree = tree }

@@ -22,7 +22,7 @@ internal import SystemPackage
 package struct StoreRebuild {
     private let directory: DataDirectory
     private let identity: DirectoryIdentity
-    /// Other voters can supply what this directory lacks.
+    /// Whether the cluster has other voters, from which this replica can fetch slots that its directory lacks.
     private var hasOtherVoters: Bool { !identity.isStandaloneOrSoleVoter }
     private let snapshots: SnapshotDirectory
     private let store: any ClosedStore
@@ -60,7 +60,8 @@ package struct StoreRebuild {
         let notice = try StoreRebuild(directory, identity)
             .run(EngineError(.damagedStore, "a rebuild was requested"))
         do throws(FileError) {
-            // A replica that was outvoted still takes a peer's snapshot: its own may hold the same wrong tree.
+            // Keep the marker if a quorum disagreed with this replica's digest. The replica must still install a peer's
+            // snapshot, because its own snapshot may hold the same wrong tree.
             if !DigestMismatch.outvoted.isRecorded(in: directory) { try DigestMismatch.forget(in: directory) }
         } catch {
             throw EngineError(file: error, purpose: "cannot remove the record of the digest mismatch")
@@ -182,7 +183,8 @@ package struct StoreRebuild {
             obstacles.append("\(directory.logPath) is the log of another directory")
             return nil
         }
-        // Peers can supply values that are missing after the snapshot. They cannot supply this replica's promises.
+        // With other voters, gaps in the log after the snapshot are acceptable, because peers can supply those values.
+        // The log itself is still required, because only it holds this replica's promises.
         if hasOtherVoters, slot > .none, found.reachedSlot >= highest { return found }
         guard found.baseSlot <= slot else {
             obstacles.append("the log starts after slot \(found.baseSlot.rawValue), which came from a snapshot")

@@ -42,7 +42,8 @@ private struct EphemeralWalk {
     }
 
     private var states: [State]
-    /// By path: whether a delete of the path may or may not have been executed.
+    /// Indexed by path: whether the history has a delete of that path whose outcome is unknown. If so, the znode is
+    /// allowed to be missing.
     private var isUncertain: [Bool]
     /// The zxid at which each ended session ended.
     private var ends = HashTable<SessionID, Zxid>()
@@ -101,7 +102,8 @@ private struct EphemeralWalk {
 
     private mutating func create(_ action: Action, at path: PathID, _ session: SessionID, isCertain: Bool) {
         guard path != .none else { return }
-        // An unanswered create may have failed. If it was sequential, the created name is unknown too.
+        // If the create got no reply (`isCertain` is false), it may have failed, so the znode's state is unknown. If it
+        // was a sequential create, the created name is unknown too.
         states[path.index] = !isCertain ? .unknown : action.isEphemeral ? .ephemeral(session) : .other
         guard action.isEphemeral, isCertain else { return }
         let hash = mixedBits(session.rawValue)

@@ -4,7 +4,8 @@ import ZooKeeperWire
 /// Checks ZooKeeper's per-session guarantees, across all replicas that served the session. Replies and effects follow
 /// request order, a session sees its own writes, and it never sees an older state.
 ///
-/// Of other sessions' writes, the check needs only the deletes. Execution records are optional and make it stricter.
+/// The only writes of other sessions that the check needs are deletes, which explain why a znode has disappeared. The
+/// replicas' reports of executed writes (`History.executions`) are optional and make the check stricter.
 package enum SessionOrder {
     /// - Throws: the first violation, ordered by session and then by request.
     package static func check(_ history: History) throws(Violation) {
@@ -29,16 +30,18 @@ private struct SessionView {
         var version: Int32 = 0
         var content: UInt64 = 0
         var isContentKnown = false
-        /// Identifies the session that these fields belong to, so that they need not be cleared for the next session.
+        /// The value of `SessionView.generation` when this entry was written. That counter increases for each session
+        /// that is checked, so entries of earlier sessions can be ignored and need not be cleared.
         var generation = 0
     }
 
     private var sights: [Sight]
     private var generation = 0
-    /// The highest zxid in the session's reply headers. `lastAnswered` is the operation with that reply.
+    /// The highest zxid in the session's reply headers so far. `lastAnswered` is the index of the operation whose reply
+    /// carried this zxid.
     private var zxid: Zxid = .zero
     private var lastAnswered: Int?
-    /// The session's last executed write, whether or not it was answered.
+    /// The index in the history of the session's last executed write, whether or not the client received a reply.
     private var lastWrite: Int?
     private var lastWriteZxid: Zxid = .zero
 
@@ -150,9 +153,10 @@ private struct SessionView {
 
 /// The known deletions of each path.
 private struct Removals {
-    /// By path: the zxids of its deletions, in ascending order.
+    /// Indexed by path: the zxids at which the znode was deleted, in ascending order.
     private var zxids: [[Zxid]]
-    /// By path: whether it may have been deleted at an unknown time, for example by an unanswered delete.
+    /// Indexed by path: whether the znode may have been deleted at an unknown time, for example by a delete that got no
+    /// reply.
     private var isUncertain: [Bool]
 
     init(_ history: History, _ executed: ExecutedWrites) {
@@ -174,7 +178,8 @@ private struct Removals {
         noteEphemerals(history)
     }
 
-    /// Marks the paths of ephemerals as uncertain, because the end of a session may have deleted them.
+    /// Marks every path at which an ephemeral was created as possibly deleted at an unknown time, because the end of a
+    /// session deletes ephemerals without a delete request.
     private mutating func noteEphemerals(_ history: History) {
         guard !history.ends.isEmpty else { return }
         for operation in history.operations where operation.isWrite && operation.outcome != .refused {

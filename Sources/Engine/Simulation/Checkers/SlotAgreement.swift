@@ -1,12 +1,13 @@
 package import CoreTypes
 
-/// Checks that all runs of all replicas agree: a slot's value never changes, the state after a slot is the same
-/// everywhere, and no acknowledged write is lost.
+/// Checks that all replicas agree, also across restarts: a slot's value never changes, the state after a slot is the
+/// same everywhere, and no acknowledged write is lost.
 ///
-/// The simulator feeds it while the cluster runs. It uses about 50 bytes per slot.
+/// The simulator reports each applied slot to this checker while the cluster runs. The checker uses about 50 bytes per
+/// slot.
 package struct SlotAgreement: Sendable {
     private struct Value: Sendable {
-        /// Nil until a replica applies the slot.
+        /// The checksum of the slot's value. Nil until a replica applies the slot.
         var checksum: UInt64?
         /// The last assigned zxid after the slot was applied.
         var lastZxid: Zxid = .zero
@@ -19,7 +20,7 @@ package struct SlotAgreement: Sendable {
         var replica: ReplicaID
     }
 
-    /// One process run of a replica.
+    /// The progress of one replica since its process last started.
     private struct ProcessRun: Sendable {
         var replica: ReplicaID
         var applied: Slot
@@ -27,7 +28,8 @@ package struct SlotAgreement: Sendable {
 
     /// The slot that the cluster was restored from, or `none`.
     private let base: Slot
-    /// Indexed by slot, starting at `base`. The entry for `base` has no value.
+    /// What the replicas applied in each slot, indexed by the slot's distance from `base`. The entry at index 0 is a
+    /// placeholder, because no replica applies the slot `base` itself.
     private var values: [Value] = [Value()]
     private var states = HashTable<Slot, State>()
     /// One entry for each running replica, sorted by replica ID.
@@ -36,7 +38,8 @@ package struct SlotAgreement: Sendable {
 
     package init(after base: Slot = .none) { self.base = base }
 
-    /// The highest slot that any replica has applied. Slots between the base and this one may be unrecorded.
+    /// The highest slot that any replica has applied. The checker may have no record of some slots between `base` and
+    /// this slot.
     package var highestSlot: Slot { Slot(rawValue: base.rawValue + UInt64(values.count - 1)) }
 
     // MARK: What replicas do

@@ -43,16 +43,18 @@ private struct Watchers {
         var kind: Kind
         /// The zxid in the reply header of the read that set the watch.
         var setAt: Zxid
-        /// The change that will trigger the watch; nil if there is none.
+        /// The first change to the tree that triggers this watch, found by replaying the whole history in advance. Nil
+        /// if no change ever triggers it.
         var due: TreeChange?
     }
 
     private struct Watcher {
         var session: SessionID
         var watches: [Watch] = []
-        /// A lower bound on the zxid of the first change that triggers one of the watches.
+        /// A lower bound on the zxid of the first change that triggers one of this session's watches.
         var firstDue: Zxid = Watchers.never
-        /// The zxid of the last event that had one.
+        /// The highest zxid among the watch events delivered to this session. Events that result from setting watches
+        /// again after a reconnect carry no zxid and do not count.
         var lastEventZxid = Zxid.zero
     }
 
@@ -60,7 +62,7 @@ private struct Watchers {
 
     private let history: History
     private let changes: ChangeTable
-    /// Ordered by when each session set its first watch.
+    /// One entry for each session that has set a watch, ordered by when the session set its first watch.
     private var watchers: [Watcher] = []
     private var places = HashTable<SessionID, Int>()
 
@@ -75,7 +77,9 @@ private struct Watchers {
 
     // MARK: What happens
 
-    /// Processes a reply. It must not show a change whose event is still undelivered. It may set watches.
+    /// Processes the reply to the operation at `index`, and records the watches that the operation set. Throws if the
+    /// reply shows a change whose watch event has not been delivered yet, or if the event of a later change arrived
+    /// before the reply.
     mutating func answered(_ index: Int) throws(Violation) {
         let operation = history.operations[index]
         let place = place(of: operation.session)
@@ -95,7 +99,8 @@ private struct Watchers {
         }
     }
 
-    /// Processes an event, which must match a pending watch.
+    /// Processes the delivery of a watch event to a client. Throws unless the event matches a pending watch of that
+    /// session.
     mutating func delivered(_ delivery: WatchDelivery) throws(Violation) {
         if delivery.type == .dataWatchRemoved { return giveUp(delivery) }
         let text = describe(delivery)
@@ -152,7 +157,8 @@ private struct Watchers {
             Watchers.kinds(firedBy: $0).contains(kind)
         }
         let place = place(of: operation.session) ?? add(operation.session)
-        // Setting a watch again has no effect, because it had not been triggered before this reply.
+        // If the session already has this watch, setting it again has no effect. No change triggered the existing watch
+        // before this reply, so both watches wait for the same change.
         if watchers[place].watches.contains(where: { $0.path == action.path && $0.kind == kind }) { return }
         watchers[place].watches.append(Watch(path: action.path, kind: kind, setAt: operation.zxid, due: due))
         if let due { watchers[place].firstDue = min(watchers[place].firstDue, due.zxid) }

@@ -17,7 +17,8 @@ import ZooKeeperWire
 /// executed by the end of the run counts as never executed. Every change to a znode must be in the history, so the
 /// workload must not use TTLs, containers or ACLs.
 package enum ZxidOrder {
-    /// - Throws: the first violation, in zxid order within each of the three steps.
+    /// - Throws: the first violation. The three checks listed on this type run one after the other, and each reports
+    ///   its first violation in zxid order.
     package static func check(_ history: History) throws(Violation) {
         let executed = try ExecutedWrites(history)
         try checkRealTime(history, executed)
@@ -26,7 +27,8 @@ package enum ZxidOrder {
 
     // MARK: Real time
 
-    /// Walks the operations by step, tracking the highest zxid that any client had seen before each invocation.
+    /// Checks that the zxid order agrees with real time. It visits the operations in invocation order, and compares
+    /// each with the highest zxid that any client had received before that invocation.
     private static func checkRealTime(_ history: History, _ executed: ExecutedWrites) throws(Violation) {
         var answered = history.operations.indices.filter { history.operations[$0].outcome == .answered }
         answered.sort { history.operations[$0].responded < history.operations[$1].responded }

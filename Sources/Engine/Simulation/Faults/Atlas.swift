@@ -10,11 +10,12 @@ package import CoreTypes
 package struct Atlas: Sendable {
     /// The reason for denying damage.
     package enum Denial: Error, Hashable, Sendable {
-        /// Some quorum would have no intact copy of this slot.
+        /// After the requested damage, some quorum would have no intact copy of this slot.
         case lastCopy(Slot)
-        /// Too few replicas would remain to readmit the wiped ones.
+        /// After the requested disk wipe, the replicas that still have their data would not form a quorum, so they
+        /// could not readmit the wiped replicas as voters.
         case noQuorum
-        /// The replica is not a voter, so its copies do not count and the atlas does not track them.
+        /// The replica is not a voter. Its copies do not count towards a quorum, so damage to them is not tracked.
         case unknownReplica
     }
 
@@ -31,7 +32,7 @@ package struct Atlas: Sendable {
     package private(set) var grantedCount = 0
     package private(set) var deniedCount = 0
 
-    /// Creates an atlas with no damage.
+    /// Creates a damage tracker in which every voter is intact.
     ///
     /// - Parameter quorumCount: the smallest quorum size, if the set of voters changes during the run.
     package init(voters: [ReplicaID], quorumCount: Int? = nil) {
@@ -62,12 +63,14 @@ package struct Atlas: Sendable {
         }
     }
 
-    /// Records torn writes that the cluster is required to recover from.
+    /// Records that a crash tore the log writes of these slots at a replica, if the cluster is required to recover from
+    /// that.
     ///
-    /// Recovery is required whenever every voter still has its directory, however many disks tore the same slot. The
-    /// torn slots still count against later damage.
+    /// The cluster must recover from torn writes whenever every voter still has its data directory, even if the same
+    /// slot was torn on every disk. The torn slots still count as damaged when further damage is requested.
     ///
-    /// - Returns: false if a voter is wiped; a torn write then counts like any other damage.
+    /// - Returns: false, without recording anything, if the replica is not a voter or if any voter's disk is wiped.
+    ///   With a wiped voter, a torn write counts like any other damage.
     package mutating func grantTears(_ slots: [Slot], to replica: ReplicaID) -> Bool {
         guard let index = index(of: replica), !records.contains(where: \.isWiped) else { return false }
         records[index].ranges += slots.map { SlotRange(first: $0, last: $0) }
@@ -82,7 +85,8 @@ package struct Atlas: Sendable {
             if records.count - wipedCount < quorumCount { throw .noQuorum }
         }
         let range = Atlas.range(of: damage)
-        // The number of damaged replicas can increase only at the first slot of a damaged range.
+        // The number of replicas that are damaged at a slot can increase only at the first slot of a damaged range, so
+        // it is enough to check those slots.
         var starts = [range.first]
         for other in records.indices where other != index {
             for start in records[other].ranges.map(\.first) where range.contains(start) { starts.append(start) }

@@ -13,21 +13,24 @@ package enum Damage: Hashable, Sendable {
     case wiped
 }
 
-/// A slot that one replica's log has lost: its record, with this ballot or a lower one, is corrupt on disk.
+/// A slot that one replica's transaction log has lost, because the slot's record is corrupt on disk. The record was
+/// written with `ballot` or a lower ballot.
 struct Loss: Hashable {
     var slot: Slot
     var ballot: Ballot
-    /// The segment that holds the record. The loss ends when this file is deleted.
+    /// The segment that holds the corrupt record. The slot no longer counts as lost once this file is deleted.
     var segment: FilePath
 }
 
-/// A byte range of a log that is to be damaged, and the slots that this would lose.
+/// A byte range of a log segment that the simulator plans to corrupt, and the slots that the replica would lose as a
+/// result.
 struct LogDamageSite {
     var path: FilePath
     var bytes: Range<UInt64>
     private(set) var losses: [Loss] = []
 
-    /// Determines from the log map which slots these bytes hold.
+    /// Creates a site for `bytes` of the segment at `path`. It looks up the affected slots in `map`, which describes
+    /// where each group and record is stored.
     init(_ path: FilePath, _ bytes: Range<UInt64>, in map: LogMap) {
         self.path = path
         self.bytes = bytes
@@ -40,7 +43,8 @@ struct LogDamageSite {
         }
     }
 
-    /// Loses every slot that the group may have held, according to its header or the next group.
+    /// Marks as lost every slot that the group may have held. The range of slots comes from the group's own header or
+    /// from the following group.
     private mutating func lose(_ group: LogMap.Group) {
         guard group.highestSlot > .none else { return }
         var slot = group.lowestSlot
@@ -56,7 +60,8 @@ struct LogDamageSite {
 }
 
 extension LogMap {
-    /// The slots whose records or group tables are corrupt.
+    /// The slots that this log has lost, because their record is corrupt or because the table that lists the records of
+    /// their group is corrupt.
     var losses: [Loss] {
         groups.flatMap { group -> [Loss] in
             if !group.isTableIntact { return LogDamageSite(group.path, group.table, in: self).losses }

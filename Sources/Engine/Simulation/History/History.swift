@@ -3,7 +3,8 @@ import ZooKeeperWire
 
 /// An append-only record of the clients' operations and events, and of the executions that replicas reported.
 ///
-/// It uses about 300 bytes per operation. Steps must be recorded in increasing order.
+/// The history uses about 300 bytes per operation. Callers must record entries in increasing order of their step, the
+/// simulator's logical time.
 package struct History: Sendable {
     package var paths = PathTable()
     /// Sorted by invocation.
@@ -12,11 +13,11 @@ package struct History: Sendable {
     package private(set) var actions: [Action] = []
     /// One result for each action. A result is valid only after its operation is answered.
     package private(set) var results: [ActionResult] = []
-    /// Sorted by step.
+    /// The watch events that clients received, in the order of delivery.
     package private(set) var deliveries: [WatchDelivery] = []
     package private(set) var ends: [SessionEnd] = []
     package private(set) var executions: [Execution] = []
-    /// The last recorded step.
+    /// The simulator's logical time at the most recently recorded invocation, reply or watch event.
     package private(set) var lastStep = Step(rawValue: 0)
 
     package init() {}

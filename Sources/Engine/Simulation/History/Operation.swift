@@ -17,7 +17,8 @@ package struct Operation: Hashable, Sendable {
     /// The replica that the client sent the request to.
     package var replica: ReplicaID
     package var invoked: Step
-    /// `never` until a reply arrives. Invariant: later than `invoked`.
+    /// The simulation step at which the client received the reply, or `never` if no reply has arrived. Invariant: later
+    /// than `invoked`.
     package var responded: Step = .never
     package var outcome: Outcome = .unknown
     package var isMulti: Bool
@@ -51,7 +52,8 @@ package struct Action: Hashable, Sendable {
     package var path: PathID
     /// The expected version for set, delete and check; -1 for any.
     package var version: Int32
-    /// The number encoded in the data. Simulated clients write each number only once.
+    /// The data that a create or set writes, represented by the number that it encodes. Simulated clients write each
+    /// number only once, so the number identifies the write.
     package var content: UInt64
     package var isEphemeral: Bool
     package var isSequential: Bool
@@ -76,9 +78,10 @@ package struct Action: Hashable, Sendable {
 package struct ActionResult: Hashable, Sendable {
     /// In a failed multi, actions before the failing one have `ok`, and later ones have `runtimeInconsistency`.
     package var error: ErrorCode
-    /// For get: the number encoded in the data.
+    /// For a `get` action: the data that was read, represented by the unique number that its writer encoded in it.
     package var content: UInt64 = 0
-    /// Valid for set, get and exists, like the following fields through `owner`.
+    /// The znode's data version. This field and `czxid`, `mzxid`, `cversion` and `owner` are valid for set, get and
+    /// exists actions.
     package var version: Int32 = 0
     package var czxid: Zxid = .zero
     package var mzxid: Zxid = .zero
@@ -86,9 +89,10 @@ package struct ActionResult: Hashable, Sendable {
     package var cversion: Int32 = 0
     /// The session that owns an ephemeral; `none` for other znodes.
     package var owner: SessionID = .none
-    /// Valid for children, and for every other action that returns a stat.
+    /// The znode's number of children. Valid for a `children` action, and for every other action that returns a stat.
     package var childCount: Int32 = 0
-    /// For children: the wrapping sum of `PathTable.hash` over the full paths of the listed children.
+    /// For a `children` action: an order-independent hash of the returned child list. It is the wrapping sum of
+    /// `PathTable.hash` over the children's full paths.
     package var childrenDigest: UInt64 = 0
     /// For create: the returned path, including any sequence suffix.
     package var created: PathID = .none
@@ -111,15 +115,16 @@ package struct Execution: Hashable, Sendable {
     }
 }
 
-/// The end of a session, as the state machine executed it.
+/// A record that the state machine closed or expired a session.
 package struct SessionEnd: Hashable, Sendable {
     package var session: SessionID
     /// The zxid of the command that closed or expired the session.
     package var zxid: Zxid
     /// Whether the session expired, as opposed to being closed by its client.
     package var isExpiry: Bool
-    /// The earliest step at which the end may have been executed: when the client requested it or a replica proposed
-    /// it.
+    /// The earliest simulation step at which the state machine may have closed or expired the session. For a close, it
+    /// is the step at which the client asked to close the session. For an expiry, it is the last step at which the
+    /// session was known to be alive.
     package var invoked: Step
 
     package init(session: SessionID, zxid: Zxid, isExpiry: Bool, invoked: Step) {

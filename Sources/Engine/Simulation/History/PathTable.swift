@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// Numbers paths in order of first use. A parent is numbered before its children.
+/// Assigns each znode path a number (`PathID`), in order of first use. A parent is numbered before its children.
 package struct PathTable: Sendable {
     private struct Entry: Sendable {
         var text: String

@@ -1,13 +1,14 @@
 import CoreTypes
 
-/// The corruption matrix from the paper on protocol-aware recovery. Three-replica clusters start on damaged disks, and
+/// The disk corruption experiments from the paper on protocol-aware recovery (see `MatrixRow`). Each row of this matrix
+/// is one kind of damage, and has many test cases. In each case a three-replica cluster starts on damaged disks, and
 /// must either recover every acknowledged write or refuse to serve.
 package final class CorruptionMatrix {
     private let cases: MatrixCases
 
     package init(seed: UInt64) { cases = MatrixCases(seed: seed) }
 
-    /// Runs the cases of a row.
+    /// Runs the test cases for one kind of disk damage (a row of the corruption matrix) and counts their outcomes.
     ///
     /// - Parameter stride: run only every nth case.
     package func run(_ row: MatrixRow, stride step: Int = 1) -> MatrixTally {
@@ -39,7 +40,8 @@ package final class CorruptionMatrix {
     }
 }
 
-/// One case of the matrix: a history, the damage to its disks, and optionally a replica that starts late.
+/// One test case of the corruption matrix: the workload that fills three disks, the damage done to those disks, and
+/// optionally a replica that starts late.
 struct MatrixCase {
     var row: MatrixRow
     var number: Int
@@ -49,7 +51,7 @@ struct MatrixCase {
     var latePlace: Int?
 }
 
-/// The expected and actual outcome of a case.
+/// The expected and the actual outcome of one disk corruption test case.
 struct MatrixResult {
     var number: Int
     var expectation: MatrixExpectation
@@ -65,7 +67,7 @@ struct MatrixResult {
     }
 }
 
-/// The outcome of a case.
+/// How a cluster behaved after it started on damaged disks.
 enum MatrixOutcome: Equatable, CustomStringConvertible {
     /// The cluster serves clients and has every acknowledged write.
     case correct
@@ -83,7 +85,7 @@ enum MatrixOutcome: Equatable, CustomStringConvertible {
     }
 }
 
-/// The outcome counts of one row.
+/// Counts the outcomes of all test cases for one kind of disk damage (one row of the corruption matrix).
 package struct MatrixTally: Sendable {
     package let row: MatrixRow
     /// For each expectation, the counts of correct, unsafe and unavailable cases, in that order.

@@ -5,14 +5,16 @@ import SystemPackage
 import TestDoubles
 import ZnodeTree
 
-/// Generates cases. A case depends only on the seed, the row and its number.
+/// Generates the test cases of the corruption matrix. A case depends only on the seed, its row (the kind of damage) and
+/// its number within the row.
 final class MatrixCases {
     private let seed: UInt64
     private var histories: [MatrixHistoryPlan: MatrixHistory] = [:]
 
     init(seed: UInt64) { self.seed = seed }
 
-    /// Returns the history for a plan, and caches it.
+    /// Runs the plan's workload on a healthy cluster and returns the resulting disks and acknowledged writes. The
+    /// result is cached for each plan.
     func history(_ plan: MatrixHistoryPlan) -> MatrixHistory {
         if let known = histories[plan] { return known }
         let history = MatrixHistory(plan)
@@ -49,7 +51,8 @@ final class MatrixCases {
 
     // MARK: Every combination
 
-    /// Damages one entry at one replica for each set bit of `number`.
+    /// Builds a test case in which `number` selects the damage. Bit `4 * r + w` of `number` corrupts acknowledged write
+    /// `w` in the log of the replica with index `r`. The `offset` closure picks the byte to corrupt.
     private func targeted(
         _ row: MatrixRow, _ number: Int, _ plan: MatrixHistoryPlan,
         offset: (LogMap.Group, LogMap.Record) -> UInt64
@@ -73,7 +76,8 @@ final class MatrixCases {
 
     // MARK: At random
 
-    /// Damages the blocks that hold groups, with a probability that is drawn for each disk.
+    /// Builds a test case that damages random 4 KiB blocks of the log's groups. Each disk has its own randomly chosen
+    /// probability that a block is damaged.
     private func random(
         _ row: MatrixRow, _ number: Int, _ plan: MatrixHistoryPlan, _ generator: inout SplitMix64
     ) -> MatrixCase {
@@ -95,7 +99,8 @@ final class MatrixCases {
 
     // MARK: Files
 
-    /// One replica lacks slots that the other logs no longer hold, and snapshots are damaged.
+    /// Builds a test case with damaged snapshot files. One replica needs a snapshot, because it lacks slots that the
+    /// other replicas have already removed from their logs.
     private func snapshots(_ number: Int, _ generator: inout SplitMix64) -> MatrixCase {
         var plan = MatrixHistoryPlan()
         plan.entryCount = 48
@@ -119,7 +124,8 @@ final class MatrixCases {
         return made
     }
 
-    /// Gives each replica one `MatrixFileFault`, which may be `nothing`.
+    /// Builds a test case in which each replica has one `MatrixFileFault`, which may be `nothing`. `number` selects the
+    /// combination of faults.
     private func files(_ number: Int) -> MatrixCase {
         var plan = MatrixHistoryPlan()
         plan.entryCount = 24

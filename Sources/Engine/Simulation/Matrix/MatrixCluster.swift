@@ -7,8 +7,8 @@ import ZnodeTree
 
 /// Three engines on one thread, with a network that delivers messages immediately.
 ///
-/// This is enough for the corruption matrix, which runs tens of thousands of clusters. `World` tests faults at run
-/// time.
+/// Such a simple cluster is enough for the disk corruption tests (`CorruptionMatrix`), which run tens of thousands of
+/// clusters. Faults that occur while a cluster is running are tested by the full simulator, `World`.
 final class MatrixCluster {
     let replicas: [MatrixReplica]
     private(set) var now: Tick
@@ -24,7 +24,7 @@ final class MatrixCluster {
         for replica in replicas { replica.recyclesLog = plan.recyclesLog }
     }
 
-    /// Creates a cluster with the disks of a history, as they were when its processes died.
+    /// Creates a cluster from the disks that an earlier run (`history`) left when its processes were killed.
     convenience init(_ history: MatrixHistory) {
         self.init(at: history.endTick.adding(milliseconds: 10_000))
         for (replica, disk) in zip(replicas, history.disks) {

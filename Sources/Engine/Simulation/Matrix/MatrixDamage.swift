@@ -3,7 +3,7 @@ import PosixIO
 import SystemPackage
 import TestDoubles
 
-/// One piece of damage to one disk of a history.
+/// One injected fault in one file of one replica's disk, in a test case of the corruption matrix.
 struct MatrixDamage: CustomStringConvertible {
     enum Kind {
         /// Bits of one byte are flipped.
@@ -68,7 +68,8 @@ struct MatrixDamage: CustomStringConvertible {
     }
 }
 
-/// A fault that affects entire files of a replica, or the headers and files that identify them.
+/// A fault that deletes or empties whole files of a replica, or damages its segment headers, its `identity` file or its
+/// `life` file, which counts process starts.
 enum MatrixFileFault: String, CaseIterable {
     case nothing
     case firstSegmentMissing

@@ -6,19 +6,22 @@ import TestDoubles
 
 /// The required behavior of a cluster with damaged disks. It is derived only from the damage, not from the engine.
 enum MatrixExpectation: String, CaseIterable {
-    /// Every acknowledged slot has a copy at a usable replica, and fewer than a quorum appear never to have accepted
-    /// it. The cluster must recover everything.
+    /// Every acknowledged slot has an intact copy at a replica that still knows its promises, and fewer than a quorum
+    /// of such replicas appear never to have accepted the slot. The cluster must recover every acknowledged write.
     case recoverable
-    /// Some acknowledged slot has no copy. The cluster must not serve as if the slot had never been written.
+    /// Some acknowledged slot has no intact copy at any replica that can still take part. The cluster must not serve as
+    /// if the slot had never been written.
     case noCopy
-    /// Fewer than a quorum still know their promises and accepted values. The cluster must not choose anything.
+    /// Fewer than a quorum of replicas still know their Paxos promises and accepted values. The cluster must not choose
+    /// a value for any slot.
     case noQuorum
-    /// A quorum appears never to have accepted some acknowledged slot. Any copies at those replicas come after the last
-    /// intact header of the log, so they look like torn writes. This is indistinguishable from an unacknowledged write.
+    /// For some acknowledged slot, the disks of a quorum show no sign that they ever accepted it. Any copies on those
+    /// disks come after the log's last intact group header, so they look like writes torn by a crash. No protocol can
+    /// distinguish this from a write that was never acknowledged, so every outcome is allowed.
     case undecidable
 }
 
-/// Computes the expectation for a case from the damage to its three disks.
+/// Computes how a cluster must behave in a corruption test case, from the damage to its three disks.
 struct MatrixOracle {
     private static let quorum = MatrixCluster.replicaCount / 2 + 1
 
@@ -58,11 +61,13 @@ struct MatrixOracle {
 
 /// The information that remains on one damaged disk.
 private struct DiskKnowledge {
-    /// Whether the replica still knows its promises: its files exist, and every unreadable block precedes a readable
-    /// group.
+    /// Whether the replica can still take part in Paxos, which requires that it knows all its promises. Its log
+    /// segments and identity file must be usable, and no unreadable block may come after the last intact group header,
+    /// because such a block could hide a later promise.
     private(set) var isUsable: Bool
     private var copies: Set<Slot> = []
-    /// Slots in groups up to the last intact header, whether or not their records are intact.
+    /// The slots that the disk shows the replica to have accepted: those in all groups up to the last group with an
+    /// intact header, even if their records are corrupt.
     private var known: Set<Slot> = []
     private let checkpointSlot: Slot
 
@@ -94,9 +99,11 @@ extension [MatrixDamage] {
         contains { $0.path == group.path && $0.touched.overlaps(range) }
     }
 
-    /// Whether the files exist, each with at least one intact copy of its header.
+    /// Whether, after these damages, the identity file is intact and every log segment still exists with at least one
+    /// intact copy of its header.
     fileprivate func leaveFilesUsable(_ disk: MatrixHistory.Disk) -> Bool {
-        // A replica still knows its promises without its snapshots or its `life` file.
+        // Only log segments and the identity file matter. A replica still knows its Paxos promises without its
+        // snapshots or its `life` file, which counts process starts.
         for path in disk.image.paths where path.string.hasPrefix("/data/log/log-") || path == "/data/identity" {
             let own = filter { $0.path == path }
             if own.isEmpty { continue }

@@ -88,7 +88,7 @@ private final class AppliedProposals {
 
 /// The workload that a cluster runs before its disks are damaged.
 struct MatrixHistoryPlan: Hashable {
-    /// The number of acknowledged writes. Each is in its own group.
+    /// The number of acknowledged writes. Each is synced separately, so it forms its own group in the transaction log.
     var entryCount = 4
     /// Whether the cluster was idle after the last write, so that every log ends with a mark.
     var isMarked = true
@@ -96,6 +96,7 @@ struct MatrixHistoryPlan: Hashable {
     var laggingPlace: Int?
     /// The number of writes that the lagging replica misses.
     var missedCount = 0
-    /// Whether checkpoints and snapshots are taken often, and the log before them is recycled at once.
+    /// Whether the replicas take checkpoints and snapshots often and recycle the older log segments at once, so that a
+    /// lagging replica needs a snapshot to catch up.
     var recyclesLog = false
 }

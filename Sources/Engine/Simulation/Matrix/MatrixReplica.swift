@@ -14,7 +14,7 @@ final class MatrixReplica {
     private let membership: Membership
     let face = ClockFace()
     var disk = MemoryFileSystem()
-    /// The store's disk.
+    /// The in-memory model of the store's contents. It survives a restart of the replica, as a database file would.
     var base = ModelZnodeBase()
     /// Nil while the process is dead.
     private(set) var engine: ReplicaEngine?
@@ -62,7 +62,9 @@ final class MatrixReplica {
         options.log.segmentByteCount = 65_536
         options.log.syncMode = .direct
         options.log.runsOwnThreads = false
-        // No two process runs may create segments of the same generation.
+        // The log draws each segment's generation, the random number that tells its blocks from stale ones, from this
+        // seed. Derive the seed from the time and the replica ID, so that no two process runs draw the same
+        // generations.
         options.log.randomSeed = face.tick.rawValue << 8 | UInt64(id.rawValue)
         options.runsMaintenanceThreads = false
         options.clock = { face.tick }

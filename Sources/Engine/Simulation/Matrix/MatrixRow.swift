@@ -1,4 +1,4 @@
-/// A row of the matrix: one kind of damage, with the paper's results for it.
+/// A row of the corruption matrix: one kind of disk damage, with the results that the paper below reports for it.
 ///
 /// Source: Alagappan et al., *Protocol-Aware Recovery for Consensus-Based Storage* (FAST 2018), §5.
 package enum MatrixRow: String, CaseIterable, Sendable {
@@ -11,7 +11,8 @@ package enum MatrixRow: String, CaseIterable, Sendable {
     case snapshots
     case files
 
-    /// The number of enumerated or randomly drawn cases.
+    /// The number of test cases for this kind of damage. Depending on the row, they cover every combination or are
+    /// drawn at random.
     package var caseCount: Int {
         switch self {
         case .payload, .header, .unmarked: 4_096
@@ -34,7 +35,8 @@ package enum MatrixRow: String, CaseIterable, Sendable {
         }
     }
 
-    /// The paper's results for ZooKeeper and for its own protocol, CTRL.
+    /// The results that the paper on protocol-aware recovery reports for this kind of damage, for ZooKeeper and for the
+    /// paper's own protocol, CTRL.
     package var paper: String {
         switch self {
         case .payload, .header, .unmarked:

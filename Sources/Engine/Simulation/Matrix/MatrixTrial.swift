@@ -4,7 +4,8 @@ import PosixIO
 import ReplicaEngine
 import SystemPackage
 
-/// Damages the disks of a history, starts a cluster on them, and determines the outcome.
+/// Runs one corruption test case: damages the disks that an earlier run left, starts a cluster on them, and determines
+/// whether it recovers, loses a write or stays unavailable.
 struct MatrixTrial {
     let history: MatrixHistory
     let matrixCase: MatrixCase
@@ -12,9 +13,9 @@ struct MatrixTrial {
     /// Receives a description of each step.
     var say: ((String) -> Void)?
 
-    /// The time limit for a recoverable cluster to serve.
+    /// The time within which a cluster must serve clients again if its damage is recoverable.
     private static let recoverableMilliseconds: UInt64 = 30_000
-    /// How long any other cluster is observed.
+    /// How long the test observes a cluster that is not required to recover from its damage.
     private static let watchedMilliseconds: UInt64 = 3_000
     /// The delay before a late replica starts.
     private static let lateMilliseconds: UInt64 = 1_500

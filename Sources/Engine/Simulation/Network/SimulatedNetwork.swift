@@ -10,16 +10,18 @@ package struct SimulatedNetwork: Sendable {
     private struct Link: Sendable {
         var isBlocked = false
         var isClogged = false
-        /// Incremented for each clog, so that the end of an earlier clog does not end a later one.
+        /// Incremented each time the link is clogged (its frames are held back for a while). The scheduled end of a
+        /// clog carries this number, so that the end of an earlier clog does not release a later one.
         var clogNumber: UInt64 = 0
-        /// Bytes per millisecond. A frame waits for the frames before it.
+        /// The link's bandwidth in bytes per millisecond. A frame is sent only after the frames queued before it.
         var speed = UInt64.max
         /// The time at which the last frame will have been sent completely.
         var lastDeparture = SimulatedTime.zero
-        /// The arrival time of the last frame that is not reordered.
+        /// The scheduled arrival time of the last frame that was sent in order. Later frames do not arrive before it
+        /// unless they are deliberately reordered.
         var lastArrival = SimulatedTime.zero
         var frameCount = 0
-        /// Frames that arrived while the link was clogged.
+        /// Frames that reached the receiving end while the link was clogged. They are delivered when the clog ends.
         var held: [Flight] = []
     }
 
@@ -44,7 +46,8 @@ package struct SimulatedNetwork: Sendable {
     private var queue = EventQueue<Pending>()
     /// Indexed by sender, then by receiver.
     private var links: [Link]
-    /// Each link's connection number, which is the same in both directions; 0 if disconnected.
+    /// For each link, the number that identifies its current connection, or 0 if it is disconnected. Both directions
+    /// between two replicas have the same number.
     private var connections: [UInt64]
     private var connectionCount: UInt64 = 1
     /// Whether frames are lost, duplicated and reordered according to the options.
@@ -65,7 +68,8 @@ package struct SimulatedNetwork: Sendable {
 
     // MARK: Frames
 
-    /// Sends a frame. Its delay and faults are drawn now.
+    /// Sends a frame. Its delay, and whether it is lost, duplicated or reordered, are chosen at random during this
+    /// call.
     ///
     /// - Parameters:
     ///   - isUrgent: on a slow link, the frame overtakes the waiting frames.
@@ -281,7 +285,8 @@ package struct SimulatedNetwork: Sendable {
         }
     }
 
-    /// Delivers the backlog of slow links at once and in order. Otherwise they would stay slow for seconds after `heal`.
+    /// Delivers the frames queued on bandwidth-limited links at once and in order. Otherwise those links would need
+    /// seconds after `heal` to work off their backlog.
     private mutating func hurrySlowLinks(at now: SimulatedTime) {
         guard links.indices.contains(where: { isSending($0, at: now) }) else { return }
         var backlog: [Pending] = []
@@ -303,7 +308,8 @@ package struct SimulatedNetwork: Sendable {
     // MARK: Helpers
 
     private mutating func isDrawn(_ chance: UInt64) -> Bool {
-        // Always draw a number, so that enabling or disabling one fault does not shift the others.
+        // Draw a random number even if faults are off, so that enabling or disabling one kind of fault does not change
+        // the random numbers that the other kinds receive.
         let isHit = generator.next() % 1_000_000 < chance
         return isHit && isFaulty
     }
@@ -325,7 +331,8 @@ package struct NetworkOptions: Hashable, Sendable {
     package var delayMicrosecondsSpread: UInt64 = 200
     package var lossChance: UInt64 = 0
     package var duplicationChance: UInt64 = 0
-    /// A reordered frame gets an independent delay, up to ten times as long, and may pass or be passed by other frames.
+    /// The probability, in parts per million, that a frame is reordered. Such a frame gets an independent delay, up to
+    /// ten times as long, and may overtake other frames or be overtaken.
     package var reorderingChance: UInt64 = 0
     /// The most frames in flight on one link. Further frames are dropped.
     package var linkFrameCountMax = SimulationLimits.linkFrameCountMax

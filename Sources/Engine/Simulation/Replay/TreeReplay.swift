@@ -12,7 +12,7 @@ struct TreeReplay: Sendable {
     private var creationCount: UInt64 = 0
     /// All changes so far, in the order of their watch events.
     private(set) var changes: [TreeChange] = []
-    /// The previous values, for rolling back the current multi.
+    /// The previous state of each znode that the current operation has changed, for rolling back a multi that fails.
     private var undo: [(path: PathID, znode: ReplayedZnode)] = []
 
     /// Creates a tree with only ZooKeeper's system znodes.
@@ -155,7 +155,8 @@ struct TreeReplay: Sendable {
         while znodes.count < paths.count { znodes.append(ReplayedZnode()) }
     }
 
-    /// Java's `String.format("%010d", n)`, for counters that have not overflowed.
+    /// Formats the suffix of a sequential znode like Java's `String.format("%010d", n)`. The result matches only for
+    /// counters that have not overflowed to a negative value.
     static func suffix(_ number: Int32) -> String {
         let digits = String(number)
         return String(repeating: "0", count: max(0, 10 - digits.count)) + digits

@@ -3,10 +3,12 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// A client that uses ACLs, a quota and TTLs below `/t`, which the history's model leaves out.
+/// A simulated client that exercises ACLs, a quota and TTLs in the subtree `/t`. The checkers of the ordinary clients'
+/// history do not model these features.
 ///
-/// It submits to any replica and does not wait for replies. Each result is checked against `TenantModel` when its slot
-/// is first applied. The digests verify that the other replicas reach the same state.
+/// This client submits requests to any replica and does not wait for replies. Each result is checked against
+/// `TenantModel` when a replica first applies the request's slot. Comparing the replicas' state digests verifies that
+/// the other replicas reach the same state.
 final class Tenant {
     private struct Connection {
         unowned let replica: SimulatedReplica
@@ -15,14 +17,16 @@ final class Tenant {
         var session = SessionID.none
     }
 
-    /// The ordinary clients create it, because the model of the history covers the children of the root.
+    /// The root of this client's subtree. The ordinary simulated clients create this znode, because the checkers of
+    /// their history must know every child of `/`.
     static let root = "/t"
 
     private unowned let world: World
     private var generator: SplitMix64
     private var model = TenantModel()
     private var connection: Connection?
-    /// By attachment, then by sequence. Nil stands for the set-up.
+    /// The submitted requests of each attachment, indexed by sequence number minus one. A nil entry is the set-up
+    /// multi, which creates the ACL-protected znode and the quota.
     private var requests: [AttachmentID: [TenantModel.Request?]] = [:]
 
     private static let nameCount = 6
@@ -131,7 +135,8 @@ final class Tenant {
         }
     }
 
-    /// One multi, so that it takes effect once however often it is submitted.
+    /// Encodes the request that creates the ACL-protected znode and the quota. It is a single multi, so that it takes
+    /// effect only once however often it is submitted.
     private static func encodeSetUp(into body: ByteBuilder) -> (OpCode, user: Int) {
         func create(_ path: String, _ data: String = "", acl: ACL = .worldAnyoneAll) {
             MultiHeader(operation: .create, error: ErrorCode(rawValue: -1)).encode(into: body)
@@ -147,7 +152,8 @@ final class Tenant {
 
     // MARK: Checking
 
-    /// Called once for each slot, in order.
+    /// Checks the results of this client's requests in an applied slot against the model. Called once for each slot, in
+    /// order.
     func check(_ applied: AppliedSlot) {
         if let time = applied.time { model.advance(to: time) }
         for result in applied.results where result.outcome == .executed && result.sequence > 0 {

@@ -4,18 +4,22 @@ import ReplicaEngine
 
 /// A second process that runs for a while with a voter's ID and an empty directory.
 ///
-/// While the original is connected with all its peers, they must refuse the duplicate. A peer that has lost the original cannot
-/// tell the duplicate from a replaced disk, so the vote may move; the cluster must stay safe with both running. When the operator
-/// then stops the duplicate, the original gets an empty directory, as its log advises.
+/// While the original process is connected with all its peers, they must refuse the duplicate. A peer that has lost its
+/// connection to the original cannot tell the duplicate from a server whose disk was replaced, so the duplicate may
+/// take over the original's vote. The cluster must stay safe with both processes running. If a peer accepted the
+/// duplicate, the simulated operator erases the original's data directory after stopping the duplicate, as the
+/// original's server log advises.
 final class DuplicateServer {
     let original: SimulatedReplica
     private unowned let world: World
-    /// Some peer was not connected with the original.
+    /// Whether some peer has been without a connection to the original process at any time since the duplicate was
+    /// created. Only then may a peer accept the duplicate.
     private var wasOriginalAway: Bool
     private var wasAccepted = false
     private(set) var isStopped = false
 
-    /// Nil if the cluster could not survive the loss of this vote now.
+    /// Prepares a second process with the server ID of `original`. That process may take over the original's vote, so
+    /// this returns nil if the cluster could not currently survive the loss of the original's data.
     init?(of original: SimulatedReplica) {
         let world = original.world
         guard world.duplicate == nil, original.commandVersionMax == world.commandVersionMax(ofRun: 2),
@@ -40,7 +44,8 @@ final class DuplicateServer {
         if process === original { wasOriginalAway = true }
     }
 
-    /// A process that ends loses its connection with the original.
+    /// Called when any process ends. That process loses its connection to the original server, so it may legitimately
+    /// accept the duplicate after it restarts.
     func noteProcessEnd() { wasOriginalAway = true }
 
     func noteConnection(of process: SimulatedReplica, at peer: SimulatedReplica) {
@@ -52,7 +57,9 @@ final class DuplicateServer {
         }
     }
 
-    /// In the middle of a change as few as two servers may vote. The operator then waits before destroying a vote.
+    /// Stops the duplicate process and, if a peer accepted it, erases the original's directory. During a membership
+    /// change as few as two servers may vote, so any step that destroys a voter's data is postponed until the change is
+    /// complete.
     func end() {
         let mustWait = world.options.isChanging && !world.isChangeComplete
         let isVoter = world.mostAdvancedEngine?.activeMemberships.contains {

@@ -2,10 +2,11 @@ import CoreTypes
 
 /// Adverse conditions that last for a whole run, unlike the momentary faults of `Nemesis`.
 ///
-/// They are drawn from a separate generator, so that they do not change runs without hardship. Runs with a mutant have
-/// no hardship, because common faults are enough to expose mutants.
+/// The conditions are drawn from a separate random generator, so that drawing them does not change runs that have none.
+/// Runs with an injected bug (`Mutant`) have no such conditions, because ordinary faults are enough to expose those
+/// bugs.
 package struct Hardship: Sendable {
-    /// The permanent problem of the one faulty replica.
+    /// The permanent problem of the faulty replica, in a run where all faults target a single replica.
     enum Ailment: String, CaseIterable, Sendable {
         /// The replica has no permanent problem, but all faults target it.
         case unlucky
@@ -21,27 +22,30 @@ package struct Hardship: Sendable {
     enum Strain: String, CaseIterable, Sendable {
         /// Sending a large value takes longer than an election timeout.
         case slowNetwork
-        /// Some slots take that long to apply on all replicas, like the end of a session with a million ephemerals.
+        /// Some slots take longer than an election timeout to apply on all replicas, as closing a session with a
+        /// million ephemerals would.
         case longWork
     }
 
-    /// The index of the only replica that suffers faults. Clients of the other replicas must not wait long.
+    /// The index of the only replica that suffers faults, or nil if faults are not confined to one replica. Clients of
+    /// the other replicas must get replies within `waitMicrosecondsMax`.
     var ailing: Int?
     var ailment = Ailment.unlucky
     var strain: Strain?
-    /// Clients write as fast as the healthy replicas allow. That is far more than a slow disk or link can handle, and
-    /// more log than the peers retain for a replica that was down.
+    /// Whether clients write as fast as the healthy replicas allow. That load is far more than a slow disk or link can
+    /// handle, and it produces more log than the peers retain for a replica that was down.
     var isFlooded = false
-    /// Lost directories return after their replacements have joined.
+    /// Whether a data directory that a replica lost may come back after its replacement has joined the cluster, as if
+    /// an operator switched the old machine on again.
     var returnsDirectories = false
-    /// The maximum duration of a checkpoint, a snapshot or a verification.
+    /// The maximum simulated duration of writing a checkpoint, or of writing or verifying a snapshot.
     var workMicrosecondsMax: UInt64 = 1
 
     /// The longest that clients of the healthy replicas may wait for a reply.
     static let waitMicrosecondsMax: UInt64 = 3_000_000
-    /// The time by which a cluster under strain has elected its first leader.
+    /// The time by which a cluster with a slow network or slow slots (see `Strain`) must have elected its first leader.
     static let electionMicrosecondsMax: UInt64 = 3_000_000
-    /// The time needed to apply a slow slot.
+    /// The time that a replica needs to apply one of the deliberately slow slots in a `Strain.longWork` run.
     static let longStepMilliseconds = 800
     static let slotsPerLongStep: UInt64 = 32
     /// The most log bytes that may wait for a slow disk.
@@ -76,16 +80,19 @@ package struct Hardship: Sendable {
         return isFlooded ? 5 * UInt64(max(clientCount, 2)) : 200
     }
 
-    /// Adjusts the drawn plan so that this hardship has an observable effect.
+    /// Adjusts the run's randomly drawn workload and fault parameters so that these adverse conditions have an
+    /// observable effect.
     func adjust(_ plan: inout WorldPlan) {
-        // The healthy replicas have a loss-free local network, because each lost message would cost half a second.
+        // Disable random message loss. These runs limit how long the healthy replicas may stall, and each lost message
+        // would cost half a second.
         if ailing != nil || strain != nil { plan.network.lossChance = 0 }
         if isFlooded {
             plan.clientMicroseconds = 10_000
             plan.outstandingCountMax = 6
             plan.paddingByteCountMax = ailment == .slowDisk ? 2_000 : 200
             if ailment == .unlucky {
-                // A replica that was down needs a snapshot, and may be offered leadership while it catches up.
+                // Snapshot constantly and retain no log for peers. A replica that was down then needs a snapshot, and
+                // may be offered leadership while it catches up.
                 (plan.logByteCountPerSnapshot, plan.logTailByteCount) = (1, 0)
                 plan.nemeses = [.crash, .handOver, .clientDisconnect]
                 plan.nemesisMicroseconds = 1_000_000
@@ -100,7 +107,8 @@ package struct Hardship: Sendable {
         plan.segmentByteCount = 1_048_576
     }
 
-    /// Lengthens the safety phase so that a replica can fall far behind.
+    /// The factor by which the fault-injection (safety) phase is lengthened, so that a slow replica has time to fall
+    /// far behind.
     var stepCountFactor: Int { isFlooded || ailment == .slowDisk ? 3 : 1 }
 
     /// Draws the duration of the next checkpoint, snapshot or verification.

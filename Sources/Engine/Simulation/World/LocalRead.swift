@@ -5,7 +5,8 @@ import ZooKeeperWire
 
 /// Executes a read on a replica's local state, as the server would.
 enum LocalRead {
-    /// Nil if the store could not be read.
+    /// Executes a get, exists or children action on the engine's local tree. Returns nil if the store could not be read
+    /// or the action is a write.
     static func result(of action: Action, in engine: ReplicaEngine, paths: inout PathTable) -> ActionResult? {
         let text = paths.text(of: action.path)
         let path = Array(text.utf8)

@@ -3,91 +3,96 @@
 package enum Mutant: String, CaseIterable, Sendable {
     // MARK: Disk and store
 
-    /// The log is never synced.
+    /// Injected bug: the transaction log is never synced to disk.
     case unsyncedLog
-    /// A replica that lost its disk comes back empty, under its old identity, and votes.
+    /// Injected bug: a replica that lost its disk comes back empty, under its old identity, and votes.
     case forgottenLog
-    /// A disk reverts to its state at an earlier start.
+    /// Injected bug: a replica's disk reverts to the state that it had at an earlier process start.
     case staleDisk
-    /// A crash loses the last groups of a log, although they were acknowledged.
+    /// Injected bug: a crash loses the last groups of a transaction log, although they were acknowledged.
     case tailForgotten
-    /// The store has a checkpoint of slots that the log does not have.
+    /// Injected bug: the store's checkpoint includes slots that the transaction log does not have.
     case checkpointAhead
-    /// An installed snapshot differs from the one that was sent.
+    /// Injected bug: an installed snapshot differs from the one that was sent.
     case snapshotUnverified
-    /// A checkpoint omits a row.
+    /// Injected bug: a checkpoint omits one of the store's rows.
     case tornCheckpoint
-    /// Every replica considers itself the only voter.
+    /// Injected bug: every replica considers itself the only voter.
     case splitBrain
 
     // MARK: Lost directories
 
-    /// A replica that lost its directory keeps its old incarnation.
+    /// Injected bug: a replica that lost its data directory keeps its old incarnation.
     case wipedKeepsName
-    /// A wiped replica has a new incarnation, but votes as the old one until it is readmitted.
+    /// Injected bug: a replica that lost its data directory has a new incarnation, but votes as the old incarnation
+    /// until it is readmitted as a voter.
     case votesBeforeReadmission
 
     // MARK: Changing members
 
-    /// A non-voter's acceptances are counted as those of voters.
+    /// Injected bug: a non-voter's acceptances are counted as those of voters.
     case learnerVotes
-    /// A leader grants a lease but does not wait for its holder.
+    /// Injected bug: a leader grants a lease, but commits slots without waiting for the lease holder.
     case leaseUnnoted
 
     // MARK: Link
 
-    /// An acceptor reports an acceptance before it is durable.
+    /// Injected bug: an acceptor reports an acceptance before it is durable.
     case acceptedEarly
-    /// A promise omits the accepted values.
+    /// Injected bug: a Paxos promise omits the values that the replica has accepted.
     case promiseWithoutEntries
-    /// A leader treats a value as chosen as soon as it proposes it.
+    /// Injected bug: a leader treats a value as chosen as soon as it proposes it.
     case chosenEarly
-    /// A leader always returns slot 1 as the read index.
+    /// Injected bug: a leader always returns slot 1 as the read index, the slot that a replica must apply before it
+    /// answers a `sync`.
     case readIndexStale
-    /// Two commands of one session are swapped on their way to the leader.
+    /// Injected bug: two commands of one session are swapped on their way to the leader.
     case forwardSwapped
-    /// A command is lost on its way to the leader, and the next one takes its sequence number.
+    /// Injected bug: a command is lost on its way to the leader, and the next command takes its sequence number.
     case forwardShifted
-    /// A leader sends two different values for one slot.
+    /// Injected bug: a leader sends two different values for one slot.
     case valueChanged
-    /// A fetch response has the value of another slot, as after an undetected misdirected write.
+    /// Injected bug: a replica that fetches a slot from a peer receives the value of another slot, as after an
+    /// undetected misdirected write.
     case learnShifted
-    /// A fetch response has corrupt bytes, as if no checksum had been verified.
+    /// Injected bug: a replica that fetches a slot from a peer receives corrupt bytes, as if the peer had verified no
+    /// checksum.
     case servedUnchecked
-    /// A fetch response reports a no-op for a slot that has a value.
+    /// Injected bug: a replica that fetches a slot from a peer receives a no-op, although the slot has a value.
     case holeAsNoOp
-    /// A promise reports slots with corrupt records as empty.
+    /// Injected bug: a Paxos promise reports slots with corrupt records as empty.
     case faultyAsNone
-    /// A replica accepts a ballot lower than the one it promised.
+    /// Injected bug: a replica accepts a ballot lower than the one it promised.
     case promiseForgotten
-    /// A leader answers a read index request with the result of an earlier one.
+    /// Injected bug: a leader answers a read index request with the result of an earlier request.
     case readIndexReused
 
     // MARK: Gateway
 
-    /// A sync does not wait.
+    /// Injected bug: a client's `sync` returns without waiting for the replica to catch up.
     case staleSync
-    /// A local read does not wait for the writes before it.
+    /// Injected bug: a local read does not wait for the earlier writes of its session.
     case readBeforeWrites
-    /// Some watch events arrive late.
+    /// Injected bug: some watch events arrive late.
     case eventLate
-    /// Some watch events are lost.
+    /// Injected bug: some watch events are lost.
     case eventLost
-    /// Some watch events arrive twice.
+    /// Injected bug: some watch events arrive twice.
     case eventTwice
-    /// Some watches are not registered.
+    /// Injected bug: some watches are not registered.
     case watchLost
-    /// Watches are not set again on another replica.
+    /// Injected bug: a client's watches are not set again when it moves to another replica.
     case watchesForgotten
-    /// A replica serves a session before it has applied the session's attachment.
+    /// Injected bug: a replica serves a session before it has applied the command that attached the session to this
+    /// connection.
     case attachUnseen
-    /// A write is submitted twice.
+    /// Injected bug: a write is submitted twice.
     case submitTwice
-    /// The expected version is ignored.
+    /// Injected bug: the expected version of a conditional write is ignored.
     case versionIgnored
-    /// An ephemeral znode is created as a persistent one.
+    /// Injected bug: an ephemeral znode is created as a persistent one.
     case ephemeralPersistent
-    /// The reply to a write is also used for the next write.
+    /// Injected bug: the reply to a write is also used for the next write.
     case answerTwice
 
     /// Whether the bug is visible only in runs with membership changes.

@@ -3,7 +3,8 @@ import CoreTypes
 import DurableLog
 import ReplicaEngine
 
-/// Starts a voter of the healed cluster from an old disk image. It must stop within three seconds, and refuse its next start.
+/// Tests the detection of a stale data directory. After all faults have ended, it starts a voter from an old image of
+/// its disk. The voter must stop within three seconds, and must refuse to start again.
 final class OldImageTrial {
     private unowned let world: World
     private let replica: SimulatedReplica
@@ -11,10 +12,12 @@ final class OldImageTrial {
     private var refusalCount = 0
 
     private static let microsecondsMax: UInt64 = 3_000_000
-    /// Peers learn of a replica's last few slots only with later writes.
+    /// The number of slots by which the disk image must at least lag the cluster. Peers learn how far a replica got in
+    /// its last few slots only with later writes, so they could not recognize a more recent image as outdated.
     private static let lagSlotCountMin: UInt64 = 8
 
-    /// Nil if there is no suitable image, or no second voter that could know that the image is outdated.
+    /// Picks a random voter to restart from an old disk image. Returns nil if that voter has no suitable image, or if
+    /// there is no second voter that could know that the image is outdated.
     init?(_ world: World) {
         guard let newest = world.mostAdvancedEngine, newest.voters.count > 1 else { return nil }
         let replica = world.replicas[Int(newest.voters[world.generator.index(newest.voters.count)].rawValue) - 1]
@@ -25,7 +28,8 @@ final class OldImageTrial {
         (self.world, self.replica, self.image) = (world, replica, image)
     }
 
-    /// Whether a replica has stopped, or refused to start, as this trial requires.
+    /// Whether `reason`, the error with which `process` stopped or refused to start, is the expected rejection of the
+    /// old disk image. Counts each such rejection.
     func expects(_ reason: String, at process: SimulatedReplica) -> Bool {
         guard process === replica, reason.contains("old copy") else { return false }
         refusalCount += 1

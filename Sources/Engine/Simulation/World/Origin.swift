@@ -6,11 +6,13 @@ import TestDoubles
 import ZnodeTree
 import ZooKeeperWire
 
-/// How a simulated cluster starts. It is drawn from a separate generator.
+/// How a simulated cluster starts. The choice uses a random generator of its own, so it does not affect the other
+/// random choices of the run.
 struct Origin: Sendable {
     enum Kind: Sendable {
-        /// The replicas know their cluster from the start. Mutants need this, and so does a hardship: bootstrap waits for every
-        /// voter, however bad its disk is.
+        /// The replicas know their cluster's ID and members from the start, and skip bootstrap. Runs with an injected
+        /// bug (`Mutant`) need this. So do runs with a permanently faulty replica or general slowness (`Hardship`),
+        /// because bootstrap waits for every voter, however bad its disk is.
         case given
         /// The replicas bootstrap a cluster while faults are already being injected.
         case bootstrap
@@ -32,7 +34,8 @@ struct Origin: Sendable {
         } else {
             kind = .bootstrap
         }
-        // Nothing may take time or memory in proportion to a slot number.
+        // Half of the eligible clusters start from a snapshot at about slot 2^40. This exposes any code whose time or
+        // memory grows in proportion to a slot number.
         restoredSlot = kind != .given && generator.oneIn(2) ? Slot(rawValue: 1 << 40 + generator.next() % 1_000) : .none
         hasTenant = options.mutant == nil && generator.oneIn(2)
     }

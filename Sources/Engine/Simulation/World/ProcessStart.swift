@@ -40,7 +40,8 @@ final class ProcessStart {
     private func join() throws {
         let state = try directoryState()
         replica.identity = state.identity
-        // In a partition, an empty directory that is configured as the only voter would start a second tree, as the
+        // Configure an empty data directory with the cluster's current server list, unless that list has this server as
+        // its only voter. During a partition, such a server would bootstrap a second, independent cluster, as the
         // manual warns.
         if case .awaitingBootstrap = state, let listed = world.knownServers, listed.voters != [replica.id] {
             replica.configuredServers = listed
@@ -88,7 +89,8 @@ final class ProcessStart {
                 replica: replica.id, initialMembers: Membership(members)))
     }
 
-    /// A server that is not listed names itself as an observer.
+    /// The server list in this process's configuration. A server that is not in the cluster's list adds itself as an
+    /// observer.
     private var configuredServers: ServerList {
         let options = world.options
         let initial = world.replicas.prefix(options.voterCount + options.observerCount).map {
@@ -110,7 +112,9 @@ final class ProcessStart {
         defer { replica.disk.observe(nil) }
         let (face, replica, mutant) = (replica.face, replica, world.options.mutant)
         let findsCorruption = replica.base.isCorrupt && world.generator.oneIn(2)
-        // A rebuild after the moment of the power failure never happened.
+        // The simulated power failure takes effect at an earlier disk operation, although `open` runs to its end. If
+        // the store is rebuilt after that operation, the rebuild must be undone, so remember the store as it was
+        // before.
         var survivor: (base: ModelZnodeBase, isMissing: Bool)?
         let closedStore = ClosedModelStore(replica: replica) {
             if moment.image != nil { survivor = (replica.base, replica.isStoreMissing) }
@@ -134,7 +138,8 @@ final class ProcessStart {
         options.log.segmentByteCount = plan.segmentByteCount
         options.log.syncMode = world.options.mutant == .unsyncedLog ? .unsafeNoSync : plan.syncMode
         options.log.runsOwnThreads = false
-        // No two processes may create segments of the same generation.
+        // The log draws each segment's generation, the random number that tells its blocks from stale ones, from this
+        // seed. Use a fresh seed, so that no two processes draw the same generations.
         options.log.randomSeed = world.generator.next()
         options.runsMaintenanceThreads = false
         options.clock = { face.tick }
@@ -142,7 +147,8 @@ final class ProcessStart {
         options.scrub = nil
         options.enforcesQuotas = world.origin.hasTenant
         options.commandsPerCheckpointMax = plan.commandsPerCheckpoint
-        // These measure the real machine, which must not influence a run.
+        // The next three options depend on time measured on the real machine, which must not influence a run. Set them
+        // so high that they never trigger.
         options.replayMillisecondsCheckpoint = 1 << 40
         options.replayMillisecondsWaiting = 1 << 40
         options.snapshotIntervalMilliseconds = 1 << 50
@@ -184,7 +190,8 @@ final class ProcessStart {
         world.scheduleLogWrite(replica)
     }
 
-    /// Takes a disk image, as a backup of the machine would.
+    /// Sometimes saves an image of the replica's undamaged disk, as a backup of the machine would. `OldImageTrial`
+    /// later starts the replica from that image.
     private func keepImage() {
         guard replica.oldImage == nil || world.generator.oneIn(3), replica.transport != nil,
             replica.losses.isEmpty && !replica.hasUnreadableBlocks && replica.lostStoreSlot == nil
@@ -207,7 +214,9 @@ final class ProcessStart {
         if replica.isDiskFull, kind == .diskFull || kind == .directoryNotUsable {
             world.counters.startsWithoutRoom += 1
         } else if world.knownServers == nil || !"\(error)".contains("the configuration names the voters") {
-            // Otherwise the list changed while an empty directory was joining, and its next start gets the new one.
+            // Any other startup error fails the run. The one exception is the error about the configured voters, which
+            // means that the server list changed while an empty directory was joining. The next start then gets the new
+            // list.
             return world.fail(.safety, "\(replica) fails to start: \(error)")
         }
         replica.replaceDisk(replica.disk.image)
@@ -215,8 +224,8 @@ final class ProcessStart {
     }
 }
 
-/// Buffers the slots that an engine replays until its start has succeeded, because a crash during the start can still
-/// lose them.
+/// Buffers the slots that an engine replays from its log during startup. The checkers receive them only after the start
+/// has succeeded, because a crash during the start can still lose those slots.
 private final class ReplayedSlots: ApplyObserver {
     private var slots: [AppliedSlot] = []
 

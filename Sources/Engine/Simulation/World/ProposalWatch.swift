@@ -9,7 +9,7 @@ struct ProposalWatch {
     }
 
     private let base: Slot
-    /// Indexed by slot, starting at `base`.
+    /// The highest-ballot proposal seen for each slot, indexed by the slot's distance from `base`.
     private var proposals: [Proposal] = []
     private var lastInherited = Ballot.none
 

@@ -4,22 +4,24 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// Requires service from a bare quorum, in the state that the safety phase left.
+/// Checks that a bare majority of the voters can serve clients, starting from the state that the fault-injection
+/// (safety) phase left.
 ///
 /// A random majority of the voters is healed, and all other replicas crash or are partitioned away. Once that majority has been
-/// healthy for three seconds, it must have opened a session and must be fresh enough to serve reads. The only exception is a
-/// torn slot, for which safety requires the missing voters.
+/// healthy for three seconds, it must have opened a session and must be fresh enough to serve reads. The only exception
+/// is a slot whose log record was torn by a crash, if deciding that slot safely requires the missing voters.
 final class QuorumTrial {
     private let core: [SimulatedReplica]
     private var healthySince: SimulatedTime
     private var probeTime: SimulatedTime
     private let end: SimulatedTime
     private var probes: [AttachmentID] = []
-    /// The replica that answered a probe last.
+    /// The replica that most recently opened one of the sessions with which this test probes for service.
     private var server: SimulatedReplica?
 
     private static let serviceMicrosecondsMax: UInt64 = 3_000_000
-    /// Long enough for a replica without a confirmed quorum to become stale.
+    /// The minimum time for which the majority must be healthy before the test can pass. It is long enough that a
+    /// replica that has no contact with a quorum would become too stale to serve reads.
     private static let durationMicrosecondsMin: UInt64 = 1_000_000
     private static let ageMillisecondsMax: UInt64 = 700
     /// The trial ends without a verdict if the majority is not healthy for long enough within this time.
@@ -43,7 +45,8 @@ final class QuorumTrial {
         if event.kind == .opened, probes.contains(event.attachment) { server = replica }
     }
 
-    /// Called after each event.
+    /// Checks whether the healed majority serves clients yet, and fails the run if it takes too long. Called after each
+    /// simulation event.
     ///
     /// - Returns: whether the trial is over.
     func advance(_ world: World) -> Bool {

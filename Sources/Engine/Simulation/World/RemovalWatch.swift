@@ -7,7 +7,8 @@ struct RemovalWatch {
     private struct Removal {
         var identity: ReplicaIdentity
         var deadline: Tick
-        /// The last slot that was applied at the deadline.
+        /// The last slot that the observing process had applied when `deadline` passed; nil before then. The process
+        /// must send no later slot to the removed server.
         var lastSlot: Slot?
     }
 
@@ -16,7 +17,8 @@ struct RemovalWatch {
 
     private static let graceMilliseconds: UInt64 = 3_000
 
-    /// Called after each applied slot.
+    /// Called after each applied slot. Starts a grace period for each server that has left the membership, and forgets
+    /// the removal of any server that is listed again.
     mutating func applied(by engine: ReplicaEngine, now: Tick) {
         let current = engine.members.map(\.identity)
         for former in members where !current.contains(where: { $0.replica == former.replica }) {
@@ -29,14 +31,16 @@ struct RemovalWatch {
         }
     }
 
-    /// Called after each tick of the engine.
+    /// Called after each tick of the engine. When a removed server's grace period ends, records the last slot that may
+    /// still be sent to it.
     mutating func tick(_ engine: ReplicaEngine, now: Tick) {
         for index in removals.indices where removals[index].lastSlot == nil && now >= removals[index].deadline {
             if !engine.isMember(removals[index].identity.replica) { removals[index].lastSlot = engine.appliedSlot }
         }
     }
 
-    /// A new directory may catch up before it is added.
+    /// Called when a peer connects. If a removed server returns with a new data directory, its removal is forgotten,
+    /// because a new incarnation may receive slots to catch up before it is added.
     mutating func connected(_ peer: ReplicaIdentity) {
         removals.removeAll { $0.identity.replica == peer.replica && $0.identity != peer }
     }

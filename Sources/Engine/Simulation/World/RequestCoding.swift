@@ -60,7 +60,7 @@ enum RequestCoding {
             + [UInt8](repeating: 0xA5, count: paddingByteCount)
     }
 
-    /// The number encoded in the data.
+    /// Decodes the unique number that a simulated client stored in the first eight bytes of a znode's data.
     static func content(of data: [UInt8]?) -> UInt64 {
         (data ?? []).prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }

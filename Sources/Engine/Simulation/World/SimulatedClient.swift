@@ -28,7 +28,8 @@ struct SimulatedClient {
     var awayUntil = SimulatedTime.zero
     /// The sequential znodes that the client created recently, newest last.
     var made: [PathID] = []
-    /// Whether the client still needs an acknowledged write in the liveness phase.
+    /// Whether the client still needs an acknowledged write in the liveness phase, in which all faults have ended and
+    /// every client must make progress.
     var owesWrite = false
     /// The paths that the client still has to read in the final phase, each after a sync.
     var finalReads: [PathID] = []
@@ -38,7 +39,7 @@ struct SimulatedClient {
 
 /// The state of a session as seen from its client.
 struct KnownSession {
-    /// The last step at which the client received a reply. The session was alive then.
+    /// The last simulation step at which the client received a reply. The session was still alive at that step.
     var lastAnswer: Step
     var closeAsked: Step?
     var hasEnded = false

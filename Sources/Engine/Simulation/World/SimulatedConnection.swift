@@ -7,7 +7,7 @@ final class SimulatedConnection {
     /// The xids of requests that are not in the history.
     enum OtherRequest {
         static let close: Int32 = -1
-        /// The second copy of a command that a mutant submits twice.
+        /// The xid of the second copy of a command that the injected bug `Mutant.submitTwice` submits twice.
         static let copy: Int32 = -2
     }
 
@@ -19,7 +19,8 @@ final class SimulatedConnection {
     /// The time at which the session was established on this connection.
     var servedAt = SimulatedTime.zero
     var attachment = AttachmentID.none
-    /// The engine's batch that took this connection's last command or barrier.
+    /// The number of the engine's batch that contains this connection's most recent command or barrier (a request to be
+    /// notified once the replica has caught up).
     var lastBatchNumber: UInt64 = 0
     /// The arrival times of the last message to the replica and of the last message to the client.
     var lastArrivalAtReplica = SimulatedTime.zero

@@ -12,22 +12,24 @@ import ZooKeeperWire
 /// It is the engine's gateway and observer.
 final class SimulatedReplica {
     let place: Int
-    /// The identity of the current directory.
+    /// The replica ID and incarnation of the replica's current data directory.
     var identity: ReplicaIdentity
-    /// The identity of the first directory.
+    /// The replica ID and incarnation of the data directory with which the replica began the run.
     let initialIdentity: ReplicaIdentity
-    /// The replica lost its directory and does not vote again yet.
+    /// Whether the replica lost its data directory and has not been readmitted as a voter yet.
     var isWiped = false
     /// The identity with which the replica last voted before it was wiped.
     var former: ReplicaIdentity?
-    /// A lost directory that may return. While it is back, this holds the current directory instead.
+    /// A data directory that the replica lost and that the simulator may bring back later. While the replica runs on
+    /// that old directory, this property holds the newer directory instead.
     var shelf: World.Directory?
-    /// The replica is running on a lost directory that returned.
+    /// Whether the replica is running on an old data directory that it had lost and that the simulator brought back.
     var isOutdated = false
     /// A reconfiguration has made this replica the sole voter at some point.
     var wasSoleVoter = false
     var id: ReplicaID { identity.replica }
-    /// The network address. It equals the server ID, except for the spare machine.
+    /// The replica's address in the simulated network. It equals the server ID, except on the spare machine that runs a
+    /// `DuplicateServer`.
     var node: ReplicaID { ReplicaID(rawValue: UInt8(place + 1)) }
     /// Whether this is the machine on which `DuplicateServer` runs its process.
     var isSpare: Bool { place == world.replicas.count }
@@ -40,30 +42,32 @@ final class SimulatedReplica {
     /// The replica has opened an engine at least once.
     var hasOpened = false
     unowned let world: World
-    /// The contents survive restarts, but injected faults for upcoming calls do not.
+    /// The replica's simulated file system. Its contents survive restarts, but faults that were injected for upcoming
+    /// calls do not.
     private(set) var disk = MemoryFileSystem()
-    /// The slots that the simulator knows this log has lost.
+    /// The slots whose records in this replica's transaction log the simulator knows to be torn or corrupt.
     var losses: [Loss] = []
-    /// Some of the losses may be corruption, and not torn writes.
+    /// Whether some of the damaged log records in `losses` may be due to corruption, as opposed to writes torn by a
+    /// crash.
     var hasCorruptLog = false
     /// The applied slot when the store failed or vanished; nil once the replica has a new store.
     var lostStoreSlot: Slot?
     var isStoreMissing = false
     var hasCorruptSnapshot = false
-    /// The store's disk: a checkpoint is durable when it is written.
+    /// The in-memory model of the store's durable contents. A checkpoint is durable as soon as it is written here.
     var base = ModelZnodeBase()
     var clock: SimulatedClock
     let face = ClockFace()
-    /// Nil while the process is dead, or waits for its cluster.
+    /// The running engine. Nil while the process is dead, or while it waits for its cluster before opening the engine.
     var engine: ReplicaEngine?
-    /// Nil while the process is dead or standalone.
+    /// The connections to the other replicas. Nil while the process is dead or runs as a standalone server.
     var transport: SimulatedTransport?
     var isRunning: Bool { engine != nil || transport != nil }
     var removals = RemovalWatch()
     /// The number of starts. Events that were scheduled for an earlier run are ignored.
     var runCount = 0
     var isPaused = false
-    /// Counts the pauses.
+    /// The number of times that the simulator has paused this replica's process.
     var pause = 0
     /// The events that came due while the replica was paused, in order.
     var held: [WorldEvent] = []
@@ -75,12 +79,14 @@ final class SimulatedReplica {
     var workEnd = SimulatedTime.zero
     /// The time of the engine's last tick.
     var tickedAt = SimulatedTime.zero
-    /// The checkpoint slot at the last check, the time of that check, and the running time for which a checkpoint has
-    /// been due.
+    /// State for the check that checkpoints are written in time. `checkpointSlot` is the replica's checkpoint slot at
+    /// the last check, and `checkpointLookedAt` is the time of that check. `checkpointMicrosecondsDue` is the running
+    /// time for which a checkpoint has been due.
     var checkpointSlot = Slot.none
     var checkpointLookedAt = SimulatedTime.zero
     var checkpointMicrosecondsDue: UInt64 = 0
-    /// The longest log write while a checkpoint was due. A checkpoint waits until its slots are durable in the log.
+    /// The duration of the longest log write while a checkpoint was due. The checkpoint's deadline allows for it,
+    /// because a checkpoint waits until its slots are durable in the log.
     var writeMicrosecondsDue: UInt64 = 0
     /// The time at which the last log write completed.
     var lastWriteAt = SimulatedTime.zero
@@ -96,7 +102,8 @@ final class SimulatedReplica {
     var connections: [SimulatedConnection] = []
     /// Attachments of closed connections, to be detached at the end of the event-loop iteration.
     var detaching: [AttachmentID] = []
-    /// The role at the last check.
+    /// The replica's role, such as leader or follower, when the simulator last looked. It is used to detect role
+    /// changes.
     var knownRole = ""
     /// The first read index that this replica returned, which the `readIndexReused` mutant repeats.
     var readIndex: Slot?

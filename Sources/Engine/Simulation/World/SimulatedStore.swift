@@ -12,7 +12,8 @@ package final class SimulatedStore: EngineStore {
     private let base: ModelZnodeBase
     private let fileSystem: any FileSystem
     private let mutant: Mutant?
-    /// Empty until something is prepared.
+    /// The store that `prepare` has built from a snapshot, and that `switchToPrepared` makes current. Empty at other
+    /// times.
     private let prepared = ModelZnodeBase()
 
     /// - Parameters:

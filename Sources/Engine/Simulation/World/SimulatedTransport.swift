@@ -16,7 +16,7 @@ final class SimulatedTransport: PeerNetwork {
     let member: ClusterMember
     private unowned let own: SimulatedReplica
     private unowned let world: World
-    /// By server ID.
+    /// The current connection to each peer, indexed by server ID; nil if there is none.
     private var links: [Link?]
 
     init(_ own: SimulatedReplica, _ member: ClusterMember) {
@@ -45,7 +45,9 @@ final class SimulatedTransport: PeerNetwork {
         links[Int(peer.id.rawValue)] = Link(process: peer, identity: peer.identity)
         world.duplicate?.noteConnection(of: peer, at: own)
         own.removals.connected(peer.identity)
-        // The check for old disk images would stop many mutants before they reach the checker that they test.
+        // In runs with an injected bug, use the oldest peer protocol version, which lacks the check for outdated disk
+        // images. That check would stop many faulty replicas before the bug reaches the checker that it is meant to
+        // test.
         let messageVersion = world.options.mutant == nil ? PeerWire.version : PeerWire.versionMin
         let refusal = member.peerConnected(
             peer.identity, commandVersion: peer.commandVersionMax, messageVersion: messageVersion)
@@ -72,6 +74,6 @@ final class SimulatedTransport: PeerNetwork {
         if let link = self[replica] { close(link.process) }
     }
 
-    /// Every process can reach every other one.
+    /// Ignores the peers' addresses, because every simulated process can reach every other one without them.
     func follow(_ addresses: [ReplicaID: PeerAddress]) {}
 }

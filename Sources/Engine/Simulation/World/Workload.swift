@@ -5,7 +5,7 @@ struct Workload {
     private var generator: SplitMix64
     private let plan: WorldPlan
     private let hasTenant: Bool
-    /// The last content number. Each number is written only once.
+    /// The last number that was used as znode data. Each write stores a new number, so the data identifies the write.
     private var contentCount: UInt64 = 0
 
     private static let tops = ["/a", "/b", "/q"]

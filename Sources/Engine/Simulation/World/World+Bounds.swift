@@ -51,7 +51,8 @@ extension World {
                 + "all clocks but one: \(hardship)")
     }
 
-    /// Clocks within this difference count as correct. It includes up to one second of initial offset.
+    /// How far a slot's timestamp may be ahead of the correct wall clocks before it counts as wrong. The margin
+    /// includes up to one second of initial offset between the clocks.
     private static let clockMillisecondsMax: Int64 = 11_000
 
     // MARK: Memory and restarts
@@ -78,9 +79,10 @@ extension World {
         {
             fail(.liveness, "\(status.log.pendingByteCount) bytes are queued for a slow disk: \(hardship)")
         }
-        // Earlier maintenance tasks may take as long as this checkpoint, and a failed checkpoint is retried after two
-        // seconds. A replica that has just caught up must first write a large backlog, after the write already in
-        // flight.
+        // The deadline for a due checkpoint has three parts. The fixed four seconds cover a failed checkpoint, which is
+        // retried after two seconds. The maintenance term covers this checkpoint and earlier tasks that may take as
+        // long. The two log writes cover a replica that has just caught up: it must finish the write in flight and then
+        // write a large backlog.
         let most = 4_000_000 + 3 * hardship.workMicrosecondsMax + 2 * replica.writeMicrosecondsDue
         guard replica.checkpointMicrosecondsDue > most else { return }
         fail(

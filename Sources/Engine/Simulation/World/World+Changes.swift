@@ -38,17 +38,20 @@ extension World {
         return change
     }
 
-    /// Whether a fully caught-up replica reports that the last change is complete.
+    /// Whether a replica that has applied every slot so far reports that the last change of the server list is
+    /// complete.
     var isChangeComplete: Bool {
         replicas.contains { $0.engine?.appliedSlot == agreement.highestSlot && $0.engine?.changeInProgress == nil }
     }
 
-    /// Every replica starts as a member.
+    /// Whether `engine` has a server list that omits `replica`. Every replica starts as a member, so a missing entry
+    /// means that the replica was removed.
     func wasRemoved(_ replica: SimulatedReplica, by engine: ReplicaEngine) -> Bool {
         engine.listedServers.map { $0[replica.id] == nil } ?? false
     }
 
-    /// Counts a change of voters. Called when a slot is applied for the first time.
+    /// Records the current server list and voters, and counts a change of voters. Called when a slot is applied for the
+    /// first time by any replica.
     func noteVoters(of engine: ReplicaEngine) {
         knownServers = engine.listedServers
         guard engine.voters != knownVoters else { return }
@@ -60,6 +63,8 @@ extension World {
 
     // MARK: Mutants
 
+    /// Injects the bugs `learnerVotes` and `leaseUnnoted` by forging messages when a replica sends `body`.
+    ///
     /// - Returns: whether the original message should also be sent.
     func tamperWithChanges(_ body: [UInt8], from replica: SimulatedReplica, to receiver: ReplicaID) -> Bool {
         guard let mutant = options.mutant, let engine = replica.engine,

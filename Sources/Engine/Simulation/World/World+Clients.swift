@@ -26,7 +26,8 @@ extension World {
 
     private func act(_ index: Int) {
         let client = clients[index]
-        // In the final phase, a client must not hide a stuck request by moving to another replica.
+        // A client normally gives up on a slow request and moves to another replica. In the final phase of a run that
+        // would hide a request that is stuck forever, so the client waits longer and then fails the run.
         let patience = phase == .final ? Hardship.waitMicrosecondsMax : timeoutMicroseconds * 2 / 3
         if let first = client.outstanding.first, now > first.sentAt.adding(microseconds: patience) {
             if phase == .final { fail(.liveness, "a request is never answered: \(situation)") }
@@ -169,8 +170,8 @@ extension World {
         }
     }
 
-    /// Drops the watches on missing znodes. After a reconnection, no replica can tell whether such a znode was created
-    /// and deleted in the meantime.
+    /// Drops a reconnecting client's `exists` watches on znodes that did not exist. No replica can tell whether such a
+    /// znode was created and deleted while the client was disconnected, so the checker must not expect an event.
     private func giveUpWatches(_ index: Int) {
         for watch in clients[index].watches where watch.kind == .exist {
             history.note(
@@ -225,8 +226,9 @@ extension World {
     }
 
     private func receiveEvent(_ index: Int, _ path: PathID, _ type: WatchEventType, _ zxid: Zxid) {
-        // A missed deletion is reported once for each kind of watch. The first event consumes both watches, as in
-        // ZooKeeper.
+        // If a znode was deleted while the client was disconnected, the server sends one event for the data watch and
+        // one for the child watch, both without a zxid. As in ZooKeeper, the first event consumes both watches, so the
+        // second is ignored.
         let isFired = clients[index].watches.contains { $0.path == path && $0.isFired(by: type) }
         if zxid == .zero && !isFired { return }
         counters.events += 1

@@ -40,7 +40,8 @@ extension World {
         try? LogMap(fileSystem: MemoryFileSystem(image: image), directory: Self.logPath)
     }
 
-    /// The ordinal of the last group that survives any crash. A group whose sync failed is readable but not durable.
+    /// The sequence number (ordinal) of the last log group that would survive any crash. A group whose sync failed is
+    /// readable but not durable, so it does not count.
     private func lastDurableGroup(of image: DiskImage, _ readable: LogMap) -> UInt64 {
         let durable = image.unsyncedChanges.isEmpty ? readable : map(of: image.crashed { _ in .lost })
         return durable?.groups.last?.ordinal ?? 0
@@ -75,7 +76,8 @@ extension World {
 
     // MARK: Choosing the damage
 
-    /// Corrupts one of the two header copies, and only if both are intact, because nothing else identifies the segment.
+    /// Corrupts one of the two copies of a random segment's header. It picks only segments in which both copies are
+    /// intact, because a segment without a valid header cannot be identified.
     private func damageSegmentHeader(_ map: LogMap, at replica: SimulatedReplica) {
         let whole = map.segments.filter(\.isHeaderIntact)
         guard !whole.isEmpty else { return }
@@ -87,7 +89,7 @@ extension World {
         counters.segmentHeadersDamaged += 1
     }
 
-    /// Draws a byte range in a group, with a bias towards the last groups.
+    /// Picks a random byte range to damage within one group of the log, with a bias towards the last groups.
     private func drawSite(_ map: LogMap, _ nemesis: Nemesis, lastDurable: UInt64) -> LogDamageSite? {
         let count = map.groups.count
         let window = generator.oneIn(2) ? min(count, 12) : count
@@ -98,7 +100,8 @@ extension World {
             let start = bytes.lowerBound / Self.blockByteCount * Self.blockByteCount
             bytes = start..<(start + Self.blockByteCount)
         }
-        // Such damage to the last durable group would be indistinguishable from an incomplete write.
+        // Do not corrupt the header of the last durable group, or make any of its blocks unreadable. No later group
+        // proves that it was synced, so recovery could not tell the damage from a write that a crash left incomplete.
         if bytes.overlaps(group.header) || nemesis == .unreadable, group.ordinal >= lastDurable { return nil }
         return LogDamageSite(group.path, bytes, in: map)
     }
@@ -143,7 +146,9 @@ extension World {
 
     // MARK: Limiting the damage
 
-    /// Asks the atlas to permit losing the slots in these bytes, and any others that recovery would then be unsure of.
+    /// Asks `atlas`, which limits damage to what the cluster can repair, whether the replica may lose the slots stored
+    /// at `site`. The request includes any other slots that recovery would be unsure of after `change` is applied to
+    /// the disk.
     private func grant(
         _ site: LogDamageSite, _ change: (inout DiskImage) -> Void, to replica: SimulatedReplica
     ) -> Bool {
@@ -154,7 +159,8 @@ extension World {
         var losses = site.losses
         for entry in after.accepted where entry.state != .whole {
             let known = before.accepted.first { $0.slot == entry.slot }
-            // A torn record becomes a corrupt one when the evidence of the tear is destroyed.
+            // Count only new losses. A record that was already torn by a crash counts as newly lost if this damage
+            // destroys the evidence of the tear, because recovery then treats the record as corrupt.
             guard known?.state ?? .whole == .whole || known?.isTorn == true && !entry.isTorn else { continue }
             losses.append(Loss(slot: entry.slot, ballot: entry.ballot, segment: site.path))
         }
@@ -167,7 +173,9 @@ extension World {
             firstSlotNeeded: Slot(rawValue: 1))
     }
 
-    /// Asks the atlas to permit the losses. If it denies them, updates it with recent repairs and asks again.
+    /// Asks `atlas`, which limits damage to what the cluster can repair, whether the replica may lose these slots, and
+    /// records the losses if so. After a denial, it updates `atlas` with the repairs made since the last check and asks
+    /// once more.
     private func grant(_ losses: [Loss], to replica: SimulatedReplica) -> Bool {
         if !grantAtOnce(losses, to: replica) {
             reviewLosses()
@@ -182,7 +190,8 @@ extension World {
         for loss in losses where !replica.losses.contains(loss) { replica.losses.append(loss) }
     }
 
-    /// Grants either all of the losses or none.
+    /// Records the lost slots in `atlas`, the damage tracker, if the cluster can repair all of them. Otherwise records
+    /// none and returns false.
     private func grantAtOnce(_ losses: [Loss], to replica: SimulatedReplica) -> Bool {
         var trial = atlas
         for loss in losses {
@@ -195,8 +204,8 @@ extension World {
 
     // MARK: Repairs
 
-    /// Inspects all disks and forgets losses whose slots were accepted or learned again, or whose segments were
-    /// deleted.
+    /// Inspects the logs of all replicas that have lost slots to injected damage. A slot no longer counts as lost if
+    /// the replica has accepted or learned it again, or has deleted its segment.
     func reviewLosses() {
         for replica in replicas where !replica.losses.isEmpty { reviewLosses(of: replica) }
     }
@@ -217,7 +226,8 @@ extension World {
         }
     }
 
-    /// For mutants: destroys the last `count` groups of a log, within its last segment.
+    /// Destroys the last `count` groups of a replica's log, within its last segment. Injected bugs (`Mutant`) use this
+    /// to lose acknowledged writes.
     func forgetGroups(of replica: SimulatedReplica, count: Int) {
         guard let map = map(of: replica.disk.image), let last = map.groups.last else { return }
         let groups = map.groups.filter { $0.path == last.path && !$0.isFirst }.suffix(count)
@@ -254,7 +264,8 @@ extension World {
 }
 
 extension RecoveredLog {
-    /// Whether the log has the lost slot again: intact, and either known to be chosen or with at least the lost ballot.
+    /// Whether the log again has an intact record of the slot that it had lost. The record must be known to be chosen,
+    /// or have a ballot at least as high as that of the lost record.
     fileprivate func hasRepaired(_ loss: Loss) -> Bool {
         accepted.first { $0.slot == loss.slot }.map {
             $0.state == .whole && ($0.isChosen || $0.ballot >= loss.ballot)

@@ -102,7 +102,8 @@ extension World {
         }
     }
 
-    /// Sends a message from an engine, after applying checks, faults and mutants.
+    /// Sends a peer message from an engine. First it checks the message, and lets injected faults and injected bugs
+    /// (`Mutant`) alter it.
     func send(_ body: [UInt8], from replica: SimulatedReplica, to receiver: ReplicaID) {
         switch decode(body)?.message {
         case .consensus(.accept(let accept))?:
@@ -111,7 +112,8 @@ extension World {
         case .consensus(.learn(let learn))?: expectMember(receiver, toGet: learn.slot, learn.value, from: replica)
         case .formation?:
             logEvent(body, "\(replica) to \(receiver.rawValue)")
-            // Bootstrap relies on TCP: it sends nothing twice on one connection.
+            // The bootstrap protocol relies on TCP and never retransmits on the same connection, so the simulated
+            // network must not lose its messages.
             return transmit(body, from: replica, to: receiver, isReliable: true)
         case .consensus(.promise(let promise))?: if promise.isFaulty { counters.faultyAnswers += 1 }
         default: break
@@ -193,7 +195,8 @@ extension World {
         guard !replica.isWriteDue else { return }
         replica.isWriteDue = true
         var delay = plan.diskMicrosecondsMin + generator.next() % (plan.diskMicrosecondsSpread + 1)
-        // A fast disk would hide the `acceptedEarly` mutant, because the data would be durable a moment later.
+        // The injected bug `acceptedEarly` acknowledges a value before it is durable. Slow the disk down for it,
+        // because a fast disk would make the value durable before a crash could expose the bug.
         if replica.isDiskSlow || options.mutant == .acceptedEarly { delay *= 50 }
         schedule(
             .logWrite(replica.place, runCount: replica.runCount), after: max(delay, slowWriteMicroseconds(replica)))

@@ -7,8 +7,8 @@ import ZooKeeperWire
 extension World {
     // MARK: Messages
 
-    /// Sends a message from a replica to a client. Messages arrive in order after a random delay, unless `delay` is
-    /// set.
+    /// Sends a message from a replica to a client. Messages normally arrive in order, after a random delay. With a
+    /// nonzero `delay`, the message arrives after that many microseconds, regardless of the order.
     func sendToClient(_ message: ReplicaMessage, on connection: SimulatedConnection, after delay: UInt64 = 0) {
         let arrival = now.adding(microseconds: 20 + generator.next() % 400)
         connection.lastArrivalAtClient = max(connection.lastArrivalAtClient, arrival)
@@ -45,7 +45,8 @@ extension World {
         let replica = replicas[connection.replica]
         replica.connections.removeAll { $0 === connection }
         if connection.attachment != .none {
-            // Detach later, because this may be running inside an engine callback.
+            // Detach the session from the engine at the end of the event-loop iteration, because this code may be
+            // running inside an engine callback.
             replica.detaching.append(connection.attachment)
             if replica.engine != nil { scheduleIterationEnd(replica) }
         }
@@ -144,7 +145,8 @@ extension World {
                 take(SimulatedConnection.OtherRequest.copy, .multi, of: operation, on: connection, engine)
             }
         } else {
-            // Half of the connections request a linearizable read. The others send a sync before the read.
+            // A read that must be up to date is served in one of two ways. Connections with an even number request a
+            // linearizable read, and the others send a `sync` before the read.
             let isSynced = request.isSynced && mutant != .staleSync
             let isLeased = isSynced && connection.number % 2 == 0 && engine.isFreshByLease()
             if isLeased { counters.leasedReads += 1 }
@@ -195,7 +197,8 @@ extension World {
         }
     }
 
-    /// Records the operation under the next sequence number of the connection's attachment.
+    /// Records which operation of the history was submitted under the connection's next sequence number, so that a
+    /// replica's report of an executed command can be matched to its operation.
     private func noteSubmitted(_ operation: Int, on connection: SimulatedConnection) {
         let attachment = connection.attachment
         submitted.update(hash: mixedBits(attachment.rawValue), matches: { $0 == attachment }) {

@@ -5,7 +5,8 @@ import PosixIO
 import ReplicaEngine
 import ZnodeTree
 
-/// Applies the `Hardship` until the end of the safety phase, and checks its effect on the healthy replicas.
+/// Applies the run's long-lasting adverse conditions (`Hardship`) until fault injection ends, and checks their effect
+/// on the healthy replicas.
 extension World {
     func beginHardship() {
         if hardship.strain == .slowNetwork {
@@ -56,7 +57,8 @@ extension World {
     /// Checks that clients of the healthy replicas can write, whatever the one faulty replica does.
     func expectHealthyWrites() {
         guard phase == .safety, let ailing = hardship.ailing else { return }
-        // A sole voter is indispensable until the other replicas have caught up with it.
+        // Skip the check if the faulty replica may be the sole voter, as in a growing or reconfiguring cluster. No
+        // write can succeed without a sole voter until the other replicas have caught up with it.
         if options.isGrowing && ailing == 0 || options.isChanging { return }
         let isAnyoneThere = clients.contains { client in
             client.awayUntil <= now && client.connection.map { connections[$0].replica } != ailing

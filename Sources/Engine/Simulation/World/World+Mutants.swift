@@ -5,7 +5,8 @@ import PeerWire
 import ReplicaEngine
 import ZooKeeperWire
 
-/// Link mutants, which produce the messages that a buggy engine would send.
+/// Injected bugs (`Mutant`) that alter the messages between replicas, so that peers receive what a buggy engine would
+/// send.
 extension World {
     /// Decodes an accept message; nil for any other message.
     func accept(in body: [UInt8]) -> Accept? {
@@ -67,14 +68,16 @@ extension World {
         }
     }
 
-    /// Sends the acceptance before the replica has processed the accept message.
+    /// Implements the injected bug `acceptedEarly`: replies to a Paxos accept message before the replica has processed
+    /// it.
     func acceptEarly(_ body: [UInt8], at replica: SimulatedReplica, from sender: SimulatedReplica) {
         guard let accept = accept(in: body) else { return }
         let reply = Message.accepted(ballot: accept.ballot, first: accept.slot, last: accept.slot)
         transmit(encode(.consensus(reply), payload: []), from: replica, to: sender.id)
     }
 
-    /// Encodes the same proposal with a different timestamp and a matching checksum.
+    /// Encodes the accept message with a different value for the same slot. It changes the proposal's timestamp and
+    /// recomputes the checksum, so that the receiver does not notice.
     private func changed(_ accept: Accept, _ payload: [UInt8]) -> [UInt8] {
         var payload = payload
         payload[8] ^= 1
@@ -92,7 +95,8 @@ extension World {
         return encode(.consensus(.learn(learn)), payload: payload)
     }
 
-    /// Sends an acceptance for a ballot lower than the one that the replica promised.
+    /// Implements the injected bug `promiseForgotten`: accepts a ballot that is lower than the one that the replica
+    /// promised.
     func acceptForgetful(_ body: [UInt8], at replica: SimulatedReplica, from sender: SimulatedReplica) {
         guard let accept = accept(in: body), let engine = replica.engine,
             accept.ballot < engine.status.log.promised

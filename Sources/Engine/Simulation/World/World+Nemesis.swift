@@ -121,7 +121,8 @@ extension World {
         else { return }
         counters.handOvers += 1
         if hardship.ailing != nil, let leader, leader !== replica, !leader.isPaused {
-            // A replica that campaigns by itself, as below, would become the leader however far behind it is.
+            // With a permanently faulty replica, ask the leader to transfer leadership to it. If that replica
+            // campaigned by itself, as in the code below, it would become the leader however far it lags.
             leader.setClocks(now)
             leader.engine?.transferLeadership(to: replica.id)
             return scheduleIterationEnd(leader)
@@ -170,7 +171,8 @@ extension World {
             replica.clock.setDrift(partsPerMillion: 0, at: now)
             resume(replica)
             if !replica.isRunning { start(replica) }
-            // A write in flight on a slow disk completes at normal speed.
+            // Reschedule any log write that is in flight, so that a write that began on a slow disk completes at normal
+            // speed.
             replica.isWriteDue = false
             scheduleLogWrite(replica)
         }

@@ -19,7 +19,8 @@ extension World {
         applyLong(slot, output, at: replica)
     }
 
-    /// A standalone server may apply a slot for the first time when it replays its log.
+    /// Passes a slot that a replica replayed from its log at startup to the checkers. This may be the first time that
+    /// any replica applies the slot, for example if a standalone server crashed between syncing and applying it.
     func observeReplay(_ applied: AppliedSlot, at replica: SimulatedReplica) {
         agreement.started(replica.node, from: applied.slot.previous)
         note(applied, at: replica)
@@ -78,15 +79,16 @@ extension World {
         history.note(end)
     }
 
-    /// The first replica to apply an opening makes the session known. The client's own replica may lag so far that the
-    /// others apply the session's expiry before it applies the opening.
+    /// Starts tracking a session when the first replica applies the command that opens it. Waiting for the client's own
+    /// replica would be too late: it may lag so far that the other replicas apply the session's expiry first.
     private func noteOpening(of session: SessionID) {
         let hash = mixedBits(session.rawValue)
         guard sessions.value(hash: hash, matches: { $0 == session }) == nil else { return }
         sessions.insert(hash: hash, key: session, value: KnownSession(lastAnswer: nextHistoryStep()))
     }
 
-    /// The client's replica has opened or attached the session.
+    /// Records that the client's replica has opened or attached the session, so the session was alive at the current
+    /// step.
     func noteSession(_ session: SessionID) {
         noteOpening(of: session)
         let step = nextHistoryStep()

@@ -24,8 +24,9 @@ extension World {
         ProcessStart(replica).run()
     }
 
-    /// With an even seed, a replica's first restart upgrades it to a binary with a fictitious next command version.
-    /// Servers that join later would need that binary from the start, so runs with such servers are not upgraded.
+    /// The highest command version that a replica's binary supports in its `runCount`th process run. With an even seed,
+    /// the first restart upgrades the replica to a binary with a fictitious next version. Servers that join later would
+    /// need that binary from the start, so simulations with such servers have no upgrade.
     func commandVersionMax(ofRun runCount: Int) -> UInt16 {
         let hasNewcomers = options.isChanging || origin.kind == .standalone && replicas.count > 1
         return ReplicaEngine.commandVersionMax + (options.seed % 2 == 0 && !hasNewcomers && runCount > 1 ? 1 : 0)
@@ -45,7 +46,9 @@ extension World {
 
     /// Schedules a reconnection between two processes.
     func scheduleReconnect(_ place: Int, _ other: Int) {
-        // A hardship is the only fault of its run, so no server may be missing when a sole voter picks the next voters.
+        // In a cluster that skips bootstrap, the first connections are made without delay. Such a run may have one
+        // permanently faulty replica (`Hardship`), which must be its only fault. No other server may therefore appear
+        // to be missing when a sole voter picks the next voters.
         let isInitial = origin.kind == .given && now == .zero
         schedule(.reconnect(place, other), after: isInitial ? 0 : 1_000 + generator.next() % 200_000)
     }
@@ -133,7 +136,8 @@ extension World {
         noteDigest(of: engine, at: replica)
     }
 
-    /// Applies a disk mutant after a crash.
+    /// Applies an injected bug (`Mutant`) that makes the disk lose synced data, after half of the crashes. Does nothing
+    /// in runs without such a bug.
     private func forget(_ replica: SimulatedReplica) {
         guard let mutant = options.mutant, mutant.forgets, generator.oneIn(2) else { return }
         switch mutant {

@@ -14,15 +14,17 @@ extension World {
         var identity: ReplicaIdentity
     }
 
-    /// Saves the directory that a replica is about to lose, in runs where directories return.
+    /// Saves the data directory that a replica is about to lose, and schedules its return. Applies only to runs in
+    /// which lost directories come back.
     func keepDirectory(of replica: SimulatedReplica) {
         guard hardship.returnsDirectories, !replica.isWiped, replica.lostStoreSlot == nil else { return }
         replica.shelf = Directory(image: replica.disk.image, base: replica.base.copy(), identity: replica.identity)
         schedule(.directoryReturns(replica.place), after: generator.next() % 1_000_000)
     }
 
-    /// Swaps in the old directory once the current one has been readmitted. As after a wipe, no other replica may lose
-    /// data until the current directory is back and votes, because the peers may have readmitted the old one instead.
+    /// Restarts a replica on the old data directory that it had lost, once its replacement directory has been
+    /// readmitted as a voter. The peers may then readmit the old directory in place of the replacement. As after a disk
+    /// wipe, no other replica may therefore lose data until the replacement is back and votes.
     func returnDirectory(of replica: SimulatedReplica) {
         guard phase == .safety, replica.shelf != nil, !replica.isOutdated else { return }
         guard reserveLoss(of: replica) else { return schedule(.directoryReturns(replica.place), after: 100_000) }
@@ -34,7 +36,8 @@ extension World {
         schedule(.directoryLeaves(replica.place), after: 100_000 + generator.next() % 3_000_000)
     }
 
-    /// Restarts the replica on its current directory.
+    /// Ends the use of an old data directory that had come back: restarts the replica on the newer directory that had
+    /// replaced it.
     func removeReturned(from replica: SimulatedReplica) {
         guard replica.isOutdated else { return }
         crash(replica)

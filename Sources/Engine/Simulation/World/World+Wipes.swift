@@ -7,13 +7,15 @@ import SystemPackage
 import ZnodeTree
 import ZooKeeperWire
 
-/// Lost directories, and the sender identity in frames.
+/// Injects the loss of a data directory. Also tags each network frame with its sender's incarnation, so that receivers
+/// can tell a replica's new directory from its old one.
 extension World {
     /// Destroys the replica's disk, if enough intact copies of all data remain. The replica restarts with an empty
     /// directory as a new incarnation.
     func wipe(_ replica: SimulatedReplica) {
         guard replica.engine != nil, !replica.isOutdated, isBootstrapped, generator.oneIn(3) else { return }
-        // In the middle of a change as few as two servers may vote.
+        // Wipe no disk during a membership change, when as few as two servers may vote and the cluster could not
+        // survive the loss of one.
         if options.isChanging, !isChangeComplete { return }
         reviewLosses()
         do throws(Atlas.Denial) {
@@ -26,7 +28,8 @@ extension World {
         erase(replica)
     }
 
-    /// Asks the atlas whether the cluster can do without an intact replica for a while, and records that.
+    /// Asks the damage tracker (`atlas`) whether the cluster can do without all of this currently intact replica's data
+    /// for a while. If so, records the replica there as wiped and returns true.
     func reserveLoss(of replica: SimulatedReplica) -> Bool {
         guard replica.engine != nil, !replica.isWiped, replica.lostStoreSlot == nil, isBootstrapped,
             !options.isChanging || isChangeComplete
@@ -66,7 +69,8 @@ extension World {
         atlas.readmitted(replica.id)
     }
 
-    /// A replica that was removed in the meantime needs no vote.
+    /// Whether every replica that lost its data directory votes again. A replica that was removed from the cluster in
+    /// the meantime does not need to.
     var areAllReadmitted: Bool {
         guard let newest = mostAdvancedEngine, duplicate == nil else { return false }
         return replicas.allSatisfy { !$0.isWiped || wasRemoved($0, by: newest) }
@@ -106,7 +110,8 @@ extension World {
 
     // MARK: Mutants
 
-    /// Makes a wiped replica vote with its former identity before it is readmitted.
+    /// Implements the injected bug `votesBeforeReadmission`: a replica that lost its directory votes with its former
+    /// identity before it is readmitted.
     func voteEarly(_ body: [UInt8], at replica: SimulatedReplica, from sender: SimulatedReplica) {
         guard replica.isWiped, let former = replica.former,
             case .consensus(let message)? = decode(body)?.message

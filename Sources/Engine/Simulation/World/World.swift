@@ -27,7 +27,7 @@ package final class World {
     package let plan: WorldPlan
     var hardship: Hardship
     let origin: Origin
-    /// The generator for everything that has no generator of its own.
+    /// The random number generator for every part of the simulation that has no generator of its own.
     var generator: SplitMix64
     /// Draws the clients' actions from a separate generator, so that adding or removing a fault does not change them.
     var workload: Workload
@@ -74,13 +74,15 @@ package final class World {
     package var firstListenedStep: UInt64 = 0
     /// The time of the last write acknowledged by a replica other than the faulty one.
     var lastHealthyWrite = SimulatedTime.zero
-    /// Sorted by zxid.
+    /// The times at which the highest zxid acknowledged to any client increased, sorted by zxid. The check for stale
+    /// reads uses them.
     var acknowledgements: [Acknowledgement] = []
 
     static let firstWallMicroseconds: Int64 = 1_700_000_000_000_000
     /// How long the liveness phase may take.
     static let livenessMicroseconds: UInt64 = 120_000_000
-    /// The idle time before the run ends.
+    /// How long the simulation keeps running after the final reads are answered, so that watch events in flight can
+    /// arrive.
     static let settlingMicroseconds: UInt64 = 3_000_000
 
     package init(_ options: WorldOptions) {
@@ -202,7 +204,8 @@ package final class World {
         case .safety:
             if stepCount >= UInt64(options.stepCount * max(hardship.stepCountFactor, options.isChanging ? 3 : 1)) {
                 phase = .quorum
-                // A mutant must be caught by the checker that is meant for it.
+                // Skip the test of a bare quorum in runs with an injected bug, so that the bug is caught by the checker
+                // that is meant for it.
                 if options.mutant == nil { trial = QuorumTrial(self) }
             }
         case .quorum: if trial?.advance(self) ?? true { beginLiveness() }
@@ -254,14 +257,16 @@ package final class World {
         {
             return false
         }
-        // A removed replica receives nothing new, and may be too far behind to learn of its removal.
+        // All replicas must have applied the same slot, except for removed ones. A removed replica receives no new
+        // slots, and may lag too far to learn of its removal.
         guard let newest = mostAdvancedEngine else { return false }
         let areEqual = replicas.allSatisfy { replica in
             guard let engine = replica.engine else { return false }
             return engine.appliedSlot == newest.appliedSlot || wasRemoved(replica, by: newest)
         }
         guard areEqual, tenant?.isSettled(in: newest) != false else { return false }
-        // A batch that is never released blocks every later sync at its replica.
+        // No replica may still hold a pending batch of commands. A batch that is never released would block every later
+        // `sync` at its replica.
         return replicas.allSatisfy { $0.engine?.status.pendingByteCount == 0 || wasRemoved($0, by: newest) }
     }
 

@@ -3,7 +3,8 @@ package struct WorldCounters: Hashable, Sendable {
     // MARK: Faults
 
     package var crashes = 0
-    /// Crashes during a log write, between a write and its completion notice, and during a start.
+    /// The number of crashes during a log write. The next two counters count crashes between a write and its completion
+    /// notice, and crashes during startup.
     package var crashesInWrite = 0
     package var crashesBehindWrite = 0
     package var crashesInStart = 0
@@ -45,12 +46,14 @@ package struct WorldCounters: Hashable, Sendable {
     package var starts = 0
     package var replayedSlots = 0
     package var torn = 0
-    /// Corrupt log regions found at startup, and slots that were unreadable when needed.
+    /// The number of corrupt log regions found at startup. `damagedReads` counts the slots that were unreadable when
+    /// needed.
     package var damagesFound = 0
     package var damagedReads = 0
     /// Promises that reported corrupt slots.
     package var faultyAnswers = 0
-    /// Engines that stopped because of their disk, and starts that failed because the disk was full.
+    /// The number of engines that stopped because of their disk. `startsWithoutRoom` counts the starts that failed
+    /// because the disk was full.
     package var stops = 0
     package var startsWithoutRoom = 0
     package var refusedStarts = 0
@@ -58,7 +61,8 @@ package struct WorldCounters: Hashable, Sendable {
     package var failedInstallations = 0
     package var slotsRepaired = 0
     package var leaderChanges = 0
-    /// Starts from a directory in which the next command version was active.
+    /// The number of starts from a data directory in which the simulated upgrade's fictitious next command version was
+    /// already active.
     package var startsUpgraded = 0
     /// New leaders that re-proposed values from an earlier leader.
     package var inheritedSuffixes = 0
@@ -157,7 +161,8 @@ package struct WorldCounters: Hashable, Sendable {
         ]
     }
 
-    /// The names of the counters that are zero although their events were possible.
+    /// The names of the counters that are still zero although their events could have occurred with these options. They
+    /// point to behavior that the simulation did not exercise.
     package func missing(isChanging: Bool) -> [String] {
         let impossible: [WritableKeyPath<WorldCounters, Int>] =
             isChanging ? [\.directoriesReturned, \.startsUpgraded] : [\.changesAsked, \.votersChanged, \.leasedReads]

@@ -3,9 +3,10 @@ enum WorldEvent {
     case tick(Int, runCount: Int)
     /// The end of an event-loop iteration.
     case iterationEnd(Int, runCount: Int)
-    /// The disk completes the pending group.
+    /// The simulated disk finishes writing and syncing the replica's pending group of log records.
     case logWrite(Int, runCount: Int)
-    /// The driver receives the completions of the log and of maintenance.
+    /// The engine's driver thread is notified of finished log writes and finished maintenance tasks, such as
+    /// checkpoints.
     case completions(Int, runCount: Int)
     /// The work of low-priority threads: preparing segments, writing marks and checkpoints.
     case maintenance(Int, runCount: Int)

@@ -22,9 +22,11 @@ package struct WorldPlan: Sendable {
     var iterationMicroseconds: UInt64
     /// Requests that a client may have outstanding.
     var outstandingCountMax: Int
-    /// The most padding bytes after the number encoded in a znode's data.
+    /// The maximum number of padding bytes in a znode's data. The data consists of a unique number followed by this
+    /// padding.
     var paddingByteCountMax: Int
-    /// The padding that one request in fifty has instead; 0 disables large requests.
+    /// The number of padding bytes in the data of a large write. About one write in fifty is large. Zero disables large
+    /// writes.
     var largeByteCount = 0
     /// The log bytes between snapshots. `logTailByteCount` more bytes are retained for peers, and a peer that is
     /// further behind needs a snapshot.
@@ -64,11 +66,12 @@ extension WorldPlan {
         nemeses.removeAll { [.partition, .oneWay, .clog, .disconnect, .tamper].contains($0) }
     }
 
-    /// Enables the faults that are needed to expose the mutant.
+    /// Enables the faults that are needed to expose the injected bug, and disables those that would get in the way.
     mutating func serve(_ mutant: Mutant?) {
         guard let mutant else { return }
         nemeses.removeAll { $0 == .storeLoss || $0 == .duplicateID }
-        // While a log is corrupt, the atlas rarely permits a wipe.
+        // This injected bug shows only after a disk wipe. Disable log corruption, because the damage tracker (`Atlas`)
+        // rarely permits a wipe while a log is corrupt.
         if mutant.needs.contains(.wipe) { nemeses.removeAll { [.rot, .misdirect, .unreadable].contains($0) } }
         for nemesis in mutant.needs where !nemeses.contains(nemesis) { nemeses.append(nemesis) }
         guard mutant == .snapshotUnverified else { return }

@@ -13,7 +13,8 @@ package struct WorldReport: Sendable {
     package var stepCount: UInt64
     package var time: SimulatedTime
     package var operationCount: Int
-    /// Partitions of the history whose linearizability was not decided.
+    /// The number of independently checked sets of znodes for which the linearizability search reached its limit
+    /// without a verdict.
     package var undecidedCount = 0
 }
 

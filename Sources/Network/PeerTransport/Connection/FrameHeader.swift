@@ -52,10 +52,10 @@ struct FrameHeader: Equatable {
     var isPlausible: Bool { bodyByteCount > 0 && bodyByteCount <= Limits.peerBodyByteCountMax }
 }
 
-/// Whether a frame holds a whole body or part of one. It is stored in the top two bits of the length.
+/// Whether a frame holds a whole message or part of one. It is stored in the top two bits of the frame's length field.
 ///
-/// A large body is split into several frames, so that other bodies can be sent between them. Each direction carries at
-/// most one split body at a time. Bodies are split only for peers that support it; see `PeerVersions`.
+/// A large message is split into several frames, so that other messages can be sent between them. Each direction
+/// carries at most one split message at a time. Messages are split only for peers that support it; see `PeerVersions`.
 enum FramePiece: UInt32 {
     case whole = 0
     /// More of the body follows.

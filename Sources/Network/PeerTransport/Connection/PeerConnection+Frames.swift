@@ -47,7 +47,7 @@ extension PeerConnection {
         }
     }
 
-    /// Appends a part to the body being reassembled, and delivers the body after its last part.
+    /// Appends a part to the split message being reassembled, and delivers the message after its last part.
     private func take(
         _ part: RawSpan, isLast: Bool, from identity: ReplicaIdentity, _ delegate: any PeerTransportDelegate
     ) {
@@ -60,8 +60,8 @@ extension PeerConnection {
         body.withUnsafeReadableBytes { deliver(RawSpan(_unsafeBytes: $0), from: identity, to: delegate) }
     }
 
-    /// Reports progress on a large incomplete frame. A peer that does not support parts sends a large body as one
-    /// frame.
+    /// Tells the delegate that a large frame is still arriving. This is needed for a peer that cannot split messages,
+    /// because it sends a large message as a single frame.
     func noteUnread(_ byteCount: Int) {
         guard phase == .established, byteCount > PeerOutput.batchByteCount, let replica = facts?.identity.replica else {
             return
@@ -98,9 +98,9 @@ extension PeerConnection {
     /// Whether the channel still holds unwritten bytes.
     private var isBlocked: Bool { context?.channel.isWritable == false }
 
-    /// Passes queued output to the channel one batch at a time, until the channel blocks. It is called again when the
-    /// channel has drained. An urgent body therefore waits only briefly, and the backlog of a slow peer stays in
-    /// `output`.
+    /// Passes queued output to the channel one batch at a time, until the socket takes no more. It is called again when
+    /// the channel has drained. The backlog of a slow peer therefore stays in `output`, where an urgent message can
+    /// overtake it.
     func writeOutput() {
         guard !isWriting else { return }
         isWriting = true

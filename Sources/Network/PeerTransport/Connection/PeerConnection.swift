@@ -3,7 +3,8 @@ import CoreTypes
 import NIOCore
 internal import TLS
 
-/// One connection to a peer. It is the last handler in its channel's pipeline, and converts between bytes and bodies.
+/// One connection to a peer. It is the last handler in its channel's pipeline, and converts between bytes and messages
+/// (frame bodies).
 ///
 /// Thread: the transport's event loop.
 final class PeerConnection: ChannelInboundHandler {
@@ -44,9 +45,9 @@ final class PeerConnection: ChannelInboundHandler {
     private var timeout: Scheduled<Void>?
     /// The received bytes of an incomplete frame or handshake message.
     @exclusivity(unchecked) private var unread = ByteBuffer()
-    /// The parts received so far of a split body.
+    /// The parts received so far of a message that was split into several frames.
     var parts = ByteBuffer()
-    /// Whether both sides support split bodies.
+    /// Whether both sides support splitting a large message into several frames.
     private(set) var takesParts = false
     /// The queued output that has not been passed to the channel.
     @exclusivity(unchecked) var output = PeerOutput()

@@ -4,29 +4,31 @@ import PeerWire
 
 /// The send queue for one peer: the output that has not been passed to its channel yet.
 ///
-/// Bodies are sent in order, except that urgent ones overtake waiting ones. A large body is split into parts if the
-/// peer supports that, so an urgent body waits for at most a few batches rather than for megabytes.
+/// Messages (frame bodies) are sent in order, except that urgent ones overtake waiting ones. A large message is split
+/// into parts if the peer supports that, so an urgent message waits for at most a few batches of 64 KiB rather than for
+/// megabytes.
 struct PeerOutput {
-    /// The approximate size of a batch passed to the channel, and the maximum size of a part.
+    /// The approximate number of bytes passed to the channel at once, and the maximum size of one part of a split
+    /// message.
     static let batchByteCount = 65_536
     /// A buffer with a larger capacity is freed once it is empty.
     private static let keptByteCountMax = 1_048_576
 
-    /// Whether the peer can reassemble split bodies.
+    /// Whether the peer can reassemble a message that is split into several frames.
     var sendsParts = false
     /// The encoded frames of the next batch.
     private var frames = ByteBuffer()
     private var frameCount: UInt64 = 0
-    /// The bodies queued after `frames`, in order, each prefixed with its length as a u32. The prefix is consumed with
-    /// the body's first part.
+    /// The messages that did not fit into the next batch (`frames`), in order, each prefixed with its length as a u32.
+    /// If a message is split, its prefix is consumed with the first part.
     private var waiting = ByteBuffer()
-    /// The unsent bytes of the body that is being split, or 0 if there is none.
+    /// The number of unsent bytes of the message that is being split into frames, or 0 if there is none.
     private var restByteCount = 0
 
     /// The total number of queued bytes.
     var byteCount: Int { frames.readableBytes + waiting.readableBytes }
 
-    /// Whether any body is queued after the next batch.
+    /// Whether more messages are queued than fit into the next batch for the channel.
     var hasWaiting: Bool { waiting.readableBytes > 0 }
 
     /// Appends unframed handshake bytes.
@@ -60,7 +62,7 @@ struct PeerOutput {
         swap(&frames, &batch)
     }
 
-    /// Encodes the first waiting body, or its next part, as a frame.
+    /// Encodes the first waiting message, or its next part, as a frame.
     private mutating func takeWaiting() {
         let isBegun = restByteCount > 0
         if !isBegun { restByteCount = Int(waiting.readInteger(endianness: .little, as: UInt32.self) ?? 0) }

@@ -19,8 +19,9 @@ struct Handshake {
         var secret: [UInt8]?
         /// 32 random bytes, for one handshake.
         var nonce: [UInt8]
-        /// The acceptor greets a peer of another cluster without a cluster ID, so that the peer goes on to send its proof.
-        /// The owner must refuse that peer afterwards.
+        /// Whether to authenticate a connecting peer that belongs to another cluster. If so, this side omits its
+        /// cluster ID from its greeting, so that the peer sees no mismatch and completes the handshake. The caller must
+        /// refuse that peer afterwards.
         var authenticatesOtherClusters = false
 
         var ownReplica: ReplicaID { facts.identity.replica }
@@ -31,7 +32,8 @@ struct Handshake {
         case needsMore
         /// One handshake message was consumed, and more may follow.
         case proceeded
-        /// The peer is authenticated. On the acceptor, `output` now ends with its own proof.
+        /// The peer is authenticated. On the accepting side, `output` now ends with this side's own proof that it knows
+        /// the shared secret, which has yet to be sent.
         case proved(PeerInfo)
         case refused(Refusal)
     }
@@ -47,9 +49,10 @@ struct Handshake {
     /// The replica that was dialled, or `none` on the acceptor.
     private let target: ReplicaID
     private var phase = Phase.awaitingGreeting
-    /// The greetings so far, the dialler's first.
+    /// The encoded greetings exchanged so far, the dialling side's first. Each side authenticates by sending an HMAC of
+    /// them.
     private var greetings: [UInt8] = []
-    /// The bytes to send. The owner sends them and clears the array.
+    /// The bytes to send to the peer. The caller sends them and clears the array.
     var output: [UInt8] = []
 
     /// Starts the dialler's side, with its greeting in `output`.
@@ -96,7 +99,7 @@ struct Handshake {
         }
     }
 
-    /// Whether both sides support split bodies.
+    /// Whether both sides support splitting a large message into several frames.
     func agreesOnParts(with facts: PeerInfo) -> Bool {
         min(terms.facts.versions.frames.upperBound, facts.versions.frames.upperBound) >= PeerVersions.framesWithParts
     }

@@ -23,8 +23,9 @@ package struct PeerTLS: Sendable {
 
     private static let numberPrefix = "urn:aviary:server:"
 
-    /// Checks that a trusted certificate belongs to `replica`. Returns the reason for refusal, or nil if it does. A
-    /// missing name never acts as a wildcard.
+    /// Checks that a trusted certificate belongs to `replica`. Returns nil if it does, and otherwise the reason for
+    /// refusal. A certificate without a server ID must name one of `hosts`, unless host name verification is off:
+    /// lacking a name does not make it valid for every server.
     ///
     /// - Parameter hosts: the known host names or addresses of that replica.
     package func refusal(of certificate: X509Certificate, as replica: ServerID, hosts: [String]) -> String? {

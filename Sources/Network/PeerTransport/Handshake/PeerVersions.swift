@@ -5,7 +5,7 @@ internal import PeerWire
 ///
 /// Two servers use the highest versions that both support, which allows rolling upgrades.
 package struct PeerVersions: Hashable, Sendable {
-    /// The versions of the handshake and the framing. Version 2 splits large bodies into parts.
+    /// The supported versions of the handshake and the framing. Version 2 splits large messages into several frames.
     package var frames: ClosedRange<UInt16>
     /// The versions of the message format; see `PeerWire.version`.
     package var messages: ClosedRange<UInt16>
@@ -24,7 +24,7 @@ package struct PeerVersions: Hashable, Sendable {
         PeerVersions(frames: 1...2, messages: PeerWire.versionMin...PeerWire.version, commands: commands)
     }
 
-    /// The first framing version that supports split bodies.
+    /// The first framing version that can split a large message into several frames.
     static let framesWithParts: UInt16 = 2
 
     /// Whether the two have both a framing version and a message version in common.
@@ -41,7 +41,8 @@ extension PeerVersions: CustomStringConvertible {
     }
 }
 
-/// The header of a greeting holds the lowest versions. Its offer holds the highest, little-endian:
+/// A handshake greeting holds the lowest supported versions in its header. The highest are in a field called the offer,
+/// little-endian:
 ///
 /// ```
 /// u16 frames    u16 messages    u16 commands    fields of later versions
@@ -51,7 +52,8 @@ extension PeerVersions: CustomStringConvertible {
 extension PeerVersions {
     static let offerByteCount = 6
 
-    /// The versions implied by a greeting without an offer.
+    /// The versions of a peer whose greeting has no offer (the field with the highest versions). It supports only those
+    /// in the greeting's header.
     static func withoutOffer(frames: UInt16, messages: UInt16) -> PeerVersions {
         PeerVersions(frames: frames...frames, messages: messages...messages, commands: 1)
     }
@@ -60,7 +62,8 @@ extension PeerVersions {
         [frames.upperBound, messages.upperBound, commands].flatMap { [UInt8($0 & 0xFF), UInt8($0 >> 8)] }
     }
 
-    /// Nil if the offer is malformed.
+    /// Combines the lowest versions, from a greeting's header, with the highest ones from its `offer` field. Returns
+    /// nil if that field is malformed.
     init?(lowest: PeerVersions, offer: RawSpan) {
         self = lowest
         guard offer.byteCount > 0 else { return }

@@ -19,7 +19,8 @@ enum Proof {
         case dialler
         case acceptor
 
-        /// Neither label is a prefix of the other, so one side's proof is never valid for the other side.
+        /// The text that starts this side's HMAC input. Neither side's label is a prefix of the other's, so one side's
+        /// HMAC is never valid for the other side.
         var label: [UInt8] {
             switch self {
             case .dialler: Array("aviary peers 1, dialler\n".utf8)

@@ -11,7 +11,7 @@ enum Refusal: Equatable {
     case malformed
     /// One side uses a secret and the other does not.
     case secretOnOneSide(here: Bool)
-    /// The proof is invalid: the peer has a different secret, or saw different greetings.
+    /// The peer's HMAC of the two greetings is invalid: the peer has a different secret, or saw different greetings.
     case badProof
     /// The peer intended to reach a different replica.
     case otherReceiver(ReplicaID)
@@ -54,13 +54,14 @@ enum Refusal: Equatable {
         case .notLoopback: "not loopback"
         case .cutShort: "cut short"
         case .unreachable: "unreachable"
-        // The prefix distinguishes the reasons from OpenSSL and `TLSEvent`, and ends before the name of a certificate's
-        // holder.
+        // Use only the start of the reason. That is long enough to tell apart the reasons from OpenSSL and `TLSEvent`,
+        // and ends before the name of a certificate's holder, so the number of categories stays bounded.
         case .tls(let reason): "TLS " + reason.prefix(19)
         }
     }
 
-    /// Whether to send the peer a `Rejection`. That is useful only if it appears to be a replica and is still reading.
+    /// Whether to send the peer a `Rejection` with the reason. That is useful only if the peer appears to be a replica
+    /// and is still reading.
     var isAnswered: Bool {
         switch self {
         case .foreign, .tooLong, .byPeer, .cutShort, .unreachable, .crowded: false

@@ -200,8 +200,8 @@ final class AuditLog: ApplyObserver {
                 $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "\\") ? [UInt8(ascii: "\\"), $0] : [$0]
             }
             let name = String(decoding: escaped, as: UTF8.self)
-            // A client chooses its digest name freely. The name has no colon, so it cannot imitate a verified
-            // `scheme:name`.
+            // Digest names appear without their scheme, and a client chooses its digest name freely. That is safe,
+            // because the name contains no colon, so it cannot imitate a verified identity of the form `scheme:name`.
             let known = scheme == "super" ? scheme : scheme == "digest" && name != "super" ? name : "\(scheme):\(name)"
             if !names.contains(known) { names.append(known) }
         }

@@ -8,7 +8,7 @@ enum MetricCatalog {
         return help + "# TYPE \(name) \(type ?? (counters[name] == nil ? "gauge" : "counter"))\n"
     }
 
-    /// These only grow, until the server restarts or `srst` resets them.
+    /// The help texts of the counter metrics. A counter only grows, until the server restarts or `srst` resets it.
     private static let counters: [String: String] = [
         "packets_received": "Requests and pings received from clients.",
         "packets_sent": "Responses and watch events sent to clients.",

@@ -68,7 +68,8 @@ extension ZooKeeperServer {
         ]
         guard let (prefix, part) = parts.first(where: { key.hasPrefix($0.0) }) else { return nil }
         let name = String(key.dropFirst(prefix.count))
-        // The microsecond quantiles have no sum, and the histogram covers them.
+        // Quantiles in microseconds (`_us`) are not exported as a summary: they have no matching sum, and a histogram
+        // already exports the same times.
         return name.hasSuffix("_us") ? nil : (part, name)
     }
 

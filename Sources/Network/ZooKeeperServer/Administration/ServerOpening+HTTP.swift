@@ -75,7 +75,8 @@ extension ServerOpening {
             server.endings.note("HTTP snapshot request refused", error, client: client)
             return eventLoop.makeSucceededFuture(Self.json("snapshot", error: error, status: status))
         }
-        // A digest must not grant access here that it would not grant on the client port.
+        // This command checks only the `Authorization` header. If the client port requires authentication or a
+        // certificate, a digest alone grants no access there, so it must not grant access here either.
         guard configuration.allowsUnauthenticated else {
             return refuse(
                 """

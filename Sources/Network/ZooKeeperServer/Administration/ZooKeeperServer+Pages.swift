@@ -61,7 +61,7 @@ extension ZooKeeperServer {
 
     // MARK: Znodes
 
-    /// Children beyond this are not shown.
+    /// A znode's page lists at most this many children.
     private static let shownChildCountMax = 1_000
     private static let shownByteCountMax = 65_536
 

@@ -6,7 +6,8 @@ struct ACLStatusLog {
     private var logged = ACLStatus.checked
     private var seen = (status: ACLStatus.checked, since: Int64(0))
 
-    /// A mismatch is normal until the leader's first proposal is applied here.
+    /// How long a mismatch between this server's `skipACL` setting and the cluster's must last before it is logged. A
+    /// brief mismatch is normal until this replica has applied the leader's first proposal.
     private static let mismatchPatienceNanoseconds: Int64 = 500_000_000
 
     mutating func note(_ status: ACLStatus, isReady: @autoclosure () -> Bool, at now: Int64, to logger: Logger) {

@@ -120,7 +120,8 @@ final class AdmissionControl {
     }
 }
 
-/// The event loop that receives the results of checks; nil after `stop`, when the loop may no longer exist.
+/// The event loop that receives the results of credential checks from the thread pool. It is nil after `stop`, when the
+/// event loop may no longer exist.
 private final class CompletionTarget: Sendable {
     let eventLoop: Mutex<(any EventLoop)?>
 

@@ -3,9 +3,10 @@ internal import Cryptography
 /// Turns an auth packet into the identities that it proves.
 ///
 /// The credentials of the `digest` scheme are `user:password`, and the identity is
-/// `user:base64(hash("user:password"))`, as in ZooKeeper's `DigestAuthenticationProvider`. As there, credentials
-/// without a colon are also the user name. The hash only names a secret; it is no defense against a client that can
-/// read the ACLs. The `ip` scheme always succeeds, because every connection already has its address as an identity.
+/// `user:base64(hash("user:password"))`, as in ZooKeeper's `DigestAuthenticationProvider`. As in ZooKeeper, credentials
+/// without a colon are used whole as the user name. The hash only identifies the password; it does not protect the
+/// password from a client that can read the ACLs. The `ip` scheme always succeeds, because every connection already has
+/// its address as an identity.
 struct Authenticator {
     private let settings: DigestSettings
 
@@ -26,7 +27,9 @@ struct Authenticator {
     }
 
     private func proveDigest(_ credentials: [UInt8], to identities: inout ClientIdentities) -> Bool {
-        // ZooKeeper hashes text, so a password that is not UTF-8 has another identity in ACLs that were imported.
+        // ZooKeeper decodes the credentials as UTF-8 before it hashes them, which replaces invalid bytes. ACLs imported
+        // from ZooKeeper therefore hold a different digest for a password that is not valid UTF-8, so the client gets
+        // the identities of both forms.
         let text = Array(String(decoding: credentials, as: UTF8.self).utf8)
         for algorithm in settings.algorithms {
             for form in text == credentials ? [credentials] : [credentials, text] {
@@ -40,7 +43,8 @@ struct Authenticator {
     }
 
     private func isSuper(_ id: [UInt8]) -> Bool {
-        // Hashed first, so that the time does not reveal the length either.
+        // Compare hashes of the two identities, so that the timing reveals neither the contents nor the length of the
+        // superuser's identity.
         settings.superIdentity.map { areEqualInConstantTime(Digest.sha256.hash(id), Digest.sha256.hash($0.utf8)) }
             == true
     }

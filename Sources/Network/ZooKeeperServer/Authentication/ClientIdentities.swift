@@ -12,16 +12,18 @@ struct ClientIdentities {
         var id: [UInt8]
     }
 
-    /// 4 or 16 bytes; empty when the connection has no internet address.
+    /// The client's IP address as 4 or 16 bytes; empty if the connection has no IP address.
     let address: [UInt8]
 
-    /// In order of authentication, without duplicates. Invariant: at most `Identities.countMax`.
+    /// The authenticated identities, in order of authentication and without duplicates. Invariant: there are at most
+    /// `Identities.countMax`.
     private(set) var proven: [Identity] = []
 
-    /// Further names of proven identities: they match ACL entries, but `whoAmI` does not list them.
+    /// The digests of the same credentials under the other configured hash algorithms. They match ACL entries, but
+    /// `whoAmI` does not list them.
     private var aliases: [Identity] = []
 
-    /// As `Identities` encodes them.
+    /// The address and all identities in the encoding of `Identities`, which every command of the connection carries.
     let encoded = ByteBuilder(capacity: 32)
 
     init(address: [UInt8]) {

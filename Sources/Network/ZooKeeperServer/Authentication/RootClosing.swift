@@ -44,7 +44,8 @@ final class RootClosing {
 
     private var candidate: FilePath { directory.appending("administrator.candidate") }
 
-    /// Takes the next step, and returns whether the root is closed.
+    /// Takes the next step towards restricting the root's ACL, and returns whether the root and the system znodes are
+    /// no longer world-writable.
     func isDone(at now: Int64) -> Bool {
         guard !engine.isInstalling, engine.stopReason == nil, session != nil || now >= retryAt else { return false }
         retryAt = now + Self.retryNanoseconds
@@ -100,7 +101,8 @@ final class RootClosing {
 
     private func settlePassword(_ root: ACL) throws {
         guard try files.exists(candidate) else { return }
-        // The algorithm may have been changed since the entry was made.
+        // Compare the credentials under every digest algorithm, because the configured one may have changed since the
+        // root's ACL entry was written.
         let credentials = try candidateCredentials()
         guard root.entries.contains(where: { Authenticator.isDigestIdentity($0.id, of: credentials) }) else {
             try files.remove(candidate)

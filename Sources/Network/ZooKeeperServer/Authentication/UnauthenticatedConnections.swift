@@ -1,8 +1,8 @@
 /// The connections that are in a TLS handshake, are authenticating, or have yet to complete a required authentication.
 ///
-/// Their number is limited, in total and per address. At a limit, a new connection evicts the oldest one only if that
-/// has had two seconds. Silent connections therefore cannot lock clients out, and a burst cannot evict connections that
-/// are nearly done.
+/// Their number is limited, in total and per address. At a limit, a new connection evicts the oldest one if that is at
+/// least two seconds old; otherwise the new connection is rejected. Silent connections therefore cannot lock clients
+/// out, and a burst of new connections cannot evict those that are about to finish authenticating.
 struct UnauthenticatedConnections<Connection: AnyObject> {
     struct Entry {
         var connection: Connection
@@ -44,7 +44,7 @@ struct FailureBudget {
     private static let burstCount: Int64 = 100
     private static let addressCountMax = 65_536
 
-    /// When each address will have its full budget again.
+    /// For each address, the time at which its recent failures stop counting, so that it may again fail a full burst.
     private var forgivenAt: [[UInt8]: Int64] = [:]
 
     func debtNanoseconds(of address: [UInt8], at now: Int64) -> Int64 { max((forgivenAt[address] ?? now) - now, 0) }

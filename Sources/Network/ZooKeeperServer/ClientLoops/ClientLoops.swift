@@ -23,8 +23,9 @@ final class ClientLoops: Sendable {
         }
     }
 
-    /// The default number of client loops. It is zero unless there are enough CPUs for two loops, the engine, the
-    /// transaction log and maintenance. With more than four, the engine's loop is the bottleneck.
+    /// The default number of client loops. It is zero unless there are enough CPUs for two client loops, the engine,
+    /// the transaction log and maintenance. It is at most four, because beyond that the engine's event loop is the
+    /// bottleneck.
     static var usualCount: Int {
         let processorCount = min(DedicatedThread.processorCount, System.coreCount)
         return processorCount < 6 ? 0 : min(processorCount / 2 - 1, 4)
@@ -45,8 +46,8 @@ final class ClientLoops: Sendable {
     /// Sets up an accepted channel. Call it on that channel's event loop.
     ///
     /// - Parameters:
-    ///   - tls: adds the TLS handlers, if any. Its argument waits until the engine's loop has processed all events so
-    ///     far.
+    /// - tls: adds the TLS handlers, if any. It receives a function whose future completes when the engine's loop has
+    ///   processed all of the connection's events so far.
     ///   - accept: sets up the proxy channel, or throws to reject the connection. It runs on the engine's loop.
     func relay(
         _ channel: any Channel, tls: (_ heard: @escaping () -> EventLoopFuture<Void>) throws -> Void,

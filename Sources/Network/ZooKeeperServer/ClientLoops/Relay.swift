@@ -11,10 +11,12 @@ protocol RelayReceiver: AnyObject, Sendable {
     func receive(_ message: Message)
 }
 
-/// Carries messages from one event loop to another, in order. All messages of one iteration cross as a batch.
+/// Carries messages from one event loop to another, in order. All messages of one event-loop iteration are passed as
+/// one batch.
 ///
-/// A byte in a pipe announces each batch, so the target polls it fairly with its sockets. Tasks would be unfair: an
-/// event loop runs tasks until none are left, so under load it would never read from its peers.
+/// The source announces a batch by writing a byte to a pipe, which the target loop polls together with its sockets, so
+/// that both get a fair share. Submitting tasks instead would starve the sockets: an event loop runs tasks until none
+/// are left, so under load the engine's loop would never read from its peers.
 final class Relay<Receiver: RelayReceiver>: ChannelInboundHandler, @unchecked Sendable {
     // `waiting` is confined to `source`, `taken` to `target`; `sent` is guarded by `lock`.
 
@@ -25,10 +27,13 @@ final class Relay<Receiver: RelayReceiver>: ChannelInboundHandler, @unchecked Se
     private let pipe: (readEnd: SystemPackage.FileDescriptor, writeEnd: SystemPackage.FileDescriptor)
     private let lock = Lock()
     private var waiting: [(Receiver, Receiver.Message)] = []
-    /// Invariant: unless this is empty, a byte is in the pipe, or about to be written or acted upon.
+    /// The messages that the source loop has handed over and the target loop has not taken yet. Invariant: if there are
+    /// any, the target will wake up, because a wake-up byte is in the pipe, is about to be written, or has just been
+    /// read.
     private var sent: [(Receiver, Receiver.Message)] = []
     private var taken: [(Receiver, Receiver.Message)] = []
-    /// The number of batches passed on. The two loops share the lock only for these.
+    /// The number of batches passed from the source loop to the target loop. The two loops take the lock only to pass a
+    /// batch, not for each message.
     let crossingCount = Atomic<UInt64>(0)
 
     init(from source: any EventLoop, to target: any EventLoop) throws {

@@ -4,22 +4,23 @@ internal import TLS
 /// A proxy, on the engine's loop, for a socket on one of the `ClientLoops`. It lets `ClientConnection` work the same
 /// with and without client loops: it delivers input on demand, and reports when the client reads too slowly.
 final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Sendable {
-    // Confined to the engine's loop: only its handler has it.
+    // Confined to the engine's event loop: only its channel handler, which runs there, uses this channel.
 
     enum Message {
         case input(ByteBuffer)
         case tls(TLSEvent)
-        /// A request for an acknowledgement: see `SocketEnd.heard`.
+        /// Asks the engine's loop to confirm that it has processed all earlier messages: see `SocketEnd.heard`.
         case ask
-        /// The result of the oldest write that asked for a receipt.
+        /// A write receipt: the result of the oldest pending socket write for which this channel requested one.
         case written(Result<Void, any Error>)
         case inputClosed
         case failed(any Error)
         case closed
     }
 
-    /// Writes ask for a receipt only once per this many bytes, because a receipt for each would double the messages. Up
-    /// to this much can be buffered at the socket without being counted.
+    /// This channel asks the socket's loop to confirm a write (a receipt) only once per this many bytes, because
+    /// confirming every write would double the number of messages. Up to this many bytes can therefore be buffered at
+    /// the socket without counting in `unwrittenByteCount`.
     private static let byteCountPerReceipt = 32 << 10
 
     let localAddress: SocketAddress?
@@ -41,7 +42,7 @@ final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Send
 
     private var receipts = CircularBuffer<(byteCount: Int, promise: EventLoopPromise<Void>?)>(initialCapacity: 1)
     private var uncountedByteCount = 0
-    /// The bytes whose write receipts have not arrived yet.
+    /// The output bytes that were sent to the socket's loop and whose write it has not confirmed yet.
     private(set) var unwrittenByteCount = 0
 
     /// Call it on the socket's event loop.
@@ -89,7 +90,8 @@ final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Send
 
     func read0() {
         wantsInput = true
-        // Deferred, as with a real socket: the handler may be in the middle of a slot's results.
+        // Deliver the buffered input in a later task, as a real socket would, because the handler may be in the middle
+        // of processing a slot's results.
         if !isDelivering, !input.isEmpty { eventLoop.execute { self.deliver() } }
     }
 
@@ -114,7 +116,8 @@ final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Send
     func write0(_ data: NIOAny, promise: EventLoopPromise<Void>?) {
         guard !isClosing else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }
         var bytes = unwrapData(data, as: ByteBuffer.self)
-        // Copy: the writer reuses its buffer, whose capacity may far exceed the bytes that are counted here.
+        // Copy the bytes, because the caller reuses its buffer. The buffer's capacity may also far exceed its contents,
+        // so keeping it would hold more memory than `unwrittenByteCount` accounts for.
         if bytes.capacity <= 1 << 16 { bytes = bytes.withUnsafeReadableBytes { ByteBuffer(bytes: $0) } }
         let byteCount = uncountedByteCount + bytes.readableBytes
         let wantsReceipt = promise != nil || byteCount >= Self.byteCountPerReceipt
@@ -133,7 +136,8 @@ final class RelayedChannel: Channel, ChannelCore, RelayReceiver, @unchecked Send
         pipeline.syncOperations.fireChannelWritabilityChanged()
     }
 
-    /// The channel stays active, and counts against the limits, until the socket has closed.
+    /// Asks the socket's loop to close the socket. This channel stays active, and counts against the connection limits,
+    /// until the socket has closed.
     func close0(error: any Error, mode: CloseMode, promise: EventLoopPromise<Void>?) {
         if let promise { closeFuture.cascade(to: promise) }
         guard !isClosing else { return }

@@ -13,19 +13,19 @@ final class SocketEnd: ChannelDuplexHandler, RelayReceiver, @unchecked Sendable 
 
     enum Message {
         case write(ByteBuffer, wantsReceipt: Bool)
-        /// The engine's loop has consumed input of this weight.
+        /// The engine's loop has consumed this much input, measured by `weight(_:)` in approximate bytes of memory.
         case taken(Int)
-        /// The answer to `ask`.
+        /// The engine's loop has processed all messages up to the `ask` message that requested this confirmation.
         case heard
         case close(CloseMode)
     }
 
-    /// Reading pauses while this much input is unconsumed, so TCP flow control slows the client just as it does without
-    /// client loops.
+    /// Reading from the socket pauses while this many bytes of forwarded input, measured by `weight(_:)`, have not been
+    /// consumed by the engine's loop. TCP flow control then slows the client just as it does without client loops.
     static let weightAheadMax = 64 << 10
 
-    /// The approximate memory that a piece of input uses. The overhead matters, because a client may send one byte at a
-    /// time.
+    /// The approximate memory that a buffer of input uses: its bytes plus a fixed overhead. The overhead matters,
+    /// because a client may send one byte at a time.
     static func weight(_ bytes: ByteBuffer) -> Int { bytes.readableBytes + 128 }
 
     private let channel: any Channel

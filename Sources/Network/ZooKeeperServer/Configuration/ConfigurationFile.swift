@@ -46,7 +46,7 @@ package struct ConfigurationFile: Equatable, Sendable {
     private var securePortLine = 0
     /// The line number of `clientPortAddress`, for error messages; 0 if it is not set.
     package private(set) var clientAddressLine = 0
-    /// In the order of the file.
+    /// The warnings, in the order of the lines that caused them.
     package private(set) var warnings: [ConfigurationNote] = []
     /// Settings that are not supported. The caller refuses them on a new data directory, and warns on an existing one.
     package private(set) var unsupported: [ConfigurationNote] = []
@@ -60,7 +60,7 @@ package struct ConfigurationFile: Equatable, Sendable {
     /// The origin of the entries that are being parsed: this file, the dynamic file or a source of system properties.
     private var source: String
     private var problems: [ConfigurationNote] = []
-    /// By name; empty after parsing, because it holds passwords.
+    /// The parsed entries by key name. They are cleared after parsing, because they include passwords.
     private var entries: [String: SettingValues.Entry] = [:]
     private var lineOfKey: [String: Int] = [:]
 
@@ -118,7 +118,7 @@ package struct ConfigurationFile: Equatable, Sendable {
         }
         parseDeferred(forcesAdminPort: forcesAdminPort)
         if !problems.isEmpty { throw ConfigurationError(problems: problems) }
-        // Line numbers must not affect `Equatable`.
+        // Clear the line numbers, so that files with the same settings on different lines compare as equal.
         lineOfKey = [:]
     }
 
@@ -263,8 +263,8 @@ package struct ConfigurationFile: Equatable, Sendable {
         return nil
     }
 
-    /// As in ZooKeeper, any value other than `true` is false, so that its files stay valid here. The warning catches a
-    /// typo that would silently disable a feature.
+    /// Parses a Boolean. As in ZooKeeper, any value other than `true` is false, so that existing ZooKeeper
+    /// configuration files stay valid. The warning catches a typo that would silently disable a feature.
     private mutating func flag(_ entry: PropertiesText.Entry) -> Bool {
         let value = entry.value.lowercased()
         if value != "true", value != "false" {
@@ -319,8 +319,8 @@ package struct ConfigurationFile: Equatable, Sendable {
         server.connectionCountMax = value == 0 ? Limits.connectionCountMax : value
     }
 
-    /// A value above the maximum is only a warning: operators usually raise it for long child lists, and responses have
-    /// no limit here.
+    /// Parses `jute.maxbuffer`. A value above the maximum is only a warning, because operators usually raise it for
+    /// responses with long child lists, and Aviary does not limit the size of responses.
     private mutating func takeFrameByteCount(_ entry: PropertiesText.Entry) {
         let range = ServerConfiguration.frameByteCountRange
         guard let value = integer(entry, range.lowerBound...Int(Int32.max), "a number of bytes, by default 1048575")

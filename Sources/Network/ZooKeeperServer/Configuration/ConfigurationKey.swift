@@ -80,7 +80,7 @@ enum ConfigurationKey: Sendable {
             }
     }
 
-    /// Without the prefix of a system property.
+    /// The key without the `zookeeper.` prefix that it has as a system property.
     static func name(of key: String) -> String { String(key.trimmingPrefix("zookeeper.")) }
 
     /// The sorted names of all supported keys, for messages. The TLS keys are abbreviated to `ssl.*`.

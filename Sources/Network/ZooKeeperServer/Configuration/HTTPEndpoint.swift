@@ -2,7 +2,7 @@ internal import TLS
 
 /// A port that serves HTTP or HTTPS.
 package struct HTTPEndpoint: Sendable, Equatable {
-    /// Nil: the address of the client port.
+    /// The address to listen on; nil to use the address of the client port.
     package var address: String?
     package var port: Int
     /// Nil for plain HTTP.

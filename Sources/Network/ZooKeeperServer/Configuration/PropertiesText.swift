@@ -21,7 +21,8 @@ struct PropertiesText {
         var pending = ""
         var firstLine = 0
         var lineNumber = 0
-        // Unicode's other line breaks do not end a line: in a comment with another encoding, those bytes are letters.
+        // Split only at CR and LF. Unicode's other line breaks must not end a line, because in a comment written in
+        // another encoding their bytes are ordinary letters.
         let lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r" || $0 == "\r\n" }
         for rawLine in lines {
             lineNumber += 1
@@ -33,7 +34,8 @@ struct PropertiesText {
             let trailingBackslashes = line.reversed().prefix(while: { $0 == "\\" }).count
             if trailingBackslashes % 2 == 1 {
                 pending += line.dropLast()
-                // Keeps the entry open even if nothing precedes the backslash.
+                // An empty `pending` means that no entry is being continued, so store a space if nothing precedes the
+                // backslash.
                 if pending.isEmpty { pending = " " }
                 continue
             }

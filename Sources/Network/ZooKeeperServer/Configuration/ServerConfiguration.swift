@@ -5,7 +5,7 @@ internal import TLS
 package struct ServerConfiguration: Sendable, Equatable {
     /// The address to listen on. The default is loopback, so exposing the server to a network is an explicit choice.
     package var clientAddress = "127.0.0.1"
-    /// 0 picks a free port.
+    /// The plain client port; 0 picks a free port.
     package var clientPort = 2181
     /// False if the server listens only on `SecuritySettings.securePort`.
     package var hasPlainPort = true
@@ -14,9 +14,9 @@ package struct ServerConfiguration: Sendable, Equatable {
     package var listenBacklog = 1_024
     /// The unit of the default session timeout bounds.
     package var tickTimeMilliseconds = 3_000
-    /// Nil: two ticks.
+    /// The minimum session timeout; nil means twice `tickTime`.
     package var sessionTimeoutMillisecondsMin: Int?
-    /// Nil: twenty ticks.
+    /// The maximum session timeout; nil means twenty times `tickTime`.
     package var sessionTimeoutMillisecondsMax: Int?
     /// The maximum number of connections from one client address; 0 means no limit.
     package var connectionsPerAddressMax = Limits.connectionsPerAddressDefault
@@ -94,8 +94,8 @@ package struct ServerConfiguration: Sendable, Equatable {
             + (security.securePort.map { [(security.secureAddress ?? clientAddress, $0, true)] } ?? [])
     }
 
-    /// Whether unauthenticated clients are served. If not, `world:anyone` in an ACL does not cover HTTP requests
-    /// either.
+    /// Whether the client ports serve unauthenticated clients. If they do not, the HTTP pages and commands also deny
+    /// access to znodes, even where an ACL grants it to `world:anyone`.
     var allowsUnauthenticated: Bool {
         !security.requiresLogin && (hasPlainPort || security.clientTLS?.clientCertificate != .need)
     }

@@ -1,4 +1,5 @@
-/// The final value of each key, for the settings that depend on each other, and the notes about them.
+/// The final value of each configuration key, from which the settings that depend on each other are parsed. It also
+/// collects the warnings and errors about those keys.
 final class SettingValues {
     /// A value, and where it was given.
     struct Entry: Equatable, Sendable {
@@ -11,7 +12,7 @@ final class SettingValues {
     private var unread: Set<String>
     private(set) var warnings: [ConfigurationNote] = []
     private(set) var problems: [ConfigurationNote] = []
-    /// Problems on a new data directory, and warnings on an existing one.
+    /// Notes about unsupported settings. They are errors on a new data directory, and only warnings on an existing one.
     private(set) var unsupported: [ConfigurationNote] = []
 
     /// - Parameter entries: by name, without the prefix `zookeeper.`.
@@ -22,10 +23,11 @@ final class SettingValues {
 
     var keys: [String] { entries.keys.sorted() }
 
-    /// 0 for a system property, and for a key that is not set.
+    /// The line on which a key is set; 0 for a system property, and for a key that is not set.
     func line(of key: String) -> Int { entries[key]?.line ?? 0 }
 
-    /// Notes the unsupported settings, and the keys that nothing has read. Call it last.
+    /// Reports the unsupported settings, and warns about the keys that no parser has read. Call it after all parsers
+    /// have run.
     func finish() {
         for key in keys {
             guard case .unsupported(let setting) = ConfigurationKey(key), let value = text(key),
@@ -43,20 +45,22 @@ final class SettingValues {
         for key in unread.sorted() { warn(key, "has no effect with this configuration; the line is ignored") }
     }
 
-    /// A key that nothing has read belongs to a port that is closed, so it enables nothing.
+    /// Whether a key turns a feature on: it is set to a value other than `false` or `-1`, and a parser has read it. A
+    /// key that no parser has read belongs to a port that is disabled, so it enables nothing.
     private func isEnabled(_ key: String) -> Bool {
         !unread.contains(key) && !["false", "-1"].contains(text(key)?.lowercased() ?? "false")
     }
 
     // MARK: Values
 
-    /// Nil for an empty value too.
+    /// The value of a key, which is marked as read; nil if the key is not set or its value is empty.
     func text(_ key: String) -> String? {
         unread.remove(key)
         return entries[key].flatMap { $0.value.isEmpty ? nil : $0.value }
     }
 
-    /// In ZooKeeper's keys every value other than `true` is false, as in ZooKeeper.
+    /// The Boolean value of a key. As in ZooKeeper, every value other than `true` is false. For an `aviary.` key, a
+    /// value other than `true` or `false` is an error.
     func flag(_ key: String, default usual: Bool = false) -> Bool {
         guard let value = text(key)?.lowercased() else { return usual && entries[key] == nil }
         if value != "true", value != "false" {
@@ -85,7 +89,7 @@ final class SettingValues {
 
     // MARK: Notes
 
-    /// Two ports may read the same key, so a repeated note is dropped.
+    /// Records a warning about a key. A duplicate is dropped, because the parsers of two ports may read the same key.
     func warn(_ key: String, _ text: String) {
         let note = note(key, "\(key) \(text)")
         if !warnings.contains(note) { warnings.append(note) }

@@ -45,7 +45,9 @@ private struct GetRun {
     /// The total size of the replies, without their headers.
     var answerByteCount = 0
 
-    /// - Returns: false if the frame needs the general path. The output is then unchanged.
+    /// Answers the next frame if it is a plain `getData` request.
+    ///
+    /// - Returns: false if the frame must be handled by the general request path instead. The output is then unchanged.
     @inline(__always)
     mutating func answerNext(
         of bytes: RawSpan, from tree: inout ZnodeTree, identities: RawSpan, into output: ByteBuilder

@@ -22,19 +22,20 @@ extension ClientConnection {
             || isBehindInReading
     }
 
-    /// Whether the client has too many unread replies to send more requests.
+    /// Whether the client has left so many replies unread that the server must stop taking its requests.
     private var isBehindInReading: Bool {
         (directWrite.map { !$0.isEmpty } ?? mayChannelHoldOutput) && context?.channel.isWritable == false
     }
 
-    /// With this much pending output, the connection answers no more requests until the client has read it: a few bytes
-    /// of requests can ask for a gigabyte. The value exceeds the channel's high water mark, so a writability event is
-    /// certain to resume the connection.
+    /// With this much pending output, the connection answers no more requests until the client has read it, because a
+    /// few bytes of requests can ask for a gigabyte of replies. The value exceeds the channel's high water mark, so the
+    /// channel becomes unwritable, and is certain to send the writability event that resumes the connection.
     static let outputByteCountPause = 2 << 20
     /// A client is a slow reader from when its unread bytes exceed the high mark until they fall below the low mark.
     static let unreadMarks = ChannelOptions.Types.WriteBufferWaterMark(low: 256 << 10, high: 1 << 20)
-    /// The limits on reads that wait for earlier writes. When those writes complete, all waiting reads are answered at
-    /// once, because the engine does not delay later commands for them.
+    /// The connection stops taking requests when this many reads, or the following number of bytes of reads, wait for
+    /// its earlier writes. The limits are needed because all waiting reads must be answered at once when those writes
+    /// complete: the engine does not delay later commands for them.
     private static let keptCountPause = 64
     private static let keptByteCountPause = 4 << 20
 
@@ -48,7 +49,7 @@ extension ClientConnection {
     /// Processes the requests that are buffered in `unread`.
     func consumeUnread() {
         lifecycle.handle(.inputResumed)
-        // Moved out of the property, so that re-entrant calls do not see a buffer that is in use.
+        // Move the buffer out of `unread`, so that re-entrant calls do not see a buffer that is in use.
         var bytes = unread
         unread = ByteBuffer()
         consume(&bytes)
@@ -85,9 +86,11 @@ extension ClientConnection {
             case .answered: return bytes.byteCount
             }
         }
-        // This cannot change during the loop, which writes nothing to the channel.
+        // Check once whether the client has too many unread replies. That cannot change during the loop, which writes
+        // nothing to the channel.
         let isBehind = isBehindInReading
-        // One lease check covers all of these requests, because they all arrived before it.
+        // While this replica holds a lease, its local reads are linearizable without a barrier. One check of the lease
+        // covers all requests in the buffer, because they all arrived before the check.
         if readsAreLinearizable { machine.readsAreLinearizable = !engine.isFreshByLease() }
         while bytes.byteCount - offset >= FrameLength.byteCount {
             switch machine.phase {
@@ -139,11 +142,14 @@ extension ClientConnection {
         return login.isRequired ? min(most, Self.loginFrameByteCountMax) : most
     }
 
-    /// Bytes of a `multiRead` from a client of ClickHouse Keeper, unless `jute.maxbuffer` allows more. ClickHouse does not split
-    /// these requests, and one may name every part of a table: 100,000 paths of about 130 bytes.
+    /// The maximum size in bytes of a `multiRead` request from a ClickHouse Keeper client, unless `jute.maxbuffer`
+    /// allows more. ClickHouse does not split these requests, and one may list every part of a table: 100,000 paths of
+    /// about 130 bytes.
     private static let multiReadByteCountMax = 16 << 20
 
-    /// Whether the client has a session, has authenticated if it must, and has read the feature flags.
+    /// Whether the client may send a `multiRead` that exceeds `jute.maxbuffer`. It must have a session, have
+    /// authenticated if that is required, and have identified itself as a ClickHouse Keeper client by reading Keeper's
+    /// feature flags.
     private var mayReadInBulk: Bool { isOfKeeperClient && !login.isRequired }
 
     private func refuse(length: Int32) {
@@ -164,7 +170,8 @@ extension ClientConnection {
     /// - Returns: false if the connection was dropped instead.
     private func expect(frameOf byteCount: Int) -> Bool {
         guard byteCount > Limits.largeFrameByteCountMin, expectedByteCount == 0 else { return true }
-        // A large read stays in memory while it waits for earlier writes or for the leader.
+        // Count the buffered reads of all connections too, because a large read request stays in memory while it waits
+        // for earlier writes or for the leader.
         let keptByteCount = server.connections.all.reduce(0) { $0 + $1.kept.byteCount }
         let others = server.expectedByteCount + engine.waitingByteCount + keptByteCount
         guard others + byteCount <= Limits.largeFramesByteCountMax else {
@@ -282,7 +289,8 @@ extension ClientConnection {
         connect(request)
     }
 
-    /// Handles the connect request. It is called again for a held client once the replica has caught up.
+    /// Handles the connect request. If the client has seen a later zxid than this replica has applied, this is called
+    /// again once the replica has caught up.
     func connect(_ request: ConnectRequest) {
         var random = SystemRandomNumberGenerator()
         let action = machine.received(

@@ -107,7 +107,8 @@ extension ClientConnection {
                 try tree.list(
                     request, hasData: hasData, identities: identities, byteCountMax: byteCountMax, into: bytes)
             }
-            // A list of all names looks up no child. As with `getChildren`, the size of the reply bounds its cost.
+            // Count the children against the request's limit on visited znodes only if each child was looked up.
+            // Listing all names needs no lookups, and the size of the reply bounds its cost, as with `getChildren`.
             if request.filter != .all || request.wantsStats || request.wantsData { server.seenZnodeCount += childCount }
             return request.wantsWatch && setsWatch ? watch(request.path, .child) : .body
         case .listRecursive:
@@ -160,13 +161,15 @@ extension ClientConnection {
         path.equals(KeeperFeatures.path) || path.equals(KeeperFeatures.versionPath) || path.equals("/zookeeper/config")
     }
 
-    /// Completes a reply that ends with the Stat of `path`, if that is `/zookeeper/config`.
+    /// If `path` is `/zookeeper/config` and no reconfiguration has stored a server list there yet, rewrites the reply
+    /// in `bytes` to show the configured servers. The reply must end with the Stat of that znode.
     private func presentConfig(at path: RawSpan, in bytes: ByteBuilder, dataOffset: Int? = nil) {
         if path.equals("/zookeeper/config") { ConfigZnode(of: engine)?.present(in: bytes, dataOffset: dataOffset) }
     }
 
-    /// The feature flags or API version for ClickHouse Keeper's clients. A real znode at the same path takes
-    /// precedence. Nil until all servers support Keeper's operations.
+    /// The data of the virtual znode at `path` from which ClickHouse Keeper's clients read the feature flags or the API
+    /// version. A real znode at the same path takes precedence. Returns nil for other paths, and until all servers
+    /// support Keeper's operations.
     private func features(at path: RawSpan) -> [UInt8]? {
         let isOfVersion = path.equals(KeeperFeatures.versionPath)
         guard isOfVersion || path.equals(KeeperFeatures.path), engine.begins(version: CommandVersion.second)
@@ -251,7 +254,8 @@ extension ClientConnection {
                 return .failed(.marshallingError)
             }
             let start = bytes.count
-            // A small request could otherwise ask for gigabytes, or scan the whole tree repeatedly.
+            // Limit the size of the reply and the number of visited znodes. A small request could otherwise ask for
+            // gigabytes, or scan the whole tree repeatedly.
             guard start <= server.configuration.unreadReplyByteCountMax,
                 server.seenZnodeCount <= Self.seenZnodeCountMax
             else { return .failed(.badArguments) }
@@ -266,7 +270,8 @@ extension ClientConnection {
             switch answer {
             case .body?: break
             case .failed(let code)?:
-                // A list that failed for its size or on an ACL has also used CPU time.
+                // A list operation that failed has still used CPU time. So one that exceeded the size limit ends the
+                // whole request, and one that an ACL denied counts against the limit on visited znodes.
                 if isKeeper, code == .badArguments { return .failed(.badArguments) }
                 let isList = header.operation == .filteredList || header.operation == .filteredListWithData
                 if code == .noAuth, isList { server.seenZnodeCount += Self.seenZnodeCountMax / 100 }

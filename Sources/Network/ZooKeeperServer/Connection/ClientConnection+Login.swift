@@ -115,8 +115,8 @@ extension ClientConnection {
     }
 
     private func authenticate(_ header: RequestHeader, scheme: [UInt8], _ credentials: [UInt8]) {
-        // `reads` is a session option, not an identity. It uses an auth packet because every client library can send
-        // one, and resends it after reconnecting.
+        // The auth scheme `reads` sets the session's read consistency and adds no identity. The option uses an auth
+        // packet because every client library can send one, and resends it after reconnecting.
         if scheme == ReadSetting.scheme, let reads = ReadSetting(credentials) {
             readsAreLinearizable = reads == .linearizable && engine.isClustered
             machine.readsAreLinearizable = readsAreLinearizable
@@ -124,8 +124,9 @@ extension ClientConnection {
         }
         let nameBytes = credentials.prefix { $0 != UInt8(ascii: ":") }
         let name = String(decoding: nameBytes, as: UTF8.self)
-        // Many clients support only `digest`, so it also authenticates users of the users file. They get no digest
-        // identity, which would be a fast hash of the password.
+        // Many clients support only the `digest` scheme, so that scheme also authenticates the users of the users file.
+        // Such a user gets a `user` identity but no `digest` identity, because a digest is a fast hash of the password
+        // and is therefore easy to crack.
         if let users = server.admissionControl.protection.users?.value,
             scheme.elementsEqual("user".utf8) || scheme.elementsEqual("digest".utf8) && users[name] != nil
         {
@@ -144,7 +145,8 @@ extension ClientConnection {
         refuse(header, with: .authFailed)
     }
 
-    /// Large enough for a Kerberos ticket that lists many groups.
+    /// The size limit for the frames of a client that has yet to authenticate. It is large enough for a Kerberos ticket
+    /// that lists many groups.
     static let loginFrameByteCountMax = 65_536
 
     private func step(_ header: RequestHeader, token: [UInt8], _ section: JAASSection) {
@@ -171,8 +173,8 @@ extension ClientConnection {
         }
     }
 
-    /// Called when the other thread has verified the credentials. The requests that followed are processed at the end
-    /// of the turn.
+    /// Called when another thread has finished checking the connection's credentials. The requests that arrived after
+    /// the authentication request are processed at the end of the event-loop iteration.
     func checked(_ header: RequestHeader, _ outcome: LoginOutcome) {
         login.isBeingChecked = false
         guard machine.phase == .served else { return }
@@ -220,7 +222,8 @@ extension ClientConnection {
     }
 
     private func noteIdentities() {
-        // A `user` identity satisfies a required `digest` scheme: it uses the same packet, and is verified.
+        // If the configuration requires the `digest` scheme, a `user` identity also satisfies it: a user of the users
+        // file can authenticate with a `digest` auth packet, and that password is verified.
         let schemes = security.requiredSchemes.flatMap { $0 == "digest" ? [$0, "user"] : [$0] }.map { Array($0.utf8) }
         if identities.proven.contains(where: { schemes.contains($0.scheme) }) { login.isRequired = false }
         if !login.isRequired, login.exchange == nil { server.admissionControl.release(self, hasFailed: false) }

@@ -76,7 +76,8 @@ extension ClientConnection {
         if isReadHeld { resumeReading() }
     }
 
-    /// All results and events of a slot are delivered: executes the reads that waited for that.
+    /// Called after all results and watch events of a slot have been delivered. Executes the requests of this
+    /// connection that waited for the end of the slot.
     func resume() {
         if lifecycle.state == .starting { consumeUnread() }
         proceed()
@@ -114,8 +115,9 @@ extension ClientConnection {
 
     private static let unreadAnswerByteCountMax = 1 << 30
 
-    /// Flushes large output between replies. Reads that waited for one state of the tree must all be answered from it,
-    /// but not in one buffer, and not without a limit.
+    /// Flushes the output between two replies if it has grown large, and drops the connection if the client leaves too
+    /// much unread. Reads that waited for the same write must all be answered now, before the tree changes again, so
+    /// pausing is not an option, but their replies must not fill one buffer or grow without limit.
     ///
     /// - Returns: false if the connection has closed.
     private func hasRoomForAnswer() -> Bool {
@@ -188,7 +190,8 @@ extension ClientConnection {
         if output.count > 0 {
             server.statistics.sentByteCount += UInt64(output.count)
             let isChannelEmpty = isChannelEmpty()
-            // The socket has accepted all earlier replies.
+            // If the channel is empty, the socket has accepted all earlier replies, so only the pending output still
+            // counts as unread.
             if isChannelEmpty { answerByteCount = min(answerByteCount, output.count) }
             let written = isChannelEmpty && output.count <= Self.byteCountPastChannelMax ? writePastChannel() : 0
             if written < output.count {
@@ -204,7 +207,9 @@ extension ClientConnection {
         mayChannelHoldOutput = true
         let output = output
         var bytes = ByteBuffer()
-        // A backlogged channel retains its buffers, so they must be no larger than the bytes that it counts.
+        // Reuse the server's shared buffer only if the channel has no backlog. A channel with a backlog retains the
+        // buffers that it is given but counts only their contents, so a large shared buffer would hold memory that no
+        // limit accounts for.
         if isChannelEmpty, relayed == nil { swap(&bytes, &server.channelBytes) }
         bytes.clear(minimumCapacity: output.count - start)
         bytes.writeBytes(output.bytes.extracting(droppingFirst: start))
@@ -271,7 +276,7 @@ extension ClientConnection {
     }
 }
 
-/// Frames for clients.
+/// Encodes the frames that the server sends to clients.
 extension ByteBuilder {
     /// The length and the header of a reply.
     @inline(__always)

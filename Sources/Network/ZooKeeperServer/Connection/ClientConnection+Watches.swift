@@ -15,8 +15,8 @@ extension ClientConnection {
         return .body
     }
 
-    /// Restores the watches of a client that has reconnected. A watch whose event it missed fires immediately, and the
-    /// others are set again.
+    /// Restores the watches of a client that has reconnected. A watch whose event the client missed fires immediately,
+    /// and the others are set again.
     ///
     /// As in ZooKeeper, these events precede the reply and carry zxid -1, and missed events of persistent watches are
     /// not sent. No event is sent for a znode that the client may not read.

@@ -40,14 +40,15 @@ final class ClientConnection: ChannelDuplexHandler {
     var listIndex = 0
     /// When it was accepted, in nanoseconds of the monotonic clock.
     let acceptedAt: Int64
-    /// When the client last sent a request or read its responses, on the same clock. Read-only sessions expire by it.
+    /// When the client last sent a request or read its responses, in nanoseconds of the monotonic clock. It determines
+    /// when a read-only session expires.
     @exclusivity(unchecked) var lastContactAt: Int64 = 0
 
     var context: ChannelHandlerContext?
     /// The channel was given output and may not have written all of it.
     @exclusivity(unchecked) var mayChannelHoldOutput = false
-    /// The socket, for reads and writes that bypass the channel. Nil without a context, without a real socket, and with
-    /// TLS.
+    /// The socket's file descriptor, for reads and writes that bypass the channel. It is nil if this handler is not in
+    /// a pipeline, if the channel is not a real socket, or if the connection uses TLS.
     @exclusivity(unchecked) var descriptor: SystemPackage.FileDescriptor?
     /// With TLS: the handler that writes the encrypted bytes.
     var directWrite: DirectWrite?
@@ -55,7 +56,8 @@ final class ClientConnection: ChannelDuplexHandler {
     private(set) var relayed: RelayedChannel?
     /// Buffered input: an incomplete frame, or requests that must wait.
     var unread = ByteBuffer()
-    /// The size of the large frame that starts in `unread`, as counted in the server's total; otherwise 0.
+    /// The full size of the large frame that has partly arrived in `unread`; 0 if there is none. It counts towards the
+    /// server's limit on partly received requests.
     @exclusivity(unchecked) var expectedByteCount = 0
     /// Replies and events that have not been written to the channel.
     let output = ByteBuilder(capacity: 0)
@@ -63,14 +65,16 @@ final class ClientConnection: ChannelDuplexHandler {
     @exclusivity(unchecked) var kept = KeptRequests()
     /// `sync` requests that have not been answered yet.
     var pendingSyncCount = 0
-    /// The engine's batch that took this connection's last command or barrier.
+    /// The number of the engine's batch of commands to which this connection's last command or barrier was added.
     @exclusivity(unchecked) var lastBatchNumber: UInt64 = 0
-    /// The server will flush or close the connection at the end of the turn. Also set while the connection processes
-    /// input, after which it flushes itself.
+    /// Whether the server will flush or close the connection at the end of the event-loop iteration. It is also set
+    /// while the connection processes input, to keep the connection off the server's list, because it then flushes
+    /// itself.
     @exclusivity(unchecked) var isMarked = false
-    /// The server will process the connection's input at the end of the turn.
+    /// Whether the server will process the connection's buffered input at the end of the event-loop iteration.
     @exclusivity(unchecked) var hasInput = false
-    /// A read that the channel requested was deferred.
+    /// Whether reading from the socket is paused: the channel asked to read, and the request was deferred for
+    /// backpressure.
     @exclusivity(unchecked) var isReadHeld = false
     /// The approximate size of the replies produced since the client last caught up with reading.
     @exclusivity(unchecked) var answerByteCount = 0
@@ -79,7 +83,8 @@ final class ClientConnection: ChannelDuplexHandler {
     var isOfKeeperClient = false
     /// Whether reads must see every previously acknowledged write.
     @exclusivity(unchecked) var readsAreLinearizable = false
-    /// The output is held back, because it contains a reply to `reconfig`.
+    /// Whether the output is held back because it contains the reply to a `reconfig` request, which the client must not
+    /// see before the new membership is active.
     @exclusivity(unchecked) var isOutputHeld = false
 
     init(server: ZooKeeperServer, address: SocketAddress?, now: Int64) {
@@ -134,9 +139,9 @@ final class ClientConnection: ChannelDuplexHandler {
         if !wasMarked { answerInput() }
     }
 
-    /// Flushes the replies immediately if possible: the socket and the bytes are still in the CPU cache, and the client
-    /// can continue while others are read. The server may defer them to the end of the turn, and always does with
-    /// client loops.
+    /// Flushes the replies immediately if possible, because the socket and the bytes are still in the CPU cache, and
+    /// the client can continue while the server reads other connections. The server may instead defer the replies to
+    /// the end of the event-loop iteration, and always does so if the socket is on a client loop.
     private func answerInput() {
         isMarked = false
         guard output.count > 0 || isFinished else { return }
@@ -151,7 +156,8 @@ final class ClientConnection: ChannelDuplexHandler {
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         guard context.channel.isWritable else { return }
         answerByteCount = output.count
-        // Deferred, because the bytes that the channel is writing may still be in use.
+        // Process the paused input at the end of the event-loop iteration instead of now, because this callback can run
+        // during a write whose bytes are still in use.
         if lifecycle.isPaused { server.noteInput(of: self) }
         // A client that reads its replies is alive, even if its pings are waiting unread.
         server.heard(from: machine.session, attachment)
@@ -250,7 +256,9 @@ final class ClientConnection: ChannelDuplexHandler {
         unread = ByteBuffer()
         expectNothing()
         output.removeAll(keepingAtMost: 0)
-        // A four-letter word, or a connection that got no session here, is not an authentication failure.
+        // Count an authentication failure only if the connection closed during its TLS handshake, or had a session and
+        // was still unauthenticated. A four-letter word, or a connection that got no session on this server, does not
+        // count.
         server.admissionControl.release(self, hasFailed: login.isInHandshake || machine.session != .none)
         server.connectionClosed(self)
     }

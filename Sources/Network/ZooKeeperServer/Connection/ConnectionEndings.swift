@@ -5,7 +5,8 @@ import Logging
 struct ConnectionEndings {
     private struct Entry {
         var message: Logger.Message
-        /// The reason of the first occurrence. Later ones may differ in their numbers.
+        /// The reason of the first occurrence. Later occurrences share this entry if their reasons differ only in
+        /// digits.
         var reason: String
         /// The first affected client, as an example.
         var client: String
@@ -17,7 +18,7 @@ struct ConnectionEndings {
     }
 
     private var entries: [Entry] = []
-    /// Reasons beyond this number are counted in the last entry.
+    /// The maximum number of distinct reasons that are tracked. Any further reason is counted in the last entry.
     private static let reasonCountMax = 32
     private static let quietNanoseconds: Int64 = 60_000_000_000
 

@@ -23,13 +23,14 @@ struct ConnectionLifecycle {
         case paused
         /// The client shut down its output while the connection was paused.
         case halfClosedPaused
-        /// The last buffered requests of such a client are being handled.
+        /// The client has shut down its output, and its last buffered requests are being handled.
         case halfClosed
         /// The client gets a single response: to a four-letter word, or to a protocol that this port does not speak.
         case answeringText
         /// The last response is being written. The channel closes afterwards.
         case flushing
-        /// The text response is being written. The connection lingers afterwards.
+        /// The response to a four-letter word or to a foreign protocol is being written. Afterwards the server shuts
+        /// down its output and waits for the client to close.
         case flushingText
         /// The server has shut down its output, and waits for the client to close.
         case lingering

@@ -4,8 +4,8 @@ import ZooKeeperWire
 
 /// Classifies the first four bytes of a connection.
 ///
-/// The protocol reads them as a frame length. Four letters would mean at least half a gigabyte, far above any limit, so
-/// the cases cannot be confused.
+/// In the ZooKeeper protocol these bytes are a frame length. Four letters, read as a length, would mean at least half a
+/// gigabyte, far above any limit, so text cannot be confused with a valid frame.
 enum FirstBytes: Equatable {
     /// The length of the first frame.
     case frame(FrameLength)

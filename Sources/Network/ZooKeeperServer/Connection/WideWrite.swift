@@ -12,16 +12,18 @@ import SystemPackage
 ///
 /// Thread: the server's event loop.
 final class WideWrite<Connection> {
-    /// With fewer connections the other thread would cost more than it helps.
+    /// The minimum number of connections for which socket writes are shared with a helper thread. With fewer, the
+    /// thread would cost more than it saves.
     static var connectionCountMin: Int { 512 }
-    /// Longer output is left to its channel.
+    /// The maximum output of one connection that is written directly to its socket. Longer output goes through the
+    /// connection's channel.
     static var outputByteCountMax: Int { 4_096 }
 
-    /// The jobs of the round that is being collected.
+    /// The socket writes collected for the next batch (`WideRound`).
     private var jobs: [WideRound.Job] = []
     private var bytes = ByteBuffer()
     private var connections: [Connection] = []
-    /// The rounds that the helper thread may have started.
+    /// The batches of socket writes that were handed to the helper thread, which may already have started on them.
     private var given: [(round: WideRound, connections: [Connection])] = []
 
     private let meeting = WideRounds()
@@ -118,7 +120,7 @@ private final class WideRound: Sendable {
     }
 }
 
-/// The queue of rounds, and the signals between the event loop and the helper thread.
+/// The queue of batches of socket writes, and the signals between the event loop and the helper thread.
 private final class WideRounds: Sendable {
     private let rounds = Mutex<[WideRound]>([])
     private let isEnded = Atomic<Bool>(false)

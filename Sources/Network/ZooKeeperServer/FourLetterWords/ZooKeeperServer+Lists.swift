@@ -9,8 +9,8 @@ extension ZooKeeperServer {
     /// Longer lists are refused: they would be unreadable, and building them would block all clients.
     static let listedCountMax = 100_000
 
-    /// Whether lists and metrics may include a path. Their readers are not authenticated, so they see only what any
-    /// client could.
+    /// Whether monitoring lists and metrics may include a path. Their readers are not authenticated, so they see only
+    /// the paths that an unauthenticated client could see, unless `aviary.showAllNames` is set.
     func shows(_ path: [UInt8]) -> Bool {
         if configuration.security.showsAllNames { return true }
         return configuration.allowsUnauthenticated

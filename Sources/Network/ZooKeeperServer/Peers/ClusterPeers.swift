@@ -20,7 +20,8 @@ final class ClusterPeers {
     private let member: ClusterMember
     private var transport: PeerTransport?
     private var observerWait: Scheduled<Void>?
-    /// Called after peer messages were received, so that the server schedules the end of its turn.
+    /// Called after peer messages were received, so that the server schedules its work for the end of the event-loop
+    /// iteration.
     private var onInput: () -> Void = {}
     private let opened: EventLoopPromise<NIOLoopBound<ReplicaEngine>>
 
@@ -104,8 +105,8 @@ final class ClusterPeers {
         return transport?.stop() ?? eventLoop.makeSucceededVoidFuture()
     }
 
-    /// Writes the server list to `dynamicConfigFile`. The file only determines where this server listens, and how it
-    /// starts with an empty data directory.
+    /// Writes the cluster's server list to `dynamicConfigFile`. A failure is only a warning, because the file only
+    /// determines where this server listens, and how it starts with an empty data directory.
     private func writeBack(_ list: ServerList) {
         guard let path = settings.listPath else { return }
         let head =
@@ -122,8 +123,9 @@ final class ClusterPeers {
         }
     }
 
-    /// Formats one entry. This server's own line also sets its listening addresses, so it keeps the configured values
-    /// that the list leaves open.
+    /// Formats one `server.N` line of `dynamicConfigFile`. This server's own line also determines where it listens, so
+    /// that line keeps a locally configured wildcard host, and the local client addresses and ports wherever the
+    /// cluster's list does not specify them.
     private func line(of entry: ServerEntry) -> String {
         guard entry.member.replica == settings.ownReplica, let own = settings.servers?[settings.ownReplica] else {
             return entry.text

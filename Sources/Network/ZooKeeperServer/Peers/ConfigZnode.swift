@@ -7,7 +7,9 @@ import ZooKeeperWire
 /// The tree holds no list before the first reconfiguration. Until then each server presents its configured list, with the
 /// version and Stat that a reconfiguration would have given it. Nothing of this is replicated.
 struct ConfigZnode {
-    /// The version of the configured list. The reader's session has taken a zxid, so any later list has a higher version.
+    /// The version that clients see for the configured server list, before any reconfiguration. A later list has the
+    /// zxid of its reconfiguration as its version. That is always higher than 1, because opening the reading client's
+    /// session has already used a zxid.
     private static let initialVersion: UInt64 = 1
 
     private let list: ServerList
@@ -22,10 +24,12 @@ struct ConfigZnode {
 
     var text: String { (list.lines + ["version=\(String(version, radix: 16))"]).joined(separator: "\n") }
 
-    /// The engine's number for a version that a client specifies.
+    /// Converts a server list version that a client specifies in `reconfig` to the engine's version. They differ only
+    /// before the first reconfiguration, when clients see version 1.
     func listVersion(of clientVersion: UInt64) -> UInt64 { clientVersion == version ? list.version : clientVersion }
 
-    /// Rewrites the tree's reply about this znode, if the znode is still empty.
+    /// Rewrites a reply about `/zookeeper/config` to show the configured server list, if the znode is still empty in
+    /// the tree.
     ///
     /// - Parameters:
     ///   - reply: ends with the Stat.

@@ -7,12 +7,15 @@ import PeerTransport
 import PeerWire
 package import ReplicaEngine
 
-/// Listens on the peer port of a server that starts with an empty directory and a configuration that names only itself.
+/// Listens on the peer port of a server that starts with an empty data directory and a configuration that lists only
+/// itself, to detect that it used to be a member of a cluster.
 ///
-/// The first server of a cluster that has grown may still have that configuration. With an empty disk it would serve a second,
-/// empty tree, in which held locks are free. The other members keep dialling it, and that is the only evidence.
+/// A server that started alone and grew into a cluster may still have its original configuration. After losing its disk
+/// it would serve a second, empty tree, in which locks that clients hold in the real tree appear free. The only
+/// evidence of the cluster is that the other members keep connecting to this server's peer port.
 package final class FormerClusterWatch: Sendable {
-    /// Members redial within two seconds.
+    /// How long to wait for a member of a former cluster to connect. Members retry their connections within two
+    /// seconds.
     private static let waitMilliseconds: Int64 = 3_000
 
     private let listener: NIOLoopBound<Listener>
@@ -43,7 +46,7 @@ package final class FormerClusterWatch: Sendable {
         }.get()
     }
 
-    /// Waits as long as a member needs to redial.
+    /// Waits long enough for a member of a former cluster to retry its connection to this server.
     ///
     /// - Returns: why this server must not serve; nil if no member has connected.
     package func awaitContact() async -> String? {
@@ -61,7 +64,8 @@ package final class FormerClusterWatch: Sendable {
         }.get()
     }
 
-    /// Continues to watch through the peer port of a cluster of one. Must be called on the event loop.
+    /// Continues to watch for members of a former cluster after this server has opened the peer port itself, as a
+    /// cluster of one. Must be called on the event loop.
     func resume(on peers: ClusterPeers) { peers.reportOtherClusters(to: listener.value.note) }
 
     /// Ends the watch and releases the port.

@@ -11,8 +11,8 @@ import ZooKeeperWire
 extension ZooKeeperServer {
     /// Converts a `reconfig` request to a command. The tree checks the ACL when it applies the command.
     ///
-    /// Some lists are invalid here but valid in ZooKeeper. So an unauthorized client is never told that its list is
-    /// invalid.
+    /// An unauthorized client whose server list is invalid gets `noAuth` instead of `badArguments`. Some lists that are
+    /// invalid here are valid in ZooKeeper, which would answer that client with `noAuth`.
     func reconfiguration(_ body: RawSpan, identities: RawSpan) throws(ServerChangeRefusal) -> SetServersBody {
         do throws(ServerChangeRefusal) {
             return try command(forReconfig: body, identities: identities)
@@ -100,8 +100,8 @@ extension ZooKeeperServer {
         return now - seenList.at
     }
 
-    /// Whether a removed server may still have clients. The margin allows for its connection check, which runs every
-    /// 100 ms.
+    /// Whether a server that was removed from the cluster may still have clients. Such a server disconnects them after
+    /// `noticeNanoseconds`. The additional 300 ms allow for the delay of its connection check, which runs every 100 ms.
     private var areClientsMoving: Bool {
         listAgeNanoseconds < Self.noticeNanoseconds + 300_000_000
             && engine.serverStates.contains { $0.entry == nil && $0.health != .away }
@@ -141,8 +141,8 @@ extension ZooKeeperServer {
         return ControlMessage(fields + list.policy.lines.map { ("policy", $0) })
     }
 
-    /// Returns the plan for a change. If the request has the list version that it was planned for, executes the change
-    /// instead.
+    /// Handles a membership change from `aviaryctl`. A request without a version only returns the plan for the change.
+    /// A request with the version of the server list on which that plan was based executes the change.
     func changeCluster(_ question: ControlMessage) -> EventLoopFuture<ControlMessage> {
         var change = ServerChange(joining: question.values("joining"), leaving: question.values("leaving"))
         change.risksOutage = question["risk"] == "outage"

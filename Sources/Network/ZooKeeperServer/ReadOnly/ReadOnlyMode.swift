@@ -20,12 +20,14 @@ final class ReadOnlyMode {
     /// The last logged reason for not serving during this loss of quorum.
     private var loggedDoubt: String?
 
-    /// Longer than an election, so that a failover disconnects no client. Peers also compare their digests within this time.
+    /// How long the quorum must be lost before read-only mode starts. This is longer than an election, so that a
+    /// failover disconnects no client. It also gives the servers time to compare the digests of their trees.
     private static let delayNanoseconds: Int64 = 2_000_000_000
 
     init(_ engine: ReplicaEngine) { trust = TreeTrust(engine) }
 
-    /// The tree can lose the trust between two calls of `update`.
+    /// Whether the server serves read-only clients now. This checks the tree again, because `TreeTrust` can find it
+    /// unsafe to serve between two calls of `update`.
     func isServing(_ engine: ReplicaEngine) -> Bool { isActive && trust.doubt(engine) == nil }
 
     /// Enters or leaves the mode. Called on every tick.
@@ -40,9 +42,10 @@ final class ReadOnlyMode {
         }
     }
 
-    /// Disconnects the read-only clients that have been silent for their session timeout, or own ephemeral znodes.
+    /// Disconnects the read-only clients that have been silent for their session timeout, or that own ephemeral znodes.
     ///
-    /// A server without a quorum can still learn chosen slots from a peer, so a resumed session can gain an ephemeral.
+    /// Ownership must be checked repeatedly: a server without a quorum can still learn chosen slots from a peer, and
+    /// one of them may create an ephemeral znode for a session that was resumed in read-only mode.
     func reviewSessions(_ server: ZooKeeperServer) {
         guard isActive else { return }
         for connection in server.connections.all where connection.machine.isReadOnly {
@@ -55,7 +58,8 @@ final class ReadOnlyMode {
         }
     }
 
-    /// A server that only lags behind a working leader has a quorum. Its clients are better served by another server.
+    /// Whether the server has been without a quorum long enough to enter read-only mode. Lagging behind a working
+    /// leader does not count, because the clients are then better served by another server.
     private func hasLostQuorum(_ server: ZooKeeperServer) -> Bool {
         let engine = server.engine
         if engine.leader != .none, engine.health(of: engine.leader) == .current {

@@ -25,10 +25,12 @@ extension ZooKeeperServer {
 
     func ownsEphemerals(_ session: SessionID) -> Bool { engine.read { $0.ephemeralCount(of: session) } > 0 }
 
-    /// Answers a connect request in read-only mode, with a new local session or the global one that the client names.
+    /// Answers a connect request in read-only mode, with a new local session or with the existing global session that
+    /// the client specifies.
     ///
-    /// The owner of an ephemeral znode may hold a lock, and a quorum elsewhere can expire its session unnoticed. It must
-    /// stay disconnected, so it gets no response and keeps its session.
+    /// A client that owns an ephemeral znode is not served: it may hold a lock, and a quorum elsewhere could expire its
+    /// session without this server noticing. Its connection is closed without a response, so that the client keeps its
+    /// session and knows that it is disconnected.
     func connectReadOnly(_ connection: ClientConnection, _ request: ConnectRequest, timeoutMilliseconds: UInt32) {
         guard request.isReadOnlyAllowed == true else {
             return disconnectForRetry(

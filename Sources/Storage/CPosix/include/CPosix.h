@@ -88,12 +88,14 @@ int64_t aviary_processor_count(void);
 void aviary_futex_wait(uint32_t *word, uint32_t expected, uint64_t timeout_nanoseconds);
 void aviary_futex_wake(uint32_t *word, int count);
 
-// A wake signal: 0 is idle, 1 signalled, 2 asleep. One thread may wait, and any number may signal.
+// Signals the thread that waits on `word` in `aviary_wake_wait`, and wakes it if it sleeps. The word is 0 (idle), 1
+// (signalled) or 2 (the waiter is asleep). One thread may wait, and any number may signal.
 static inline void aviary_wake_signal(uint32_t *word) {
     if (__atomic_exchange_n(word, 1, __ATOMIC_SEQ_CST) == 2) aviary_futex_wake(word, 1);
 }
 
-// A lock: 0 free, 1 held, 2 held and waited for. Source: Drepper, Futexes Are Tricky (2011), mutex 2.
+// The contended path of a futex lock. The word is 0 (free), 1 (held) or 2 (held, and a thread may be waiting). Source:
+// Drepper, Futexes Are Tricky (2011), mutex 2.
 void aviary_lock_slow(uint32_t *word);
 static inline void aviary_lock(uint32_t *word) {
     uint32_t free = 0;
@@ -107,7 +109,8 @@ static inline void aviary_unlock(uint32_t *word) {
     if (__atomic_exchange_n(word, 0, __ATOMIC_RELEASE) == 2) aviary_futex_wake(word, 1);
 }
 
-// Waits for the signal and consumes it. Returns 1, or 0 on timeout. A timeout of 0 means no limit.
+// Waits until `aviary_wake_signal` is called on `word`, and resets the word. Returns 1, or 0 on timeout. A timeout of 0
+// means no limit.
 int aviary_wake_wait(uint32_t *word, uint64_t timeout_nanoseconds);
 
 // An IP address: 4 or 16 bytes in network byte order, and the IPv6 scope ID (0 for none).

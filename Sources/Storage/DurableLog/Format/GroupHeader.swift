@@ -14,17 +14,18 @@ struct GroupHeader: Equatable, Sendable {
     /// The number of entries in the record table, which follows the payloads.
     var recordCount: UInt32
     var tableChecksum: UInt32
-    /// `chainValue` of the group before it.
+    /// A hash of the previous group's header (see `chainValue`), which links each group to its predecessor.
     var chain: UInt64
-    /// The last group that was known durable when this one was written.
+    /// The number of the last group that was known to be durable when this one was written. Recovery uses it to tell
+    /// the corruption of a synced group from an unfinished write.
     var durableThrough: UInt64
     /// The highest ballot promised.
     var promised: Ballot
-    /// Every slot up to here was known chosen.
+    /// Every slot up to this one was known to be chosen when the group was written.
     var chosenThrough: Slot
     /// The highest slot accepted by this group or any before it.
     var highestSlot: Slot
-    /// The slot of the last base in this group or any before it; 0 if there was none.
+    /// The slot of the last installed snapshot (base) recorded in this group or an earlier one; 0 if there was none.
     var baseSlot: Slot
     var summary: GroupSummary
     /// The summary of the group before it.
@@ -70,12 +71,13 @@ struct GroupHeader: Equatable, Sendable {
         return Self.chainValue(buffer.bytes(0..<Layout.groupHeaderByteCount))
     }
 
-    /// Computes the value that the next group stores as `chain`: a hash of the header, which covers the table and the
-    /// payloads.
+    /// Hashes an encoded group header. The next group stores the result as `chain`. The hash covers the whole group,
+    /// because the header holds the checksum of the record table, and the table holds the checksums of the payloads.
     static func chainValue(_ header: RawSpan) -> UInt64 { hash64(header) }
 
-    /// Decodes a header from the start of untrusted bytes. Returns nil if it is invalid, or has another offset or
-    /// generation.
+    /// Decodes a group header from the start of untrusted bytes. Returns nil if it is invalid, if it records another
+    /// file offset (a misdirected write), or if it has another generation (stale data from before the segment file was
+    /// recycled).
     init?(decoding bytes: RawSpan, generation: Identifier128, at offset: UInt64, groupsEnd: UInt64) {
         guard bytes.byteCount >= Layout.groupHeaderByteCount,
             bytes.integer(at: 0, UInt32.self) == Layout.groupMagic,
@@ -98,7 +100,7 @@ struct GroupHeader: Equatable, Sendable {
         baseSlot = Slot(rawValue: bytes.integer(at: 152, UInt64.self))
         summary = bytes.summary(at: 96, replica: 54, stateBit: 1)
         previous = bytes.summary(at: 120, replica: 55, stateBit: 2)
-        // Counts of 32 bits cannot overflow these sums.
+        // `byteCount` is computed in 64 bits from two untrusted 32-bit counts, so it cannot overflow.
         guard offset <= groupsEnd, UInt64(byteCount) <= groupsEnd - offset, ordinal > 0,
             summary.lowestSlot <= summary.highestSlot, previous.lowestSlot <= previous.highestSlot,
             GroupFlags.known.isSuperset(of: flags)
@@ -144,7 +146,7 @@ extension RawSpan {
 struct GroupFlags: OptionSet, Hashable, Sendable {
     let rawValue: UInt8
 
-    /// The first group of a segment: it restates the log's state.
+    /// The first group of a segment. It repeats the membership and the base, so that older segments can be removed.
     static let first = GroupFlags(rawValue: 1)
     /// A mark: an empty group, written when the log is idle, that proves that the previous group was synced.
     static let mark = GroupFlags(rawValue: 2)
@@ -159,10 +161,10 @@ struct GroupFlags: OptionSet, Hashable, Sendable {
 /// The slot range and highest ballot of a group. The next group repeats them, so that recovery knows what was lost if
 /// this group's header is destroyed.
 struct GroupSummary: Equatable, Sendable {
-    /// The lowest and highest slot of its accepted records; 0 for both if it has none.
+    /// The lowest and highest slot of the group's proposals; 0 for both if it has none.
     var lowestSlot: Slot = .none
     var highestSlot: Slot = .none
-    /// The highest ballot of its accepted records.
+    /// The highest ballot of the group's proposals.
     var ballot: Ballot = .none
     /// Whether the group holds a membership, base or state record.
     var holdsState = false

@@ -65,7 +65,8 @@ enum RecordKind: UInt8, Sendable {
     case membership = 3
     /// A snapshot was installed, and provides the state up to the record's slot.
     case base = 4
-    /// The log's state that is not in group headers. The first group of each segment restates it.
+    /// A `StateRecord`: the membership, the base and the previous segment's slot range, which group headers do not
+    /// hold. The first group of each segment starts with this record.
     case state = 5
 
     /// Whether the payload is a slot's proposal.

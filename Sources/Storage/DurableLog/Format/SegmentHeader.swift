@@ -5,8 +5,8 @@ internal import PosixIO
 struct SegmentHeader: Equatable, Sendable {
     /// The segment's number in the log, starting at 1. The file is named after it.
     var ordinal: UInt64
-    /// A new random value each time the file is prepared. It prevents old contents or client data from passing as a
-    /// group.
+    /// A random value that changes each time the file is prepared for use. Every group header in the segment repeats
+    /// it, so that stale groups in a recycled file, or client data, cannot be mistaken for a current group.
     var generation: Identifier128
     /// The file size.
     var segmentByteCount: UInt64

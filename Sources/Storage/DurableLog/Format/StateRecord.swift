@@ -1,7 +1,8 @@
 internal import CoreTypes
 internal import PosixIO
 
-/// The payload of a state record: what the first group of a segment restates beyond its header.
+/// The payload of the record that starts each segment. It repeats the membership and the base, which group headers do
+/// not hold, so that older segments can be removed. Layout:
 ///
 /// u64 lowest, u64 highest slot of the segment before | u32 membership byte count | membership
 /// | u64 base slot (0: no base) | u32 description byte count | description

@@ -60,8 +60,9 @@ package final class LogReader {
         return read(slot, in: group, into: builder)
     }
 
-    /// Reads a slot's last record in a group. It supersedes all earlier ones, because ballots only rise. An accepted
-    /// record does not supersede a chosen one, but in that case both have the same value.
+    /// Reads a slot's last record in a group that is not yet durable. That record supersedes all earlier records of the
+    /// slot, because ballots only rise. Strictly, an accepted record does not supersede an earlier chosen one, but once
+    /// a slot is chosen, every later proposal for it has the same value.
     private func read(_ slot: Slot, in group: GroupBuffer, into builder: ByteBuilder) -> AcceptedEntry? {
         guard slot >= group.summary.lowestSlot, slot <= group.summary.highestSlot,
             let entry = group.entries.last(where: { $0.slot == slot && $0.kind.isProposal })
@@ -112,7 +113,8 @@ package final class LogReader {
     private func loadIndex(_ segment: LiveSegment) throws(LogError) -> SegmentIndex {
         var scan = SegmentScan(segment.file, segment.path, segment.header)
         try LogError.mapping { () throws(FileError) in try scan.scan() }
-        // Groups whose numbers recur in the next segment were truncated before that segment was started.
+        // If an earlier recovery truncated groups at the end of this segment, they are still in the file, and the next
+        // segment reuses their numbers. So index only the groups numbered below the next segment's first group.
         let next = shared.locked { shared.catalog.live.first { $0.ordinal == segment.ordinal + 1 } }
         guard let next, let end = next.firstGroup else { return SegmentIndex(scan, before: .max, next: nil) }
         var nextScan = SegmentScan(next.file, next.path, next.header)

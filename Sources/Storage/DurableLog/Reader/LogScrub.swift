@@ -42,12 +42,14 @@ package final class LogScrub {
         try LogError.mapping { () throws(FileError) in try scan.scan() }
         finding.byteCount = scan.scannedByteCount
         finding.damages += damages(in: scan, of: segment, before: end)
-        // A segment that was retired meanwhile may have been overwritten, which loses nothing.
+        // If the segment was retired during the scan, its file may have been recycled and overwritten. That looks like
+        // corruption but loses nothing, so discard the findings.
         if !shared.locked({ shared.catalog.live.contains { $0 === segment } }) { finding.damages = [] }
         return finding
     }
 
-    /// The next segment to scrub, and the number of the first group after those that it must hold. Requires the lock.
+    /// The next segment to scrub, and an exclusive upper bound on the numbers of the durable groups that it must
+    /// contain. The caller must hold the lock.
     private var target: (LiveSegment?, UInt64) {
         let live = shared.catalog.live
         guard let place = live.firstIndex(where: { $0.ordinal > lastOrdinal }) else { return (nil, 0) }

@@ -43,7 +43,7 @@ package final class StoppedLog {
     ///   - policy: whether corruption throws an error (`alone`) or is listed in the report.
     ///   - firstSlotNeeded: `recovered.accepted` omits older slots.
     ///   - archive: a directory of older, archived segments to read along with the log.
-    ///   - segmentCountMax: the number of segments to read from that slot on, which bounds memory use.
+    ///   - segmentCountMax: the number of segments to read from `firstSlotNeeded` on, which bounds memory use.
     ///   - skipsDamagedFront: whether to start after the last segment that is missing or unusable.
     package init(
         fileSystem: any FileSystem, directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot,
@@ -79,7 +79,8 @@ package final class StoppedLog {
         let live = files[segment]
         var scan = SegmentScan(live.file, live.path, live.header)
         try LogError.mapping { () throws(FileError) in try scan.scan() }
-        // Groups whose numbers recur in the next segment were truncated before that segment was started.
+        // If an earlier recovery truncated groups at the end of this segment, they are still in the file, and the next
+        // segment reuses their numbers. So visit only the groups numbered below the next segment's first group.
         let end = files.dropFirst(segment + 1).lazy.compactMap(\.firstGroup).first ?? endGroup
         var buffer = AlignedBuffer(byteCount: 1 << 20)
         for group in scan.groups where group.header.ordinal < end {

@@ -18,15 +18,19 @@ struct AcceptedTable {
         put(entry)
     }
 
-    /// No real group spans this many slots. A wider range of lost slots is not listed slot by slot.
+    /// The widest range of lost slots for which the table creates one entry per slot. No real group spans this many
+    /// slots.
     private static let spanMax: UInt64 = 1 << 20
 
-    /// Notes lost records that may have had any slot in the range, and any ballot up to `ballot`.
+    /// Records that corruption destroyed log records, which may have had any slot in the range and any ballot up to
+    /// `ballot`.
     ///
     /// An intact entry with that ballot or a higher one remains valid, because a ballot has only one value per slot. An
-    /// intact entry with a lower ballot becomes uncertain. A slot without an entry gets a faulty one.
+    /// intact entry with a lower ballot becomes `uncertain`, because a lost record may have superseded it. A slot
+    /// without an entry gets a `faulty` one.
     ///
-    /// - Parameter isTorn: whether the records were in a torn group.
+    /// - Parameter isTorn: whether the records were in a torn group: a corrupt group that no later group confirms as
+    ///   synced, and that was therefore probably never acknowledged.
     /// - Returns: false if the range has too many slots to list.
     @discardableResult
     mutating func addLost(_ first: Slot, through last: Slot, _ ballot: Ballot, isTorn: Bool = false) -> Bool {
@@ -102,26 +106,31 @@ package struct AcceptedEntry: Hashable, Sendable {
     }
 
     package var slot: Slot
-    /// The ballot. For a faulty entry, this is an upper bound.
+    /// The ballot of the proposal. If the record is corrupt or lost (`faulty`), this is only an upper bound.
     package var ballot: Ballot
     /// The payload size; 0 for a faulty entry of unknown size.
     package var byteCount: Int
     package var state: State
     /// Whether the record was appended as chosen rather than only as accepted.
     package var isChosen: Bool
-    /// For an uncertain entry: the highest ballot that a lost record can have had.
+    /// If `state` is `uncertain`: the highest ballot that a later record of this slot, lost to corruption, can have
+    /// had.
     package var lostBallot: Ballot = .none
-    /// Every lost record of this slot was in a torn group, so it was probably never acknowledged. Only recovery sets this.
+    /// Whether every lost record of this slot was in a torn group: a corrupt group that no later group confirms as
+    /// synced. Such records were probably never acknowledged. Only recovery sets this.
     package var isTorn = false
 
-    /// Returns whether this entry was read successfully and is the record that recovery found. Recovery's entry is more
-    /// precise about later records that may be lost.
+    /// Returns whether this entry, which a reader returned, has an intact payload and is the same record as `found`,
+    /// the entry that recovery reported for the slot. Ignores `lostBallot`, because recovery knows more precisely than
+    /// a reader which later records may be lost.
     package func isRecord(of found: AcceptedEntry) -> Bool {
         state != .faulty && ballot == found.ballot && byteCount == found.byteCount
     }
 
     var claim: RecordClaim { RecordClaim(ballot: ballot, isChosen: isChosen, isWhole: state == .whole) }
 
-    /// Whether the entry only bounds lost records. Any record that follows them in the log was accepted later.
+    /// Whether the entry's ballot or `lostBallot` is only an upper bound for records that corruption destroyed. A
+    /// record of the same slot that comes later in the log was accepted after them, so it replaces this entry whatever
+    /// its ballot.
     var describesLostRecords: Bool { state == .uncertain || state == .faulty && byteCount == 0 }
 }

@@ -1,8 +1,10 @@
-/// The inputs to recovery's decision about the next expected group.
+/// The facts from which recovery decides whether to keep the next group of the log, truncate the log there, or refuse
+/// to open it.
 struct GroupFacts: Hashable, Sendable {
     enum Header: Hashable, Sendable, CaseIterable {
         case whole
-        /// The bytes are readable, but are not a header with this offset, generation and chain value.
+        /// The bytes are readable, but are not a valid header of the expected group: for example, the checksum, the
+        /// file offset, the segment's generation or the hash of the previous header does not match.
         case bad
         /// The disk reports a read error.
         case unreadable
@@ -11,7 +13,7 @@ struct GroupFacts: Hashable, Sendable {
     var header: Header
     /// Whether the table and the payloads match their checksums. Meaningless without an intact header.
     var areRecordsIntact: Bool
-    /// Whether a later group or mark proves that this group was durable.
+    /// Whether the header of a later group or mark records that this group had been synced.
     var wasDurable: Bool
     /// Whether the next segment begins with this group's number, which means that an earlier recovery truncated this
     /// group.

@@ -9,9 +9,9 @@ internal import SystemPackage
 /// whether or not they reached the disk, and later syncs ignore them, in this process and in the next.
 ///
 /// It is enough to check the last group and the block after it. Only one write is in flight, and the next group starts
-/// only after that write has succeeded. Every group that has a successor is therefore durable through its own
-/// successful write. Data after the last group was never acknowledged, and its first block determines that the log ends
-/// there.
+/// only after that write has succeeded. Every group that has a successor was therefore synced successfully. Data after
+/// the last group was never acknowledged. Only the first block of that data matters, because recovery concludes from
+/// that block that the log ends there.
 ///
 /// `settle` rereads these blocks with direct I/O. Where the disk differs from the cache, it writes the cached block.
 /// That never changes a block with acknowledged data, because such a block is identical on disk and is skipped. A block

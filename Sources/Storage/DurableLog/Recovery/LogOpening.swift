@@ -3,8 +3,8 @@ internal import PosixIO
 internal import Synchronization
 internal import SystemPackage
 
-/// Opens a log. Applies the decisions of recovery, and makes the state that they rely on durable before the first
-/// append.
+/// Opens a log. Runs recovery, performs the truncations that it decides on, and makes the recovered state durable
+/// before the first append.
 struct LogOpening {
     let fileSystem: any FileSystem
     let directory: FilePath
@@ -96,8 +96,8 @@ struct LogOpening {
     }
 
     /// Zeroes and syncs the block in which the next group will begin, before any append, so that the remains of an
-    /// unfinished group are never read again. Reports a truncation if the block resembled a group header for this
-    /// position.
+    /// unfinished group are never read again. Returns a truncation report only if the block resembled the header of the
+    /// expected group, because other contents are just stale data in a recycled file.
     private func cutTail(_ position: WriterPosition) throws(FileError) -> RecoveryReport.Cut? {
         guard let segment = position.segment else { return nil }
         let end = Layout.groupsEnd(segmentByteCount: segment.header.segmentByteCount)
@@ -136,7 +136,8 @@ struct LogOpening {
         catalog.live = recovery.live
         catalog.spares = files.spares
         catalog.prepared = recovery.prepared
-        // Turn prepared segments of another size back into spares, newest first, so that a crash leaves no gap.
+        // Prepared segments whose size differs from the configured size become spare files again. Rename the newest
+        // first, so that a crash leaves no gap in the segment numbers.
         while let last = catalog.prepared.last, last.header.segmentByteCount != UInt64(options.segmentByteCount) {
             catalog.spares.append(try rename(last.path, .spare(last.header.ordinal)))
             catalog.prepared.removeLast()
@@ -161,7 +162,8 @@ struct LogOpening {
         return target
     }
 
-    /// Writes a mark after the recovered groups, so that any later corruption of them is recognized as corruption.
+    /// Writes a mark after the recovered groups, unless they already end with one. The mark records that they were
+    /// synced, so that a later recovery does not mistake their corruption for an unfinished write.
     private func begin(
         _ writer: LogWriter, _ preparer: SegmentPreparer, _ shared: LogShared, isMarked: Bool
     ) throws(FileError) {

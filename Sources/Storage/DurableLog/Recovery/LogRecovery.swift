@@ -6,7 +6,8 @@ internal import SystemPackage
 /// result.
 ///
 /// 1. Read the headers of all segments (`LogFiles`).
-/// 2. Start at the last segment that no needed slot precedes, according to its first group.
+/// 2. Skip old segments: start at the last segment whose first group shows that all earlier slots are below
+///    `firstSlotNeeded`.
 /// 3. Collect every intact group header from there on (`SegmentScan`).
 /// 4. Walk the groups in number order. Apply the decision table (`GroupFacts.verdict`) to each group and each gap.
 /// 5. Choose the write position. It follows the last group if only garbage comes after that. Otherwise it is in a new
@@ -14,8 +15,8 @@ internal import SystemPackage
 struct LogRecovery {
     let policy: RecoveryPolicy
     let firstSlotNeeded: Slot
-    /// The maximum number of segments to read. Later segments are treated as not yet written. That is safe because the
-    /// log is consistent at every point in time, so each prefix is consistent too.
+    /// The maximum number of segments to read. Later segments are treated as not yet written. That is safe, because
+    /// every prefix of the log is a consistent state that the log had at some earlier time.
     private let segmentCountMax: Int
     /// Whether `segmentCountMax` left segments unread.
     private(set) var hasMore = false
@@ -30,7 +31,8 @@ struct LogRecovery {
     private(set) var lastGroup: LastGroup?
 
     private var table: AcceptedTable
-    /// The number of the next expected group. Nil before the first group of a log whose beginning was recycled.
+    /// The number of the next expected group. Nil until a group has been read if the log's oldest segments were
+    /// retired, because the first remaining number is then unknown.
     private var expected: UInt64?
     private var previous: ScannedGroup?
     private var isCut = false
@@ -67,7 +69,8 @@ struct LogRecovery {
         if segments[start].header.ordinal == 1 { expected = 1 }
         try walk(scans)
         if previous == nil, lowest != 1, !isCut {
-            // The first segments were recycled, so a later one must have been written. But it has no groups.
+            // The log does not start with segment 1. A segment is retired only after a later one holds a durable group,
+            // so a group must exist. None was found, which means corruption.
             let first = segments[start]
             throw .damaged(
                 LogDamage(
@@ -77,7 +80,8 @@ struct LogRecovery {
         finish(segments, start, scans)
     }
 
-    /// Returns the index of the segment at which to start. Also adds all segments to `live`.
+    /// Returns the index of the first segment that recovery must scan: the last one before which the log holds no
+    /// needed slot. Also adds all segments to `live`.
     private mutating func choose(_ segments: [LogFiles.Segment]) throws(LogError) -> Int {
         var start = 0
         for place in segments.indices {
@@ -98,8 +102,8 @@ struct LogRecovery {
         return start
     }
 
-    /// Bounds the slots that precede each segment whose first group is corrupt. The bound comes from the segment's next
-    /// intact group, or from the next segment.
+    /// Sets `highestSlotBefore` for each segment whose first group, the usual source of that value, is corrupt. Uses an
+    /// upper bound instead, from the segment's first intact group or else from the next segment.
     private mutating func boundEarlierSlots(_ start: Int, _ scans: [SegmentScan]) {
         var bound = Slot(rawValue: .max)
         for place in live.indices.reversed() {
@@ -111,7 +115,8 @@ struct LogRecovery {
         }
     }
 
-    /// Applies the decision table to every group and every gap, in log order.
+    /// Visits every group and every gap in the group numbers, in log order. For each, applies `GroupFacts.verdict`:
+    /// keep the records, truncate the log or refuse to open it.
     private mutating func walk(_ scans: [SegmentScan]) throws(LogError) {
         let proofs = Proofs(scans)
         for place in scans.indices {
@@ -124,7 +129,8 @@ struct LogRecovery {
                 if let last = previous, last.header.ordinal + 1 == group.header.ordinal,
                     last.chainValue != group.header.chain
                 {
-                    // A header with the next number but the wrong chain value is not from this log. It counts as a gap.
+                    // This header has the next group number, but its hash of the previous header (`chain`) does not
+                    // match, so it is not from this log. Skip it, so that its number counts as missing.
                     continue
                 }
                 let next = scans[place].groups.dropFirst(number + 1).first { $0.header.ordinal < end }
@@ -137,7 +143,8 @@ struct LogRecovery {
             let isLast = proofs.nextOrdinal[place] == nil
             guard isLast else { continue }
             if let offset = scans[place].unreadableOffset { try decideUnreadableEnd(scans[place], offset) }
-            // The next group may not have fit in this segment, so check the start of the next one.
+            // A further group that did not fit in this segment would be at the start of the next one. If that block is
+            // unreadable, it may hide such a group.
             if place + 1 < scans.count, scans[place + 1].unreadableOffset == Layout.firstGroupOffset {
                 try decideUnreadableEnd(scans[place + 1], Layout.firstGroupOffset)
             }
@@ -145,7 +152,8 @@ struct LogRecovery {
         }
     }
 
-    /// Applies the decision table to the missing group numbers before `group`, if any.
+    /// Handles any group numbers that are missing before `group`: marks their slots as faulty, truncates the log or
+    /// throws, as `GroupFacts.verdict` decides.
     private mutating func decideGap(
         before group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64
     ) throws(LogError) {
@@ -172,12 +180,13 @@ struct LogRecovery {
         }
     }
 
-    /// Notes the loss of several consecutive groups. Their successor describes only the last of them.
+    /// Records the loss of several consecutive groups. `header`, the next intact header, summarizes only the last of
+    /// them, so this method derives conservative bounds for all of them.
     ///
-    /// Their records were accepted after the last intact group and before `header`. An acceptor writes no record for a
-    /// slot that it knows to be chosen and holds intact, so no slot up to `chosenThrough` is affected. Nor is any slot
-    /// above the header's highest slot. No lost ballot exceeds the header's promise, because a promise precedes the
-    /// first record under its ballot.
+    /// The lost records were accepted after the last intact group and before `header`. An acceptor writes no record for
+    /// a slot that it knows to be chosen and holds intact, so no slot up to `chosenThrough` is affected. Nor is any
+    /// slot above `header.highestSlot`. No lost ballot exceeds `header.promised`, because a promise precedes the first
+    /// record under its ballot.
     private mutating func loseGroups(before header: GroupHeader) {
         if !table.addLost(log.chosenThrough.next, through: header.highestSlot, header.promised) {
             log.mayMissRecords = true
@@ -194,7 +203,8 @@ struct LogRecovery {
         }
     }
 
-    /// Applies the decision table to the next group, whose header is intact.
+    /// Handles the next group, whose header is intact: keeps its records, truncates the log or throws, as
+    /// `GroupFacts.verdict` decides.
     private mutating func decide(
         _ group: ScannedGroup, _ scan: SegmentScan, _ durableThrough: UInt64, isTorn: Bool
     ) throws(LogError) {
@@ -216,7 +226,8 @@ struct LogRecovery {
         }
     }
 
-    /// Applies the decision table to an unreadable block that no intact group follows.
+    /// Handles an unreadable block that no intact group follows. The block may have held a promise that is recorded
+    /// nowhere else, so `GroupFacts.verdict` refuses to open the log.
     private func decideUnreadableEnd(_ scan: SegmentScan, _ offset: UInt64) throws(LogError) {
         let facts = GroupFacts(
             header: .unreadable, areRecordsIntact: false, wasDurable: false, isSuperseded: false, policy: policy)
@@ -246,7 +257,8 @@ struct LogRecovery {
         if group.isTableIntact {
             for record in scan.records[group.records] {
                 if isTorn, record.isDamaged {
-                    // It must not hide an earlier record of its slot, which may have been acknowledged.
+                    // This corrupt record is in a group that was probably never fully written. Add it as lost, so that
+                    // it does not replace an earlier record of its slot, which may have been acknowledged.
                     table.addLost(record.slot, through: record.slot, record.ballot, isTorn: true)
                 } else {
                     table.add(record)
@@ -316,7 +328,8 @@ struct LogRecovery {
                 cutSegments.append(segments[start + place])
             }
         }
-        // Segments after a truncated segment are removed with it, because its ordinal will be reused.
+        // The log will reuse the ordinal of the first truncated segment, and ordinals have no gaps. So all later
+        // segments, including empty prepared ones, must leave the log too.
         if let first = cutSegments.first?.header.ordinal {
             cutSegments = segments.filter { $0.header.ordinal >= first }
             prepared.removeAll { $0.header.ordinal >= first }

@@ -1,8 +1,10 @@
-/// The evidence that each group gives about the durability of earlier groups.
+/// Determines which groups are known to have been synced, from the headers of the groups written after them. Recovery
+/// needs this to tell corruption of synced data from an unfinished write.
 struct Proofs {
-    /// For each scan: the number of the first group in the segments after it, if there is one.
+    /// For each scanned segment: the number of the first group in the segments after it, if there is one.
     private(set) var nextOrdinal: [UInt64?] = []
-    /// For each scan and group: the highest group that it, or one after it, knew to be durable.
+    /// Indexed by scanned segment, then by group: the highest group number that the header of this group, or of any
+    /// later group, shows to have been synced.
     private var durable: [[UInt64]] = []
 
     init(_ scans: [SegmentScan]) {
@@ -12,7 +14,8 @@ struct Proofs {
             nextOrdinal.append(next)
             var values: [UInt64] = [known]
             for group in scan.groups.reversed() {
-                // A group that an earlier recovery truncated, and that the next segment supersedes, proves nothing.
+                // Ignore a group whose number the next segment reuses. An earlier recovery truncated that group, so its
+                // header says nothing about the durability of the groups that are now in the log.
                 if next.map({ group.header.ordinal < $0 }) ?? true { known = max(known, group.header.provenThrough) }
                 values.append(known)
             }
@@ -23,12 +26,14 @@ struct Proofs {
         durable.reverse()
     }
 
-    /// Returns the highest group that is proven durable by the group at index `group` of scan `place`, or by a later
-    /// group.
+    /// Returns the highest group number that is known to have been synced, according to the headers from index `group`
+    /// of the scanned segment `place` onwards.
     func durable(from place: Int, _ group: Int) -> UInt64 { durable[place][group] }
 }
 
 extension GroupHeader {
-    /// The last group that was on the disk before this one was written. That includes a torn predecessor: recovery synced it.
+    /// The number of the last group that was on disk before this group was written. Only one write is in flight, so
+    /// that is the previous group, unless the log was written without syncs. This holds even if the previous group was
+    /// only partly written before a crash, because recovery synced it before the log continued.
     fileprivate var provenThrough: UInt64 { flags.contains(.unsafeNoSync) ? durableThrough : ordinal - 1 }
 }

@@ -10,9 +10,10 @@ package struct RecoveredLog: Sendable {
     package var chosenThrough: Slot = .none
     package var membership: [UInt8] = []
     package var base: LogBase?
-    /// The slot of the last base, whether its description can be read or not.
+    /// The slot of the last installed snapshot (base). Group headers repeat it, so it is known even if the base record
+    /// is corrupt.
     package var baseSlot: Slot = .none
-    /// One entry for each slot from the first one needed, ascending.
+    /// The log's entries for the slots from `firstSlotNeeded` on, one per slot, in ascending order.
     package var accepted: [AcceptedEntry] = []
     /// The highest slot that was ever accepted, whether it is still in the log or not.
     package var highestSlot: Slot = .none
@@ -23,7 +24,8 @@ package struct RecoveredLog: Sendable {
     package var isMembershipUncertain = false
     package var report = RecoveryReport()
 
-    /// Whether a last group was cut or is torn. It may have been acknowledged before it was corrupted.
+    /// Whether recovery truncated or kept a final group that had an intact header but corrupt records. The likely cause
+    /// is an unfinished write, but the group may also have been acknowledged and corrupted afterwards.
     package var mayHaveLostLastGroup: Bool {
         report.cut?.mayHaveBeenAcknowledged == true || accepted.contains { $0.isTorn && $0.state != .whole }
     }

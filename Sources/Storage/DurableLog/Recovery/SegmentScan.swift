@@ -5,8 +5,8 @@ internal import SystemPackage
 /// The groups of one segment file that have an intact header, in file order.
 ///
 /// A scan only reads, and makes no recovery decisions. It expects each group directly after the previous one. If no
-/// header is there, it tries every following block. The generation, offset and checksum distinguish a header from other
-/// data.
+/// header is there, it tries every following block. A block counts as a group header only if it has a valid checksum,
+/// its own file offset, and the segment's generation, a random value that changes whenever the file is recycled.
 struct SegmentScan {
     let header: SegmentHeader
     let path: FilePath
@@ -17,8 +17,8 @@ struct SegmentScan {
     private(set) var unreadableOffset: UInt64?
     private(set) var scannedByteCount: UInt64 = 0
 
-    /// How far to search for groups in a segment that does not begin with one. This covers the first group, which
-    /// restates the state, and one following group of normal size.
+    /// How far to search for group headers in a segment whose first block holds none. The distance covers a destroyed
+    /// first group, which holds only the membership and the base, and one following group of normal size.
     private static let searchByteCount: UInt64 = 2 * 1_048_576
 
     init(_ file: any File, _ path: FilePath, _ header: SegmentHeader) {
@@ -47,11 +47,12 @@ struct SegmentScan {
         try findUnreadable(behind: groups.last?.end ?? Layout.firstGroupOffset, end, window)
     }
 
-    /// Sets `unreadableOffset` if an unreadable block may hide a group.
+    /// Sets `unreadableOffset` if an unreadable block after the last intact group may hide more groups.
     ///
-    /// Groups are contiguous. If the block after the last group was never written in this generation, no group follows.
-    /// Otherwise that block may be a destroyed header, and the unreadable blocks may hold the proof that its group was
-    /// durable.
+    /// Groups are contiguous, so a further group would start at offset `behind`. If the block there holds zeros, or a
+    /// valid header from before the file was recycled, no further group was written, and later unreadable blocks do not
+    /// matter. Any other contents may be the destroyed header of a further group. The unreadable blocks may then hold
+    /// later groups, which would show that the destroyed group had been synced and possibly acknowledged.
     private mutating func findUnreadable(behind: UInt64, _ end: UInt64, _ window: SegmentWindow) throws(FileError) {
         guard let first = window.unreadableBlocks.first(where: { $0 >= behind }) else { return }
         if first > behind, try window.load(behind, Layout.blockByteCount) {
@@ -98,7 +99,8 @@ struct SegmentScan {
         return group
     }
 
-    /// Checks that group numbers rise, and that a group with the next number also has the matching chain value.
+    /// Returns whether `header` can follow the last group found. Its number must be higher. If it is the very next
+    /// number, its `chain` must also equal the hash of that group's header.
     private func follows(_ header: GroupHeader) -> Bool {
         guard let last = groups.last else { return true }
         if header.ordinal == last.header.ordinal + 1 { return header.chain == last.chainValue }
@@ -158,7 +160,7 @@ struct ScannedGroup {
     }
 
     var header: GroupHeader
-    /// What the next group's chain value must be.
+    /// The hash of this group's header, which the next group must store as its `chain`.
     var chainValue: UInt64
     var isTableIntact: Bool
     /// The indexes of the group's proposals in the scan's records.
@@ -169,10 +171,11 @@ struct ScannedGroup {
 
     var areRecordsIntact: Bool { firstDamage == nil }
 
-    /// Whether the records were already unreadable when the group was the last one of the log. A crash during the write leaves
-    /// that, and so does corruption of the last group; recovery cannot tell them apart.
+    /// Returns whether the group is torn: its records are corrupt, and were already corrupt when it was the last group
+    /// of the log. The cause is either a crash during the write or later corruption; recovery cannot tell them apart.
     ///
-    /// - Parameter next: the next intact header. The group that follows a torn one does not claim that it is durable.
+    /// - Parameter next: the next intact header, or nil if there is none. When the log continues after a torn group,
+    ///   the next header's `durableThrough` excludes that group, so that later recoveries still recognize it as torn.
     func isTorn(before next: GroupHeader?) -> Bool {
         guard !areRecordsIntact else { return false }
         return next.map { $0.ordinal == header.ordinal + 1 && $0.durableThrough < header.ordinal } ?? true

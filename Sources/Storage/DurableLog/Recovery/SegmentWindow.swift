@@ -43,7 +43,8 @@ final class SegmentWindow {
     func bytes(_ offset: UInt64, _ wanted: Int) -> RawSpan {
         let from = Int(offset - start)
         let buffer = self.buffer
-        // The buffer lives as long as the window, unless a load replaces it. By contract, a load invalidates the span.
+        // The window owns the buffer, so the span may borrow from the window. A `load` may replace the buffer, but
+        // callers must not use a span after the next `load`.
         return unsafe _overrideLifetime(buffer.bytes(from..<(from + wanted)), borrowing: self)
     }
 

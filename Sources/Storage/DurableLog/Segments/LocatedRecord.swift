@@ -25,8 +25,8 @@ struct LocatedRecord: Sendable {
     var claim: RecordClaim { RecordClaim(ballot: ballot, isChosen: kind == .chosen, isWhole: !isDamaged) }
 }
 
-/// The attributes that decide which of a slot's records is effective. Recovery and readers share this rule, so that
-/// readers find exactly the records that recovery reported.
+/// The attributes that decide which of a slot's records supersedes the others. Recovery and readers share this rule, so
+/// that readers find exactly the records that recovery reported.
 struct RecordClaim {
     var ballot: Ballot
     var isChosen: Bool

@@ -32,8 +32,9 @@ final class SegmentArchiver: Sendable {
             return true
         }
         guard let segment = next else { return false }
-        // The file is reused only after its archiving was abandoned. So if the segment is still wanted after the last
-        // read, the copy is intact.
+        // The preparer recycles an unarchived segment only after it has given up on archiving it, by advancing
+        // `archivedOrdinal`. So if `isWanted` is still true after the last read, the file was not overwritten during
+        // the copy.
         let isWanted = {
             self.shared.locked { !self.shared.isClosing && self.shared.archivedOrdinal < segment.ordinal }
         }

@@ -16,8 +16,9 @@ struct SegmentCatalog {
     /// The ordinal of the prepared segment that the writer took last. It may not be in `live` yet.
     private var takenOrdinal: UInt64 = 0
 
-    /// The ordinal of the next segment to prepare. It exceeds that of every existing segment, including one between
-    /// `prepared` and `live`. Reusing an ordinal would replace the active segment with an empty file.
+    /// The ordinal of the next segment to prepare. It exceeds that of every existing segment, including one that the
+    /// writer has taken from `prepared` but not yet added to `live`. Reusing an ordinal would replace the active
+    /// segment with an empty file.
     var nextOrdinal: UInt64 {
         max(prepared.last?.header.ordinal ?? 0, live.last?.ordinal ?? 0, takenOrdinal) + 1
     }

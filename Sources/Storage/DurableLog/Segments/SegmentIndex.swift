@@ -14,7 +14,8 @@ struct SegmentIndex: Sendable {
     /// Builds the index from a scan.
     ///
     /// - Parameters:
-    ///   - end: groups from this number on were truncated, or are in the next segment.
+    ///   - end: the first group number to exclude. Groups from this number on were truncated, or are in the next
+    ///     segment.
     ///   - previous: the last intact header before the segment, if known.
     ///   - next: the first intact header after the segment.
     init(_ scan: SegmentScan, before end: UInt64, previous: GroupHeader? = nil, next: GroupHeader?) {
@@ -33,8 +34,9 @@ struct SegmentIndex: Sendable {
         if let next, next.ordinal == end { noteGap(after: last, before: next, offset: .max) }
     }
 
-    /// Notes any groups that are missing between two headers. The second header describes the last missing group. If
-    /// several are missing, they may have held any slot that was not yet known to be chosen, as in `LogRecovery`.
+    /// Records the loss of any groups that are missing between two intact headers. If one group is missing, `header`
+    /// gives its slot range and ballot. If several are missing, they may have held any slot that was not yet known to
+    /// be chosen, under any ballot up to the promise in `header`. `LogRecovery` uses the same bounds.
     private mutating func noteGap(after last: GroupHeader?, before header: GroupHeader, offset: UInt64? = nil) {
         let expected = last.map { $0.ordinal + 1 }
         if expected == header.ordinal { return }
@@ -54,8 +56,8 @@ struct SegmentIndex: Sendable {
         highestSlot = max(highestSlot, records.highestSlot)
     }
 
-    /// Returns the highest ballot that a slot's lost record after `offset` can have had, or `none` if no such record
-    /// was lost.
+    /// Returns an upper bound on the ballots of the slot's records that were written after file offset `offset` and
+    /// then lost to corruption. Returns `none` if no such record can have been lost.
     func lostBallot(of slot: Slot, behind offset: UInt64) -> Ballot {
         lost.reduce(.none) { highest, records in
             let isConcerned =
@@ -75,7 +77,8 @@ struct SegmentIndex: Sendable {
         highestSlot = max(highestSlot, record.slot)
     }
 
-    /// Returns the slot's effective record in this segment.
+    /// Returns the record that supersedes the slot's other records in this segment (see `RecordClaim`), or nil if the
+    /// segment has none.
     ///
     /// - Complexity: O(log n) if the slots ascend, as they usually do; otherwise O(n).
     func record(of slot: Slot) -> LocatedRecord? {
@@ -100,7 +103,7 @@ struct SegmentIndex: Sendable {
     }
 }
 
-/// Bounds on proposals that were in a segment and are lost.
+/// The slot range and highest ballot of proposals that corruption destroyed in a segment.
 private struct LostRecords: Sendable {
     var lowestSlot: Slot
     var highestSlot: Slot

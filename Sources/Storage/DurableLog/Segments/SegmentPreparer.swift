@@ -10,7 +10,8 @@ internal import SystemPackage
 ///
 /// 1. Retire: wait for `SegmentArchiver` if archiving is on, rename `log-n` to `spare-n`, sync the directory.
 /// 2. Create: create `spare-n.new`, reserve its blocks, write zeros, sync.
-/// 3. Prepare: write both headers with a new generation, sync, rename to `log-n`, sync the directory.
+/// 3. Prepare: write both headers with a new random generation, which invalidates any old groups in the file, sync,
+///    rename to `log-n`, sync the directory.
 ///
 /// A step that fails for a transient lack of disk space, file descriptors or memory is retried. The retry first checks
 /// what the last attempt left, and rewrites all data that it syncs.
@@ -112,9 +113,10 @@ final class SegmentPreparer: @unchecked Sendable {
 
     /// Picks a file to remove in order to free space. Requires the lock.
     ///
-    /// On a copy-on-write file system, every write needs new blocks, so the writer can run out of space within a
-    /// preallocated segment. Removing a file gives it space for promises, sessions and the rest of the segment, as on
-    /// other file systems. Spares are also removed if an oversized segment cannot be created otherwise.
+    /// On a copy-on-write file system, every write needs new blocks, so the writer can run out of space even within a
+    /// preallocated segment. Removing a spare or prepared file frees blocks, so that the writer can still log promises
+    /// and session changes and fill the active segment, as it could on other file systems. Spares are also removed if
+    /// an oversized segment cannot be created otherwise.
     private func takeFileToFree() -> FilePath? {
         if shared.lacksLongSegment, shared.preparerShortage != nil, let spare = shared.catalog.spares.popLast() {
             return spare
@@ -127,7 +129,8 @@ final class SegmentPreparer: @unchecked Sendable {
         return shared.catalog.prepared.removeLast().path
     }
 
-    /// Throws while the space that was freed is still needed, so that the preparer does not take it back.
+    /// Throws if the writer is still short of space, or if less than three segments' worth is free. Called after a
+    /// prepared segment was removed to give the writer space, so that the preparer does not use up that space again.
     private func requireFreeSpace() throws(FileError) {
         let isWriterShort = shared.locked { shared.writerShortage != nil }
         let needed = 3 * UInt64(shared.options.segmentByteCount)
@@ -147,10 +150,10 @@ final class SegmentPreparer: @unchecked Sendable {
         return shared.locked { shared.catalog.spares.popLast() }
     }
 
-    /// Returns the oldest segment whose file may be reused. Requires the lock.
+    /// Returns the oldest obsolete segment if its file may be reused. The caller must hold the lock.
     ///
-    /// A segment that is not yet archived waits, unless clients cannot write without its space. In that case the
-    /// archive gets a gap.
+    /// A segment that is not yet archived is normally kept. If the disk is full and no spare file is left, it is reused
+    /// anyway, so that clients can keep writing. The archive then lacks that segment.
     private func takeForRetirement() -> LiveSegment? {
         guard let segment = shared.catalog.retiring.first else { return nil }
         if shared.options.archive == nil || segment.ordinal <= shared.archivedOrdinal { return segment }

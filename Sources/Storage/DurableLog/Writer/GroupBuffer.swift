@@ -16,9 +16,10 @@ final class GroupBuffer {
     /// The first and last sequence numbers that become durable with this group.
     private(set) var firstSequence = LogSequence.none
     private(set) var lastSequence = LogSequence.none
-    /// Every slot up to here was known to be chosen, by records of this group or earlier ones.
+    /// The `chosenThrough` value for the group's header: every slot up to this one is chosen, and its record is in this
+    /// group or an earlier one.
     var chosenThrough = Slot.none
-    /// The slot of the last base in it.
+    /// The slot of the last installed snapshot (base) that this group records; `none` if it records none.
     private(set) var baseSlot = Slot.none
     /// The minimum size of a segment that can hold this group; 0 if any segment can.
     var segmentByteCountMin = 0
@@ -52,14 +53,16 @@ final class GroupBuffer {
         if kind == .base { baseSlot = max(baseSlot, slot) }
     }
 
-    /// Registers the sequence number of a record, or of a state change that the header carries.
+    /// Registers a sequence number that becomes durable with this group. It belongs to a record, or to a promise or
+    /// `chosenThrough` update, which only the group header carries.
     func add(_ sequence: LogSequence, writerCount added: Int) {
         if firstSequence == .none { firstSequence = sequence }
         lastSequence = sequence
         writerCount += added
     }
 
-    /// Computes the checksums and writes table, padding and header; returns the chain value for the next group.
+    /// Computes the checksums, and writes the record table, padding and header into the buffer. Returns the hash of the
+    /// header, which the next group stores as its `chain`.
     ///
     /// - Complexity: O(payload bytes).
     func close(_ header: inout GroupHeader) -> UInt64 {

@@ -1,8 +1,11 @@
 /// Decides how long the log writer waits for more records before it writes a group.
 ///
-/// Not waiting is best while a sync is shorter than a client's turnaround time, because the records that arrive during
-/// a sync form the next group. On a slower disk, the clients split into two cohorts, and each waits for the other's
-/// sync. Waiting for the clients that the last sync released merges the cohorts again. So the controller:
+/// A sync *releases* the clients whose writes it made durable. A client's *turnaround time* runs from its release until
+/// its next write arrives, when the client is *back*.
+///
+/// Not waiting is best while a sync is shorter than the turnaround time, because the records that arrive during a sync
+/// form the next group. On a slower disk, the clients split into two cohorts, and each waits for the other's sync.
+/// Waiting for the clients that the last sync released merges the cohorts again. So the controller:
 ///
 /// 1. never waits once 90% of the released clients are back, and therefore never with a single client;
 /// 2. never waits on a fast disk, or unless the clients reliably return within about half a sync, because waiting for
@@ -15,26 +18,29 @@
 ///
 /// It has no clock; the caller passes in all times, in nanoseconds.
 package struct GroupCommitController: Sendable, Equatable {
-    /// A sync faster than this makes waiting cost more than it saves.
+    /// If syncs are faster than this, the writer never waits for more records, because the wait would cost more than it
+    /// saves.
     package static let fastSyncNanoseconds: UInt64 = 200_000
-    /// A group of this size gains nothing from more records.
+    /// Once this many bytes are pending, the writer does not wait for more records, because a larger write would be
+    /// slower.
     package static let fullByteCount = 256 * 1024
 
     /// The moving average of the sync time; 0 before the first sync.
     package private(set) var syncNanoseconds: UInt64 = 0
-    /// The time from the end of a sync until 90% of the clients that it released were back; 0 until it is known.
+    /// The moving average of the time from the end of a sync until 90% of the clients that waited for that sync have
+    /// sent their next write; 0 until it is known.
     package private(set) var turnaroundNanoseconds: UInt64 = 0
     /// The mean deviation of the turnaround time.
     private var deviationNanoseconds: UInt64 = 0
     private var releasedAt: UInt64 = 0
-    /// The number of clients that must still return to reach 90%.
+    /// How many more clients must send their next write until 90% of those that waited for the last sync have done so.
     private var missingCount = 0
 
     private let fixedNanoseconds: UInt64?
     /// With a fixed wait, the time at which the next group's wait ends.
     private var fixedEnd: UInt64?
 
-    /// - Parameter fixedNanoseconds: a fixed wait for each group, which overrides the rules.
+    /// - Parameter fixedNanoseconds: a fixed time that each group waits for more records, instead of the adaptive wait.
     package init(fixedNanoseconds: UInt64? = nil) { self.fixedNanoseconds = fixedNanoseconds }
 
     /// Records the duration of a sync.
@@ -42,8 +48,8 @@ package struct GroupCommitController: Sendable, Equatable {
         syncNanoseconds = Self.average(syncNanoseconds, nanoseconds)
     }
 
-    /// Records that a sync has ended and released `count` clients. If the previous sync's clients are not back yet, the
-    /// time until now counts as their turnaround time.
+    /// Records that a sync has ended, for which `count` clients were waiting. If fewer than 90% of the previous sync's
+    /// clients have sent their next write, the time since that sync is recorded as their turnaround time.
     mutating func released(_ count: Int, at now: UInt64) {
         if missingCount > 0 { noteTurnaround(at: now) }
         (releasedAt, missingCount, fixedEnd) = (now, count - count / 10, nil)
@@ -70,7 +76,8 @@ package struct GroupCommitController: Sendable, Equatable {
         return end - min(end, now)
     }
 
-    /// Records a turnaround time, capped so that a pause of the clients does not distort the average for long.
+    /// Records the time since the last sync ended as a sample of how long clients take to send their next write. The
+    /// sample is capped at two sync times, so that a pause of the clients does not distort the average for long.
     private mutating func noteTurnaround(at now: UInt64) {
         let time = min(now - min(now, releasedAt), 2 * syncNanoseconds)
         if turnaroundNanoseconds > 0 {

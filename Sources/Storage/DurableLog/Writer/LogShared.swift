@@ -22,9 +22,9 @@ final class LogShared: @unchecked Sendable {
     let preparerWake = WakeSignal()
     let archiverWake = WakeSignal()
 
-    /// Everything up to here is durable. Written by the writer only.
+    /// All records up to this sequence number are durable. Only the log writer updates it.
     let durableSequence = Atomic<UInt64>(0)
-    /// Set once, after `failure`.
+    /// Whether the log has failed permanently. Set once, after `failure` has been stored.
     let hasFailed = Atomic<Bool>(false)
     /// Whether `shortage` is set. Atomic, so that the check for each command does not contend with the writer for the
     /// lock.
@@ -38,7 +38,7 @@ final class LogShared: @unchecked Sendable {
     @safe @exclusivity(unchecked) private var free: [GroupBuffer] = []
 
     @safe @exclusivity(unchecked) var lastSequence = LogSequence.none
-    /// Everything up to here may be written.
+    /// The writer may write the records up to this sequence number. `DurableLog.submit` advances it.
     @safe @exclusivity(unchecked) var submittedSequence = LogSequence.none
 
     /// The acceptor's state as the next group will carry it.
@@ -62,7 +62,7 @@ final class LogShared: @unchecked Sendable {
     var archiveFailure: FileError?
     /// Segments up to this ordinal have been archived or skipped.
     var archivedOrdinal: UInt64 = 0
-    /// Other jobs for the archiver thread.
+    /// Jobs that `DurableLog.withArchive` queued. The archiver thread runs them when it has no segment to copy.
     var archiverJobs: [@Sendable (LogArchive, _ isOpen: () -> Bool) -> Void] = []
     /// The transient error that prevents writing the oldest group; nil once it is written.
     var writerShortage: FileError? { didSet { noteShortage() } }
@@ -171,15 +171,17 @@ extension LogShared {
     var shortage: FileError? { writerShortage ?? preparerShortage }
 
     /// The space at the end of the active segment that is reserved for promises and chosen slots. It is 0 while a
-    /// prepared segment can take them. The reserve lets every start on a full disk write its promise.
+    /// prepared segment is available for them instead. The reserve lets a replica that restarts on a full disk still
+    /// write the promise that it needs at startup.
     var reservedByteCount: Int { catalog.prepared.isEmpty ? options.reservedByteCount : 0 }
 
-    /// Returns whether an accepted record fits without using the reserve. Always true while segments can be prepared
-    /// and written.
+    /// Returns whether an accepted record fits without using the space reserved for promises. Always true while
+    /// segments can be prepared and written.
     func hasRoom(for byteCount: Int) -> Bool {
         if writerShortage != nil { return false }
         guard preparerShortage != nil else { return true }
-        // An oversized record needs its own segment, and blocks later promises while it waits for that.
+        // No segment can be prepared at the moment. A pending oversized record needs a segment of its own, and blocks
+        // all later records, even promises, until it gets one. So accept no more proposals.
         if pending.contains(where: { $0.segmentByteCountMin > 0 }) { return false }
         let spare = max(catalog.prepared.count - 1, 0)
         let body = options.segmentByteCount - 4 * Layout.blockByteCount - options.stateByteCountMax
@@ -196,26 +198,30 @@ extension LogShared {
         longSegmentByteCount > 0 && !catalog.prepared.contains { $0.header.segmentByteCount >= longSegmentByteCount }
     }
 
-    /// Takes the next prepared segment once an oversized segment for the record is prepared; until then, returns nil.
-    /// Segment ordinals have no gaps, so the writer also starts the normal segments before it, which then hold only the
-    /// state record. This may use up the reserve, because an oversized segment has its own.
+    /// Takes the next prepared segment on the way to an oversized segment of `byteCount` bytes, which a long record
+    /// needs. Requests that segment, and returns nil until it is prepared.
+    ///
+    /// Segment ordinals have no gaps, so the writer must first pass through the normal prepared segments, and writes
+    /// only the state record to each. It may take even the one reserved for promises, because an oversized segment
+    /// includes its own reserve.
     func takePrepared(forLongRecordIn byteCount: Int) -> PreparedSegment? {
         longSegmentByteCount = byteCount
         if lacksLongSegment { return nil }
         return takeNextPrepared()
     }
 
-    /// Takes the next prepared segment. Taking an oversized segment clears the request for it, and a record that still
-    /// needs one asks again. Otherwise the preparer would keep creating oversized segments.
+    /// Takes the next prepared segment. If it satisfies the request for an oversized segment (`longSegmentByteCount`),
+    /// clears that request; otherwise the preparer would keep creating oversized segments. A record that still needs
+    /// one requests it again.
     private func takeNextPrepared() -> PreparedSegment {
         let segment = catalog.takePrepared()
         if segment.header.segmentByteCount >= longSegmentByteCount { longSegmentByteCount = 0 }
         return segment
     }
 
-    /// Takes the next prepared segment. The last one is reserved for promises and chosen slots. Other records may take
-    /// it only when no further segment can be prepared, so that records accepted before the shortage was known do not
-    /// block later promises.
+    /// Takes the next prepared segment, or returns nil if none is available. The last one is reserved for promises and
+    /// chosen slots (`mayTakeReserve`). Other records may take it only when no further segment can be prepared. Such
+    /// records were appended before the shortage was known, and would otherwise block the promises queued after them.
     func takePrepared(_ mayTakeReserve: Bool) -> PreparedSegment? {
         guard catalog.prepared.count > (mayTakeReserve || preparerShortage != nil ? 0 : 1) else { return nil }
         return takeNextPrepared()
@@ -230,16 +236,17 @@ struct WriterPosition: Sendable {
     var offset: UInt64 = Layout.firstGroupOffset
     /// The number of the next group.
     var groupOrdinal: UInt64 = 1
-    /// The chain value for the next group.
+    /// The hash of the previous group's header, which the next group stores as its `chain`.
     var chain: UInt64 = 0
     /// The summary of the previous group.
     var previous = GroupSummary()
     var highestSlot = Slot.none
-    /// The slot of the last base.
+    /// The slot of the last installed snapshot (base) in the log.
     var baseSlot = Slot.none
     /// Whether the previous group is a mark that records every slot known to be chosen.
     var isMarked = false
-    /// The next group must record that its predecessor is torn; see `ScannedGroup.isTorn(before:)`.
+    /// Whether recovery found the last group torn: corrupt, and probably never fully written. If so, the next group's
+    /// header must not declare it durable; see `ScannedGroup.isTorn(before:)`.
     var followsTornGroup = false
 
     /// Bytes that the segment has left for groups.

@@ -26,7 +26,8 @@ extension LogWriter {
         _ = writeMark(isCleanStop: true)
     }
 
-    /// Lets other threads write while this one sleeps.
+    /// Sleeps until woken or timed out. Releases `writeLock` meanwhile, so that the engine's thread can write a group
+    /// itself.
     private func sleep(_ shared: LogShared, nanoseconds: UInt64? = nil) {
         writeLock.unlock()
         if let nanoseconds { _ = shared.writerWake.wait(nanoseconds: nanoseconds) } else { shared.writerWake.wait() }
@@ -41,7 +42,8 @@ extension LogWriter {
         let idleness = MonotonicClock.nanoseconds - lastWriteNanoseconds
         let delay = shared.options.markDelayMilliseconds * 1_000_000
         if idleness >= delay {
-            // Without space, the mark waits for the next segment. The previous group is durable regardless.
+            // If no segment has space for the mark, sleep until one is prepared. The last group is durable even without
+            // the mark.
             if writeMark(isCleanStop: false) == .stalled { sleep(shared) }
         } else {
             willMark = true

@@ -18,14 +18,15 @@ internal import SystemPackage
 /// 3. A crash between attempts leaves a mixture of the attempts at this position, just like a torn write. The checksums
 ///    detect that, and any intact group holds only submitted records.
 /// 4. Once the writer has tried to write the first group of the next segment, it never writes to the previous segment
-///    again. Recovery may find that first group, which supersedes all groups in the previous segment from its number
-///    on.
+///    again. Even a failed attempt may have reached the disk. Recovery would then ignore every group in the previous
+///    segment whose number is at least that of this first group.
 final class LogWriter: @unchecked Sendable {
     // Guarded by `writeLock`. `LogShared.lock` guards the shared state, and is acquired second.
 
     /// Held during writes, and never by a thread that sleeps.
     let writeLock = Lock()
-    /// The writer's thread will wake by itself to write a mark.
+    /// Whether the writer thread is in a timed sleep, after which it writes a mark. If so, another thread that writes a
+    /// group need not wake it for the mark.
     var willMark = false
 
     enum Outcome: Equatable {
@@ -42,7 +43,8 @@ final class LogWriter: @unchecked Sendable {
     @safe @exclusivity(unchecked) private var position: WriterPosition
     /// The open file of the active segment; nil before the first write to it, and after a failed write.
     private var file: (any File)?
-    /// The next segment, from the first attempt to write its first group until that group is durable.
+    /// The segment that the writer is switching to. Set from the first attempt to write its first group until that
+    /// group is durable, so that a retry never returns to the previous segment.
     private var beginning: PreparedSegment?
     /// The buffer for the marks that the writer generates.
     private let own: GroupBuffer
@@ -84,7 +86,8 @@ final class LogWriter: @unchecked Sendable {
         return .wrote
     }
 
-    /// Writes a mark after the last group, if it fits. By default, a mark does not use the reserve.
+    /// Writes a mark after the last group, if it fits. Only with `mayTakeReserve` may it use the space that is reserved
+    /// for promises on a full disk.
     func writeMark(isCleanStop: Bool, mayTakeReserve: Bool = false) -> Outcome {
         if shared.hasFailed.load(ordering: .acquiring) { return .failed }
         do throws(FileError) {
@@ -93,7 +96,9 @@ final class LogWriter: @unchecked Sendable {
                 if shared.pending.isEmpty, shared.inFlight == nil { own.chosenThrough = shared.chosenThrough }
             }
             guard try makeRoom(for: own, mayTakeReserve: mayTakeReserve) else { return .stalled }
-            // The mark covers deferred updates of the chosen slot, but not records that wait in a pending group.
+            // `append(chosenThrough:)` may have left its slot number for this mark to carry. If no group is pending,
+            // every sequence number assigned so far is durable once the mark is. Otherwise the pending records are not,
+            // so `durableSequence` must not advance.
             let covered = shared.locked { shared.pending.isEmpty ? shared.lastSequence : nil }
             try write(own, isCleanStop ? [.mark, .cleanStop] : .mark)
             if let covered { shared.durableSequence.store(covered.rawValue, ordering: .releasing) }
@@ -147,7 +152,8 @@ final class LogWriter: @unchecked Sendable {
         return true
     }
 
-    /// Opens a prepared segment with a group that restates the log's state.
+    /// Switches to a prepared segment. Writes its first group, which repeats the membership and the base so that older
+    /// segments can be removed.
     private func begin(_ segment: PreparedSegment) throws(FileError) {
         file = nil
         let reading = try shared.fileSystem.open(segment.path, [])
@@ -193,7 +199,8 @@ final class LogWriter: @unchecked Sendable {
             summary: group.summary, flags: mode.isUnsafe ? flags.union(.unsafeNoSync) : flags)
         shared.locked {
             header.promised = shared.promised
-            // Must not get ahead of the records of the chosen slots, which may be in a later group.
+            // Use the group's value, not the latest `shared.chosenThrough`. A header must not declare a slot chosen
+            // whose record is in a later group, because a crash could lose that record.
             header.chosenThrough = max(chosenThroughWritten, group.chosenThrough)
         }
         header.chain = position.chain
@@ -248,7 +255,8 @@ final class LogWriter: @unchecked Sendable {
         if mode == .syncCall { try file?.sync() }
     }
 
-    /// Publishes a durable group.
+    /// Finishes a group that has become durable: indexes its records, updates the counters, advances `durableSequence`
+    /// and recycles the buffer.
     private func complete(_ group: GroupBuffer) {
         let groupOffset = position.offset - UInt64(group.byteCount)
         shared.locked {

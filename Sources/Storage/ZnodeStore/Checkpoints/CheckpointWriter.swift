@@ -8,7 +8,8 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
     private var chunks: WriteCursor
     private var system: WriteCursor
     private let path: String
-    /// The greatest chunk key so far; empty if there is none.
+    /// The greatest key in the chunks database so far; empty if there is none. A greater key can be appended without a
+    /// search.
     private let lastChunk = ByteBuilder(capacity: ChunkKey.byteCount)
     private let chunkKey = ByteBuilder(capacity: ChunkKey.byteCount)
     private(set) var counts = CheckpointCounts()
@@ -44,7 +45,8 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
         }
     }
 
-    /// Reinserts the rows that `NodeRunWriter` removed temporarily. Call this before the commit.
+    /// Reinserts the rows that `NodeRunWriter` removed temporarily in order to fill pages completely. Call this before
+    /// the commit.
     @_lifetime(self: copy self)
     mutating func finish() throws(StoreError) {
         do throws(LMDBError) { try nodes.finish() } catch { throw StoreError(error) }
@@ -65,8 +67,8 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
         }
     }
 
-    /// Checks the existing row, if any. Removes its large data if that is obsolete, and the row itself if the znode is
-    /// deleted.
+    /// Prepares to write a delta row: verifies the stored row with the same key, if any. Removes that row's data chunks
+    /// if they are obsolete, and the row itself if the znode is deleted.
     @_lifetime(self: copy self)
     private mutating func clear(_ row: borrowing DeltaRow) throws(StoreError) {
         do throws(LMDBError) {

@@ -8,23 +8,27 @@ internal import ZnodeTree
 /// full, and the row starts a new one. When clients add children to many parents in turn, each new row lands after its
 /// siblings but before the next parent's children in the same page. Every page would then stay half empty.
 ///
-/// So once a *gap* between two existing rows has received a few new rows, the writer removes the page's rows after the
-/// gap, and reinserts them when the gap is finished. The new rows are then the last in their page.
+/// A *gap* is the key range between two adjacent existing rows. Once a gap has received a few new rows, the writer
+/// removes the rows that follow it in the same page, and reinserts them when it moves past the gap. The new rows are
+/// then the last in their page.
 struct NodeRunWriter: ~Copyable, ~Escapable {
     private var cursor: WriteCursor
     /// The greatest key before this transaction; empty when there was none.
     private let lastKey = ByteBuilder(capacity: ZnodeKey.byteCountMax)
     /// Whether all further keys are greater than `lastKey`.
     private var isAppending = false
-    /// The key of the row after the current gap; empty if the writer is not in a gap.
+    /// While new rows are being inserted between two existing rows: the key of the second of these. Otherwise empty.
     private let gapEnd = ByteBuilder(capacity: ZnodeKey.byteCountMax)
     private var gapRowCount = 0
-    /// The temporarily removed rows, each as key length, value length, key and value.
+    /// The existing rows that are temporarily removed so that new rows are the last in their page. Each is encoded as
+    /// key length, value length, key and value.
     private let tail = ByteBuilder(capacity: 8_192)
 
-    /// The number of new rows in a gap at which the following rows are removed. Fewer are not worth the work.
+    /// Once this many new rows have been inserted between the same two existing rows, the rest of the page is
+    /// temporarily removed, so that page splits leave full pages. For fewer rows, that is not worth the work.
     private static let gapRowCountMin = 8
-    /// The page size. Rows further apart in memory are in different pages. Also limits how much is removed at once.
+    /// LMDB's page size. Two rows whose addresses differ by this much or more are in different pages. It also limits
+    /// how many bytes of rows are temporarily removed at once.
     private let pageByteCount: Int
 
     @_lifetime(copy cursor)
@@ -87,7 +91,8 @@ struct NodeRunWriter: ~Copyable, ~Escapable {
     @_lifetime(self: copy self)
     mutating func finish() throws(LMDBError) { try endGap() }
 
-    /// Temporarily removes the rows after the gap from the page of the last written row.
+    /// Temporarily removes the rows that follow the last written row in its page, and saves them in `tail`. Further new
+    /// rows are then the last in the page, so LMDB leaves the page full when it splits.
     @_lifetime(self: copy self)
     private mutating func takeTail() throws(LMDBError) {
         guard try cursor.readCurrent() else { return }
@@ -107,7 +112,7 @@ struct NodeRunWriter: ~Copyable, ~Escapable {
         (left > right ? left - right : right - left) < pageByteCount
     }
 
-    /// Reinserts the rows after the gap, in order.
+    /// Ends a run of insertions between two existing rows. Reinserts, in order, any rows that `takeTail` removed.
     @_lifetime(self: copy self)
     private mutating func endGap() throws(LMDBError) {
         gapRowCount = 0

@@ -39,7 +39,8 @@ extension ZnodeStore {
             }
             throw failure
         }
-        // The slack after the last page only guards against corruption. The checkpoint is durable even without it.
+        // Keep unused space after the file's last page, so that a corrupt page cannot make LMDB read beyond the end of
+        // the file. Ignore a failure, because the checkpoint is already durable.
         try? reserveSlack()
         if !options.readsAhead(inFileOf: usedByteCount) { environment.stopReadingAhead() }
         residency.releaseAfterWork()
@@ -84,7 +85,8 @@ extension ZnodeStore {
         return writer.counts
     }
 
-    /// LMDB reports a short write as EIO, so a full disk or an exhausted quota must be ruled out first.
+    /// Reclassifies a write error as `.outOfSpace` if the disk is full or a quota is exhausted. LMDB reports the
+    /// resulting short write as EIO, which would otherwise look like a disk failure.
     private func classified(_ error: StoreError) -> StoreError {
         guard error.kind == .failed || error.kind == .ioError, isOutOfSpace else { return error }
         var classified = error
@@ -92,7 +94,8 @@ extension ZnodeStore {
         return classified
     }
 
-    /// A quota does not show in the free space of the file system, but it fails the write of a small file.
+    /// Whether the disk is nearly full or a quota is exhausted. A quota does not show in the file system's free space,
+    /// so this also tries to write a small file.
     private var isOutOfSpace: Bool {
         if let free = try? fileSystem.freeByteCount(directory), free < ZnodeStore.freeByteCountMin { return true }
         let (probe, bytes) = (directory.appending("space-probe"), [UInt8](repeating: 1, count: 65_536))
@@ -105,13 +108,14 @@ extension ZnodeStore {
         }
     }
 
-    /// The number of rows (about 50 µs of work) between yields. Without yielding, even an urgent thread on the same CPU
-    /// may wait a millisecond or more for the time slice to end. Preemption on wake-up does not prevent that, because
-    /// it does not help a thread that has itself yielded.
+    /// The number of rows (about 50 µs of work) after which the checkpoint thread yields the CPU. Otherwise even a
+    /// latency-critical thread on the same CPU may wait a millisecond or more for the time slice to end. The kernel
+    /// lets a thread preempt others when it wakes from sleep, but not when it has only yielded and is still runnable.
     private static let rowsPerYield = 32
-    /// The number of rows between progress updates and residency checks.
+    /// The number of rows that a checkpoint writes between updates of its progress counter and checks of the store's
+    /// resident memory.
     private static let rowsPerProgressUpdate = 4_096
-    /// Less free space than this explains a short write.
+    /// If less disk space than this is free, a failed checkpoint is attributed to a full disk.
     private static let freeByteCountMin: UInt64 = 16 * 1_048_576
 
     /// The size of the file up to its last used page. Non-blocking and thread-safe.

@@ -34,7 +34,8 @@ struct PageAudit {
     /// The number of complete pages in the file.
     private let filePageCount: UInt64
     private var seen: PageSet
-    /// Free pages beyond the end of the file. One transaction allocated and freed them, so LMDB never wrote them.
+    /// Free pages whose numbers are beyond the end of the file. That is valid: a single transaction allocated and freed
+    /// them, so LMDB never wrote them.
     private var unwritten: Set<UInt64> = []
     private var pages: [AlignedBuffer] = []
     private var databases: [(name: String, record: DatabaseRecord)] = []
@@ -82,7 +83,8 @@ struct PageAudit {
         report.transaction = meta.transaction
     }
 
-    /// Checks that every page between the end of the file and the last page is on a free list, as LMDB guarantees.
+    /// Checks that the file is not truncated. The meta page may count pages beyond the end of the file, but LMDB
+    /// guarantees that all of those are on a free list.
     private func checkEnd() throws(StoreError) {
         guard meta.lastPage < filePageCount || meta.lastPage - filePageCount + 1 == UInt64(unwritten.count) else {
             throw StoreError(.damaged, path, "the last page (\(meta.lastPage)) is beyond the end of the file")
@@ -120,9 +122,9 @@ extension PageAudit {
 
     /// The properties that all pages of one tree share.
     private struct KeyBounds {
-        /// For messages.
+        /// A description of the B-tree, for error messages.
         var name: String
-        /// The name under which LMDB lists the tree; empty for its own two.
+        /// The name of the LMDB database; empty for LMDB's two internal trees, the free list and the list of databases.
         var database: String
         var isFreeList: Bool
         var isMain: Bool
@@ -215,7 +217,8 @@ extension PageAudit {
         guard page.integer(at: 0, UInt64.self) == number else {
             throw damage(number, name, "its header has the wrong page number")
         }
-        // LMDB would treat such a page as dirty in its own transaction, and write to the read-only map.
+        // Reject a page whose transaction ID is above the last committed one. LMDB would take it for a dirty page of
+        // its current write transaction, and modify it in the read-only map.
         guard format.transaction(of: page) <= meta.transaction else {
             throw damage(number, name, "it claims to be from a transaction that was never committed")
         }
@@ -249,7 +252,8 @@ extension PageAudit {
             guard format.file == .lmdb09 || page.integer(at: node.valueRange.upperBound - 8, UInt64.self) == count
             else { throw damage(number, tree.name, "wrong length for the overflow run at page \(first)") }
             totals.overflowPageCount += count
-            // The audit itself needs only the header of a large value.
+            // The page check needs only the header of an overflow run. Read the value itself only if it is a free list,
+            // or if a row visitor wants it.
             guard tree.isFreeList || visitRow != nil else { return }
             let end = format.headerByteCount + node.valueByteCount
             let buffer = AlignedBuffer(byteCount: end)
@@ -270,6 +274,8 @@ extension PageAudit {
         }
     }
 
+    /// Checks a run of overflow pages, which holds one large value, and marks its pages as used.
+    ///
     /// - Returns: the number of pages in the run, which may exceed what the value needs. LMDB keeps a run when a
     ///   shorter value replaces a longer one within the same transaction, as happens with free lists.
     private mutating func visitOverflow(
@@ -289,7 +295,8 @@ extension PageAudit {
         return UInt64(count)
     }
 
-    /// A list of free pages: their count, then their numbers.
+    /// Checks one of LMDB's lists of free pages, and marks those pages as free. The list is a 64-bit count followed by
+    /// 64-bit page numbers.
     private mutating func visitFreeList(_ list: RawSpan, _ number: UInt64) throws(StoreError) {
         let name = "list of free pages"
         guard list.byteCount >= 8, list.byteCount % 8 == 0 else {

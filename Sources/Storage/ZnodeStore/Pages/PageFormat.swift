@@ -12,17 +12,21 @@ struct PageFormat: Equatable {
 
     /// Possible page sizes. LMDB uses the machine's page size, but 0.9 at most 32 KiB.
     var byteCounts: ClosedRange<Int> { 4_096...(file == .lmdb09 ? 32_768 : 65_536) }
-    /// Number u64, transaction u64 (1.0 only), padding u16, flags u16, lower u16, upper u16.
+    /// The size of a page header. Its fields are the page number (u64), the transaction ID (u64, LMDB 1.0 only),
+    /// padding (u16), flags (u16), and the start and end of the page's free space (`lower` and `upper`, u16 each).
     var headerByteCount: Int { file.pageHeaderByteCount }
     var flagsOffset: Int { headerByteCount - 6 }
     var lowerOffset: Int { headerByteCount - 4 }
     var upperOffset: Int { headerByteCount - 2 }
-    /// Pages in a run of overflow pages, in place of lower and upper.
+    /// The offset of the page count in the header of an overflow page. The count replaces the free space bounds `lower`
+    /// and `upper`.
     var overflowCountOffset: Int { lowerOffset }
-    /// What a node holds in place of a large value: the first page u64, and in 1.0 a transaction u64 and a page count u64.
+    /// The size of the reference that a leaf entry holds instead of a value in overflow pages: the first page number
+    /// (u64), and in LMDB 1.0 also a transaction ID (u64) and a page count (u64).
     var overflowReferenceByteCount: Int { file == .lmdb09 ? 8 : 24 }
 
-    /// Reads lower, upper or the pointer to a node, as an offset from the start of the page.
+    /// Reads a 16-bit position within a page: a bound of its free space, or a pointer to an entry. Returns it as an
+    /// offset from the start of the page; LMDB 1.0 stores it relative to the end of the header.
     func position(in page: RawSpan, at offset: Int) -> Int {
         Int(page.integer(at: offset, UInt16.self)) + (file == .lmdb09 ? 0 : headerByteCount)
     }
@@ -33,7 +37,8 @@ struct PageFormat: Equatable {
     /// Bytes from the start of a key to its value.
     func paddedKeyByteCount(_ count: Int) -> Int { file == .lmdb09 ? count : (count + 1) & ~1 }
 
-    /// A node header: the data size or page number in two halves, the flags, and the key size.
+    /// The size of the header of a page entry (`MDB_node`). It holds the data size or child page number in two 16-bit
+    /// halves, the flags, and the key size.
     static let nodeHeaderByteCount = 8
     static let nodeFlagsOffset = 4
     static let nodeKeyCountOffset = 6
@@ -43,7 +48,7 @@ struct PageFormat: Equatable {
     /// The file begins with two meta pages.
     static let metaPageCount: UInt64 = 2
     static let metaMagic: UInt32 = 0xBEEF_C0DE
-    /// Deeper than any tree that LMDB can walk.
+    /// The maximum B-tree depth that the page check accepts. LMDB cannot traverse a deeper tree.
     static let depthMax = 32
 
     enum Flag {
@@ -89,16 +94,16 @@ struct DatabaseRecord: Equatable {
 /// The positions of the parts of one page entry, all verified to be within the page.
 struct PageNode {
     var keyRange: Range<Int>
-    /// The value in a leaf; the page number of its overflow pages where `isBig`.
+    /// In a leaf page: the byte range of the value or, if `isBig`, of the reference to the overflow pages that hold it.
     var valueRange: Range<Int>
     /// The size of the value, whether it is inline or in overflow pages.
     var valueByteCount: Int
     var isBig: Bool
     var isDatabase: Bool
-    /// In a branch page: the page below.
+    /// In a branch page: the number of the child page.
     var child: UInt64
 
-    /// Bytes in the page, rounded as LMDB does.
+    /// The space that the entry takes in its page, rounded up to an even size as LMDB does.
     var byteCount: Int {
         (PageFormat.nodeHeaderByteCount + valueRange.upperBound - keyRange.lowerBound + 1) & ~1
     }
@@ -145,7 +150,8 @@ struct MetaPage: Equatable {
     var lastPage: UInt64
     var transaction: UInt64
 
-    /// The significant bytes of a meta page, in the longer format.
+    /// The number of bytes to read from a meta page. It covers all fields in both formats; that of LMDB 1.0 is the
+    /// longer one.
     private static let byteCount = 160
 
     /// Decodes a meta page. Returns nil if the page is not a meta page of this format.

@@ -1,7 +1,8 @@
 internal import CoreTypes
 internal import ZnodeTree
 
-/// Verifies chunks of large data, in node ID order, against the sizes and hashes in the znode rows read earlier.
+/// Verifies znode data that is stored in chunks because it is too large for a row. The chunks arrive in node ID order,
+/// and are checked against the sizes and hashes in the znode rows read earlier.
 ///
 /// Memory: 24 bytes per znode with large data, plus the data of one znode.
 struct LargeDataCheck {

@@ -91,7 +91,7 @@ extension MetaRow {
 enum StoreSection {
     static let nodes = SnapshotSection(rawValue: 1)
     static let chunks = SnapshotSection(rawValue: 2)
-    /// System rows that belong to the tree. The store's and the engine's own rows are left out.
+    /// The system rows that are part of the replicated state. Rows that are local to one store or engine are left out.
     static let system = SnapshotSection(rawValue: 3)
 }
 

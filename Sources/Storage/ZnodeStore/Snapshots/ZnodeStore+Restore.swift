@@ -10,7 +10,7 @@ package struct RestoredStore: Equatable, Sendable {
     package var slot: Slot
     package var zxid: Zxid
     package var nodeCount: UInt64
-    /// Where the old file is kept.
+    /// The path to which the old data file was renamed; nil if it was not kept.
     package var aside: FilePath?
     package var nanoseconds: UInt64
 }
@@ -83,7 +83,7 @@ extension ZnodeStore {
         }
     }
 
-    /// Fills the file, and closes it.
+    /// Loads a snapshot into a new data file at `path`, and closes the file.
     private static func load(
         _ path: FilePath, _ reader: SnapshotReader, _ afterStep: ((_ byteCount: Int) -> Bool)?
     ) throws(StoreError) -> MetaRow {

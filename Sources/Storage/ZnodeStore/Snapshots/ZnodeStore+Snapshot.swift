@@ -54,7 +54,7 @@ extension ZnodeStore {
         }
     }
 
-    /// The meta row of the last checkpoint; nil before the first.
+    /// Returns the slot and last zxid of the last checkpoint, or nil if the store has no checkpoint yet.
     package func meta() throws(StoreError) -> (slot: Slot, zxid: Zxid)? {
         let view = try StoreError.ofLMDB { () throws(LMDBError) in try StoreView(environment, databases) }
         return try meta(view).map { ($0.appliedSlot, $0.lastZxid) }
@@ -77,7 +77,8 @@ extension ZnodeStore {
         }
     }
 
-    /// Wraps a pace so that it also limits resident pages, because a snapshot touches every page.
+    /// Returns `pace` with a callback that also enforces the limit on the store's resident memory after each block,
+    /// because writing a snapshot touches every page.
     private func releasing(_ pace: SnapshotPace) -> SnapshotPace {
         var pace = pace
         let afterBlock = pace.afterBlock

@@ -5,7 +5,8 @@ internal import ZnodeTree
 ///
 /// Scans the rows twice per million parents, so that memory stays bounded.
 struct FamilySearch {
-    /// The child totals of consecutive parents in ascending order, and whether each parent's row was found.
+    /// For each parent in the current batch, in ascending ID order: the count and name digest of the children found,
+    /// and whether the parent's own row was found.
     private var families: [(family: FamilySums.Family, isClaimed: Bool)] = []
     private let path: String
     private let buffer = ZnodeBuffer()
@@ -27,7 +28,8 @@ struct FamilySearch {
 
     private init(path: String) { self.path = path }
 
-    /// Totals the children of the next batch of parents. Returns the first parent of the following batch.
+    /// Computes the child count and name digest of up to a million parents, starting at node ID `first`. Returns the
+    /// first parent of the following batch, or nil if none is left.
     private mutating func collect(
         _ view: borrowing StoreView, from first: NodeID
     ) throws(StorageFault) -> NodeID? {
@@ -65,7 +67,8 @@ struct FamilySearch {
         }
     }
 
-    /// Compares the rows of the parents from `first` up to `end` with their child totals.
+    /// For each znode with an ID from `first` up to `end`, compares the child count and name digest in its row with
+    /// those that `collect` computed. Also reports children whose parent has no row.
     private mutating func compare(
         _ view: borrowing StoreView, from first: NodeID, to end: NodeID?
     ) throws(StorageFault) -> [StorageFault] {
@@ -113,7 +116,7 @@ struct FamilySearch {
 struct FamilySums {
     private var claimed: UInt64 = 0
     private var found: UInt64 = 0
-    /// The siblings that are being counted.
+    /// The running child count and name digest for the parent whose children are being scanned.
     private(set) var current = Family(parent: .none)
 
     struct Family: Equatable {
@@ -130,9 +133,11 @@ struct FamilySums {
         }
     }
 
-    /// Adds the next row in key order: a child of `parent`, which may itself have children.
+    /// Adds the next row in key order: a child of `parent`, which may itself have children. Siblings are adjacent in
+    /// that order.
     ///
-    /// - Returns: the run of siblings that ended with the previous row, if any.
+    /// - Returns: if this row is the first child of a new parent, the totals of the previous parent's children;
+    ///   otherwise nil.
     mutating func add(_ node: Znode, parent: NodeID, nameHash: UInt64) -> Family? {
         if node.childCount > 0 {
             let family = Family(
@@ -149,15 +154,15 @@ struct FamilySums {
         return ended
     }
 
-    /// Ends the current run of siblings.
+    /// Adds the totals of the current parent's children to the sum of the children found.
     ///
-    /// - Returns: that run, or nil if it holds only the root, which has no parent.
+    /// - Returns: those totals, or nil if no row was added yet or only the root, which has no parent.
     mutating func end() -> Family? {
         guard current.parent != .none, current.count > 0 else { return nil }
         found &+= current.mixture
         return current
     }
 
-    /// Whether the two sums are equal. Valid after `end`.
+    /// Whether the children that the parents' rows record match the children that were found. Valid after `end`.
     var agree: Bool { claimed == found }
 }

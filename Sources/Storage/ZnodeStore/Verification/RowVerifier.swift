@@ -48,7 +48,7 @@ final class RowVerifier {
             checkNode(key, value, view)
         }
         _ = families.end()
-        // Skip the remaining checks after a finding, because they would only report its consequences.
+        // Once corruption has been found, skip the remaining checks, because they would only report its consequences.
         if report.isWhole { try checkChunks(view) }
         if report.isWhole { checkTotals() }
         if report.isWhole, !families.agree {

@@ -9,7 +9,8 @@ import CoreTypes
 /// have created any name.
 ///
 /// For each partition:
-/// 1. Try the order given by the zxids. If it explains all results, it is a proof, regardless of its source.
+/// 1. Try the order given by the zxids. Any order that explains all results and agrees with real time proves
+///    linearizability, so this shortcut does not rely on the zxids being correct.
 /// 2. Otherwise, if multis join several znodes, search each znode separately, with the multis' actions on it. If that
 ///    fails, the whole partition has no order either, and the report is short.
 /// 3. Search the whole partition.
@@ -23,7 +24,8 @@ package enum Linearizability {
         package var partitionCount = 0
         package var operationCount = 0
         package var placementCount = 0
-        /// Partitions whose search reached the placement limit without a verdict.
+        /// The number of partitions (sets of znodes that are checked together) whose search reached its limit of
+        /// attempts without a verdict.
         package var undecidedCount = 0
     }
 
@@ -53,14 +55,16 @@ package enum Linearizability {
         return summary
     }
 
-    /// The reported zxid of each operation.
+    /// The zxid that a reply or a replica reported for each operation, indexed like `history.operations`. The search
+    /// uses these zxids only as hints for which order to try first.
     private static func hints(_ history: History) -> [Zxid] {
         var hints = history.operations.map(\.zxid)
         for execution in history.executions { hints[execution.operation] = execution.zxid }
         return hints
     }
 
-    /// Returns false if the search reached the placement limit.
+    /// Searches for a linearization of one partition. Returns true if it finds one, and false if it gives up after
+    /// `placementCountMax` attempts to place an operation. Throws if no linearization exists.
     private static func search(
         _ partition: SearchPartition, _ history: History, _ placementCountMax: Int, _ summary: inout Summary
     ) throws(Violation) -> Bool {
@@ -75,7 +79,8 @@ package enum Linearizability {
         }
     }
 
-    /// The number of operations from the failing prefix that a report lists.
+    /// The maximum number of operations that a failure report lists. They are the last ones of the shortest prefix of
+    /// the history that is not linearizable.
     private static let shownCount = 12
 
     private static func describe(

@@ -8,13 +8,14 @@ import CoreTypes
 /// 2. Placing an operation removes both its entries from the list. If nothing can be placed, the search backtracks.
 /// 3. The set of placed operations and the resulting state are memoized as one fingerprint. A search path that reaches
 ///    a known fingerprint backtracks at once (Lowe, *Testing for Linearizability*, 2017).
-/// 4. The search never backtracks over only a placement that changed nothing: if another order works, so does this one.
+/// 4. Backtracking tries no alternatives to a placement that left the state unchanged, such as a read. If an order that
+///    places that operation later works, so does the order that places it now.
 /// 5. Operations with an unknown outcome are tried only when nothing else can be placed, and may remain unplaced.
 struct LinearizationSearch {
     enum Verdict {
         case linearizable
-        /// No order explains this operation's response, which is the latest one that any order reached. The history up
-        /// to it is the shortest prefix that is not linearizable.
+        /// No order explains the response to `operation`, which is the latest response that the search reached with any
+        /// order. The history up to that response is the shortest prefix that is not linearizable.
         case broken(operation: Int, states: [SearchZnode])
         /// The search exceeded the placement limit.
         case undecided
@@ -22,25 +23,30 @@ struct LinearizationSearch {
 
     private struct Frame {
         var operation: Int
-        /// The length of the undo log before this placement.
+        /// The length of the search state's undo log before `operation` was appended to the candidate order.
+        /// Backtracking undoes the log to this length.
         var undoCount: Int
         var state: UInt128
-        /// For an optional operation: the response at which it was tried, and its index in `optionals`.
+        /// Used only if the operation has an unknown outcome. `response` is the list entry at which the search was
+        /// stuck when it tried the operation, and `optional` is the operation's index in `optionals`. Backtracking
+        /// resumes from there.
         var response: Int
         var optional: Int
     }
 
     private let partition: SearchPartition
     private var state: SearchState
-    /// A circular linked list with entry 0 as its head. Entry i belongs to operation `owners[i]`. A response has a
-    /// higher entry number than its invocation.
+    /// The invocations and responses that are not yet in the candidate order, as a circular doubly linked list in time
+    /// order. Entry 0 is the head, and entry i belongs to operation `owners[i]`. A response has a higher entry number
+    /// than its invocation.
     private var next: [Int]
     private var previous: [Int]
     private var owners: [Int]
     private var isResponse: [Bool]
-    /// The two list entries of each operation.
+    /// For each operation, the positions of its invocation and its response in the linked list (`next` and `previous`).
     private var entries: [(invocation: Int, response: Int)]
-    /// Operations with an unknown outcome, the most likely first.
+    /// The operations with an unknown outcome, which the search may leave out of the order. Those with a reported zxid
+    /// come first, in zxid order, because they most likely took effect.
     private var optionals: [Int]
     private var isPlaced: [Bool]
     private var placedFingerprint: UInt128 = 0
@@ -106,7 +112,8 @@ struct LinearizationSearch {
         return .linearizable
     }
 
-    /// Records the furthest response that any order has reached.
+    /// Remembers the latest response in the history that the search has reached with any candidate order, and the znode
+    /// states at that point, for the failure report.
     private mutating func note(_ response: Int) {
         guard response > furthest else { return }
         furthest = response
@@ -128,7 +135,9 @@ struct LinearizationSearch {
         return false
     }
 
-    /// Places an operation if the state explains its results and the search has not been there before.
+    /// Tries to append an operation to the candidate order. Returns false if the current znode states contradict the
+    /// operation's results, or if the search has already explored the same set of operations with the same resulting
+    /// state.
     private mutating func place(_ operation: Int, response: Int = 0, optional: Int = 0) -> Bool {
         placementCount += 1
         let frame = Frame(
@@ -143,7 +152,8 @@ struct LinearizationSearch {
             state.undo(to: frame.undoCount, fingerprint: frame.state)
             return false
         }
-        // There is no point in placing an optional operation that changes nothing.
+        // An operation with an unknown outcome may be left out of the order. If it changes no znode, including it
+        // cannot help to explain any other result.
         if wanted.isOptional && !hasChanged { return false }
         placedFingerprint ^= mark
         isPlaced[operation] = true
@@ -156,7 +166,8 @@ struct LinearizationSearch {
         return true
     }
 
-    /// Undoes the last placement that changed the state, and all later ones. Returns nil if there is none.
+    /// Removes operations from the end of the candidate order, up to and including the last one that changed a znode,
+    /// and returns the frame of that operation. Returns nil if no operation in the order changed a znode.
     private mutating func backtrack() -> Frame? {
         while let frame = frames.popLast() {
             let hasChanged = state.undoCount > frame.undoCount

@@ -35,7 +35,8 @@ struct PartitionBuilder {
         partitions.removeAll { $0.operations.isEmpty }
     }
 
-    /// Whether the operation is a write or a synced read. Other reads have only the per-session guarantees.
+    /// Whether the operation must be linearizable: it is a write that was not refused, or an answered read that
+    /// followed a `sync`. Other reads have only the per-session guarantees.
     private func isChecked(_ operation: Operation) -> Bool {
         switch operation.outcome {
         case .refused: false
@@ -87,8 +88,8 @@ struct PartitionBuilder {
         return result.created
     }
 
-    /// Whether the operation has a sequential create with an unknown outcome. The created name is unknown, so the
-    /// operation is split into one optional create for each possible name.
+    /// Whether the operation contains a sequential create and has an unknown outcome. The created name is then unknown,
+    /// so the operation is split into one create for each possible name, each of which the search may leave out.
     private func isSplit(_ operation: Operation) -> Bool {
         operation.outcome == .unknown && operation.actions.contains { history.actions[$0].isSequential }
     }
@@ -105,7 +106,8 @@ struct PartitionBuilder {
         var actions: [(path: PathID, action: SearchAction)] = []
         for place in operation.actions where place <= last {
             guard let path = target(of: place, operation) else {
-                // The failing action has no known target, so the search cannot explain why the multi failed.
+                // The action that failed has no known path, so the search cannot explain why the multi failed. Leave
+                // the whole operation out of the check.
                 if place == failing { return }
                 continue
             }
@@ -174,8 +176,8 @@ struct PartitionBuilder {
             shownVersion: result.version, shownContent: result.content)
     }
 
-    /// - Parameter isLikely: false omits the operation from the order that is tried first. The search still considers
-    ///   it.
+    /// - Parameter isLikely: false omits the operation from the zxid order, which is tried before any search. The
+    ///   search still considers the operation.
     private mutating func append(
         _ actions: [(path: PathID, action: SearchAction)], _ operation: Operation, _ index: Int, isLikely: Bool = true
     ) {

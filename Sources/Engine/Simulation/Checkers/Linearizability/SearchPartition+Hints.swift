@@ -2,8 +2,9 @@ import CoreTypes
 import ZooKeeperWire
 
 extension SearchPartition {
-    /// Whether the order of the hints is a linearization. A true result is fully verified. A false result proves
-    /// nothing, because another order may work.
+    /// Whether sorting the operations by their reported zxids (the hints) gives a valid linearization. A true result is
+    /// fully verified and does not rely on the zxids being correct. A false result proves nothing, because another
+    /// order may work.
     var isExplainedByHints: Bool {
         var order = operations.indices.filter { operations[$0].hint < .max || !operations[$0].isOptional }
         order.sort { first, second in
@@ -19,7 +20,8 @@ extension SearchPartition {
             if operation.responded < lastInvoked { return false }
             let actions = self.actions[operation.actions]
             if operation.isOptional {
-                // An optional operation that would fail is skipped, because it changes nothing.
+                // An operation with an unknown outcome that would fail at this point is skipped, because a failed
+                // operation changes nothing.
                 if !state.mayExecute(actions) { continue }
             } else if !state.executes(actions) {
                 return false

@@ -4,7 +4,8 @@ import ZooKeeperWire
 /// The znodes of a partition at one point of a search, with an undo log for backtracking.
 struct SearchState: Sendable {
     private(set) var znodes: [SearchZnode]
-    /// Sum of the fingerprints of the znodes.
+    /// A hash of the state of all znodes. It is the sum of one hash per znode, so it can be updated when a single znode
+    /// changes.
     private(set) var fingerprint: UInt128 = 0
     private var undo: [(place: Int, znode: SearchZnode)] = []
 
@@ -24,7 +25,8 @@ struct SearchState: Sendable {
     /// Executes the actions of an answered operation. Returns false and changes nothing if the results differ from the
     /// reply.
     ///
-    /// If an action failed, it is the last one, and the state stays unchanged.
+    /// If an action failed, it is the last one in `actions`. The znodes then stay unchanged even if this method returns
+    /// true.
     mutating func executes(_ actions: ArraySlice<SearchAction>) -> Bool {
         let (count, before) = (undo.count, fingerprint)
         // A failed multi returns no results for the actions before the failure.
@@ -115,9 +117,10 @@ struct SearchAction: Sendable {
     var content: UInt64
     /// The owner of the created znode, if it is ephemeral.
     var owner: SessionID = .none
-    /// If set, the delete applies only to a znode that this session owns. This models the end of a session.
+    /// Unless this is `.none`, the action is a delete that applies only if this session owns the znode. Such a delete
+    /// models the removal of an ephemeral when its session ends.
     var deletesOwned: SessionID = .none
-    /// The result that the client received, in this and the next two properties.
+    /// The error code that the client received. `shownVersion` and `shownContent` hold the rest of the reply.
     var error: ErrorCode = .ok
     var shownVersion: Int32 = 0
     var shownContent: UInt64 = 0
@@ -127,11 +130,13 @@ struct SearchAction: Sendable {
 struct SearchOperation: Sendable {
     var invoked: Step
     var responded: Step
-    /// The outcome is unknown, so the search may omit the operation and does not check its results.
+    /// Whether the operation's outcome is unknown. If so, the search may leave the operation out of the order, and does
+    /// not check its results.
     var isOptional: Bool
     /// The index in the history; -1 for the end of a session.
     var index: Int
-    /// The reported zxid, which the search does not trust. For a read, it is the last zxid seen. `max` if unknown.
+    /// The zxid reported for this operation, or `UInt64.max` if none was reported. For a read, it is the last zxid that
+    /// the read saw. The checker uses it only to choose which order to try first, and does not trust it.
     var hint: UInt64 = .max
     var isWrite: Bool
     var actions: Range<Int>
@@ -165,7 +170,8 @@ struct SearchZnode: Hashable, Sendable {
 /// A set of 128-bit hashes, assumed to be collision-free. Among a hundred million hashes, the probability of a
 /// collision is about 10⁻²³.
 struct FingerprintSet: Sendable {
-    /// Zero marks a free slot. Invariant: the size is a power of two, and at most half of the slots are used.
+    /// The buckets of an open-addressing hash table, in which zero marks a free bucket. Invariant: the size is a power
+    /// of two, and at most half of the buckets are used.
     private var slots: [UInt128] = Array(repeating: 0, count: 64)
     private(set) var count = 0
 

@@ -3,13 +3,14 @@ package import ReplicaEngine
 
 /// The validated cluster configuration. Host names are not resolved.
 ///
-/// After the first start, the membership in the transaction log takes precedence. After the first reconfiguration, the
-/// cluster's own server list does too.
+/// After the first start, the membership in the transaction log takes precedence over this configuration. After the
+/// first reconfiguration, so does the server list that the cluster stores in `/zookeeper/config`.
 package struct ClusterSettings: Equatable, Sendable {
     package var ownReplica: ReplicaID
     /// Sorted by ID, without duplicates. It includes `ownReplica` and at least one voter.
     package var members: [ConfiguredServer]
-    /// Nil only if every member is on loopback or authenticates with a certificate.
+    /// The secret with which the servers authenticate each other. It is nil only if every member is on loopback or
+    /// authenticates with a certificate.
     package var secret: PeerSecret?
     /// `--initialize`: the operator asserts that this cluster never existed before; see the article *Bootstrap*.
     package var isInitializing = false

@@ -32,7 +32,8 @@ struct ClusterValidator {
         checkPlaces()
         checkUnusedAddresses()
         let own = ownReplica()
-        // The servers that this one listens as, or dials.
+        // The entries whose addresses this server uses: its own, on which it listens, and those of the servers that it
+        // connects to.
         let used = sources.servers.filter { !$0.member.onlyDials || $0.member.replica == own }
         if let own { checkWildcards(used, own: own) }
         checkSecret(used)

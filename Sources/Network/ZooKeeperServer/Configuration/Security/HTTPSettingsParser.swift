@@ -48,7 +48,8 @@ struct HTTPSettingsParser {
         return tls
     }
 
-    /// None, one or two. Equal numbers for HTTP and HTTPS make one port that serves both.
+    /// The ports that serve metrics: none, one or two. If the HTTP and HTTPS port numbers are equal, one port serves
+    /// both protocols.
     func metricsPorts() -> [HTTPEndpoint] {
         let address = values.text("metricsProvider.httpHost").map(hostWithoutBrackets)
         let className = values.text("metricsProvider.className")

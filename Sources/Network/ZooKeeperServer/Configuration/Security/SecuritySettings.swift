@@ -7,7 +7,7 @@ package import ZnodeTree
 package struct SecuritySettings: Equatable, Sendable {
     /// The TLS-only client port.
     package var securePort: Int?
-    /// Nil: the address of the plain port.
+    /// The address of the TLS-only client port; nil to use the address of the plain port.
     package var secureAddress: String?
     /// Whether the plain port serves TLS, too.
     var unifiesClientPort = false
@@ -45,7 +45,8 @@ package struct SecuritySettings: Equatable, Sendable {
     /// The audit log's file; nil if audit lines go to the server log.
     package var auditPath: String?
 
-    /// As in ZooKeeper every connection has an `ip` identity from the start.
+    /// Whether a client must authenticate. Allowing the `ip` scheme removes the requirement, because every connection
+    /// has an `ip` identity from the start, as in ZooKeeper.
     var requiresLogin: Bool { !requiredSchemes.isEmpty && !requiredSchemes.contains("ip") }
 }
 

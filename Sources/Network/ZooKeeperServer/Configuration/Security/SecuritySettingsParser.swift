@@ -148,7 +148,8 @@ struct SecuritySettingsParser {
                 "is used in addition to SHA-1, so that entries of earlier releases keep matching, and an auth ACL stores "
                     + "both; set aviary.acceptSha1Digests=false if no ACL needs its SHA-1 entry")
         }
-        // Two names of one setting: as for any key, the file wins over a property, and a later line over an earlier one.
+        // These keys are two names of one setting. Apply them in line order, so that the usual precedence holds: the
+        // file overrides a system property (line 0), and a later line overrides an earlier one.
         let superKeys = ["superDigest", "DigestAuthenticationProvider.superDigest"]
         for key in superKeys.sorted(by: { values.line(of: $0) < values.line(of: $1) }) { takeSuperDigest(key) }
     }

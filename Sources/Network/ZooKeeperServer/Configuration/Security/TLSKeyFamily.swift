@@ -1,6 +1,7 @@
 internal import TLS
 
-/// The keys with one prefix, such as `ssl.quorum.`, that name the stores and protocols of a port.
+/// The configuration keys with one prefix, such as `ssl.quorum.`, that specify a port's key store, trust store and TLS
+/// protocols.
 struct TLSKeyFamily {
     private let prefix: String
     private let values: SettingValues
@@ -31,7 +32,8 @@ struct TLSKeyFamily {
     }
 
     private func store(_ prefix: String, otherwise: String?) -> TLSSettings.Store? {
-        // The type is detected from the file's contents. Reading the key only marks it as used.
+        // The store's type is detected from the file's contents. The `type` key is read only to avoid a warning that it
+        // is unused.
         _ = values.text(prefix + "type")
         guard let path = values.text(prefix + "location") ?? otherwise else { return nil }
         return TLSSettings.Store(

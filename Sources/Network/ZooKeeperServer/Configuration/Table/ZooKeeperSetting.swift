@@ -1,4 +1,5 @@
-/// One row of the table that gives each of ZooKeeper's keys and system properties exactly one class.
+/// One row of the table that classifies each of ZooKeeper's configuration keys and system properties as honored,
+/// ignored or unsupported.
 ///
 /// The parser takes its decisions from this table, and the manual's page on ZooKeeper's settings is generated from it.
 struct ZooKeeperSetting: Sendable {
@@ -10,7 +11,8 @@ struct ZooKeeperSetting: Sendable {
         case unsupported(UnsupportedSetting)
     }
 
-    /// Without the prefix `zookeeper.`. A name that ends in `*` stands for all keys that begin with the rest.
+    /// The keys that this row covers, without the prefix `zookeeper.`. A name that ends in `*` covers all keys that
+    /// begin with the text before the `*`.
     let names: [String]
     let treatment: Treatment
 
@@ -34,11 +36,12 @@ struct ZooKeeperSetting: Sendable {
 
 /// A setting that would change access, identity or availability if it were ignored.
 struct UnsupportedSetting: Sendable {
-    /// The values that ask for the missing behavior. The others describe what the server does anyway.
+    /// The values of a setting that ask for behavior that Aviary lacks. Any other value describes what Aviary does
+    /// anyway, and is accepted.
     enum Trigger: Sendable {
         case anyValue
         case value(String)
-        /// A Java class matches by its simple name.
+        /// Any value except the listed ones. A Java class name matches a listed name even if it has a package prefix.
         case otherThan([String])
 
         func matches(_ value: String) -> Bool {
@@ -56,11 +59,12 @@ struct UnsupportedSetting: Sendable {
     var trigger: Trigger
     /// The setting has an effect only if one of these keys is enabled; always, if there are none.
     var onlyWith: [String] = []
-    /// Ignoring it would drop a protection, so it is refused on an existing data directory too.
+    /// Whether ignoring the setting would weaken security. Such a setting is an error even on an existing data
+    /// directory, where other unsupported settings are only warnings.
     var isProtection = false
     var cause: String
     var remedy: String
 
-    /// Follows `key=value`.
+    /// The text that follows `key=value` in the error or warning.
     var message: String { "is not supported: \(cause); \(remedy)" }
 }
