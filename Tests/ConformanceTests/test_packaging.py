@@ -81,7 +81,7 @@ def test_alone(container):
         assert client.get("/a")[0] == b"x"
     assert container.configuration.read_text() == written, "what is there stays as it is"
     assert (container.data / "myid").read_text() == "3\n"
-    container.wait_for_output("no variable changes it")
+    container.wait_for_output("the environment variables do not change it")
 
 
 def test_three_servers(tmp_path):
@@ -135,8 +135,8 @@ def test_three_servers(tmp_path):
         ({"ZOO_MY_ID": "-1"}, "non-negative number"),
         ({"ZOO_SERVERS": "zoo1:2888:3888"}, "'zoo1:2888:3888' is not server.N=host:port:port"),
         ({"ZOO_SERVERS": "server.1=a:1:1\ndataDir=/etc"}, "'dataDir=/etc' is not server.N"),
-        ({"ZOO_SERVERS": "server.1=a:1 server.2=b:1"}, "ZOO_MY_ID=: give the N"),
-        ({"ZOO_SERVERS": "server.1=a:1 server.2=b:1", "ZOO_MY_ID": "3"}, "ZOO_MY_ID=3: give the N"),
+        ({"ZOO_SERVERS": "server.1=a:1 server.2=b:1"}, "ZOO_MY_ID=: set it to the N"),
+        ({"ZOO_SERVERS": "server.1=a:1 server.2=b:1", "ZOO_MY_ID": "3"}, "ZOO_MY_ID=3: set it to the N"),
         ({"ZOO_SERVERS": "server.1=a:1 server.2=b:1", "ZOO_MY_ID": "1"}, "AVIARY_PEER_SECRET_FILE is missing"),
         ({"AVIARY_PEER_SECRET_FILE": "/none"}, "AVIARY_PEER_SECRET_FILE='/none' is not a file"),
         ({"AVIARY_PEER_SECRET_FILE": "/etc/hostname/"}, "AVIARY_PEER_SECRET_FILE"),

@@ -303,7 +303,7 @@ def test_an_address_that_fails_all_the_time_is_not_answered(server, keys):
     assert who(server, keys.context(keys.app))
 
 
-@pytest.mark.parametrize("option", ["--server=zk1", "--server=0=a", "--server=1=a:2888", "--client=../x", "--revoke=nobody", "--days=0"])
+@pytest.mark.parametrize("option", ["--server=zk1", "--server=-1=a", "--server=1=a:2888", "--client=../x", "--revoke=nobody", "--days=0"])
 def test_wrong_arguments_make_nothing(tmp_path, option):
     aviaryctl("certificates", tmp_path / "tls", option, status=64)
     assert not (tmp_path / "tls").exists()
