@@ -29,7 +29,7 @@ def test_only_an_authorized_reconfig_admits_the_new_host(keys, tmp_path):
         with kazoo(one, timeout=30) as anonymous, kazoo(one, timeout=30, auth_data=[SUPER]) as admin:
             assert not has_added(anonymous)
             two.launch()
-            one.wait_for_output("no host of that server is known here")
+            one.wait_for_output("this server knows no host name for that ID")
             assert not has_added(admin)
             wait_until(lambda: has_added(admin), 20, "the repeated reconfig succeeds", pause=0.2)
         wait_until(lambda: voters(one) == [1, 2], 20, "both vote")

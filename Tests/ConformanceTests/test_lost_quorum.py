@@ -89,7 +89,7 @@ def test_servers_are_lost(fallen, tmp_path, left):
         shutil.rmtree(cluster[3].data)
         shutil.copytree(old[3].data, cluster[3].data, ignore=shutil.ignore_patterns("control"))
         cluster[3].launch()
-        cluster[1].wait_for_output("replica 3 belongs to another cluster")
+        cluster[1].wait_for_output("server 3 belongs to another cluster")
         assert cluster[3].mode not in SERVING_MODES
 
 

@@ -92,7 +92,7 @@ def test_no_configuration_gives_a_replica_number_to_two_ids(tmp_path):
         write(begin(cluster, 3)[0], "/kept")
         assert (zero.stop(), two.stop()) == (0, 0)
         zero.number = 128
-        assert "directory of replica 0, and the configuration says 128" in zero.refuse()
+        assert "belongs to server 0, but the configured server ID is 128" in zero.refuse()
         assert "lists server 128 in place of server 0" in two.refuse()
 
         # Only server 2 keeps the edited list, and an empty server 128 asks for the vote of server 0.

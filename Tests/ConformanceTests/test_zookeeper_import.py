@@ -106,7 +106,7 @@ def test_a_volume_with_only_a_filers_folders_counts_as_empty(server, tmp_path, c
     for folder in folders:
         folder.mkdir(parents=True)
     (server.data / "notes.txt").touch()
-    assert "it holds notes.txt:" in aviaryctl(command, *source, server.data, status=DIRECTORY_NOT_USABLE)
+    assert "it holds notes.txt;" in aviaryctl(command, *source, server.data, status=DIRECTORY_NOT_USABLE)
     (server.data / "notes.txt").unlink()
     aviaryctl(command, *source, server.data)
     with Wire(server.start().port) as wire:

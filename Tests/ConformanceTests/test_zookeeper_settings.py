@@ -29,7 +29,8 @@ def test_an_unsupported_setting_stops_only_the_first_start(server):
         wire.connect()
         wire.create("/private", acl=[(31, "digest", "app:hash")])
     server.stop()
-    server.start(unsupported).wait_for_output("warning .*oraclePath=.* is not supported.*new or restored data directory")
+    server.start(unsupported)
+    server.wait_for_output("warning .*oraclePath=.* is not supported.*new or restored data directory")
     with Wire(server.port) as wire:
         wire.connect()
         assert wire.get("/private").error == -102
