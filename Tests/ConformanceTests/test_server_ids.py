@@ -103,7 +103,7 @@ def test_no_configuration_gives_a_replica_number_to_two_ids(tmp_path):
         for member in (one, two):
             member.wait_for_output("server ID 128 cannot be used together with server ID 0")
             assert seen_by(member, "health")[0] == "away"
-        assert "ask another one" in change(two, "set", "leaders=1", status=1)
+        assert "make the change on another server" in change(two, "set", "leaders=1", status=1)
         zero.kill()
         shutil.rmtree(zero.data)
         zero.number = 0
