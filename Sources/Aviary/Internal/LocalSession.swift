@@ -4,9 +4,9 @@ internal import PosixIO
 internal import ZnodeTree
 
 /// The driver's state for one session of this process.
+// Safe to share because only the driver accesses it, on one thread at a time.
 final class LocalSession: @unchecked Sendable {
-    // Only the driver accesses this state, on one thread at a time. The exception is the `id` of a non-renewable
-    // session, which never changes.
+    // Other threads may read the `id` of a non-renewable session, which never changes.
     private(set) var id: SessionID
     private(set) var attachment: AttachmentID
 

@@ -269,8 +269,7 @@ final class ClientSession: @unchecked Sendable {
         }
     }
 
-    /// Builds the `addWatch` request for a path. The request is recursive if the program has set a subtree watch on
-    /// that path.
+    /// Builds the `addWatch` request for a path. It is recursive if the path has a subtree watch.
     private func setting(of path: String, isRead: Bool) -> ClientCall {
         let isRecursive = watches.isRecursive(path)
         return ClientCall(

@@ -26,8 +26,7 @@ package final class ZooKeeperServer {
     var clientLoops: ClientLoops?
     let authenticator: Authenticator
     let admissionControl: AdmissionControl
-    /// The state of ZooKeeper's read-only mode. It is nil on a standalone server, and when `readonlymode.enabled` is
-    /// not set.
+    /// The state of ZooKeeper's read-only mode. Nil on a standalone server, and without `readonlymode.enabled`.
     let readOnlyMode: ReadOnlyMode?
     /// Non-nil while `aviary.closedRoot` is set and has not taken effect yet.
     private(set) var rootClosing: RootClosing?
@@ -35,8 +34,7 @@ package final class ZooKeeperServer {
     /// The monotonic clock at start, in nanoseconds.
     let startedAt: Int64
 
-    // Swift's run-time exclusivity checks are disabled on the frequently used properties, for the reason given in
-    // `ClientConnection`.
+    // The frequently used properties skip run-time exclusivity checks, for the reason given in `ClientConnection`.
     @exclusivity(unchecked) var statistics = ServerStatistics()
     private(set) var activity = ActivityMeter()
     /// The monotonic clock, read once per batch of input or results, in nanoseconds.
@@ -45,8 +43,7 @@ package final class ZooKeeperServer {
     @exclusivity(unchecked) var outstandingCount = 0
     /// The total size of the large requests that have partly arrived.
     @exclusivity(unchecked) var expectedByteCount = 0
-    /// The total size of the requests submitted to the engine since `endOfInput` last passed them to the transaction
-    /// log.
+    /// The total size of the requests that `endOfInput` has not yet passed to the transaction log.
     @exclusivity(unchecked) var takenByteCount = 0
     /// Scratch for encoding one reply; used and emptied within one call.
     let scratch = ByteBuilder(capacity: 4_096)
