@@ -3,6 +3,7 @@
 Both listen on a free port of 127.0.0.1, keep their data in a folder of the test, and end by their process id.
 """
 
+import itertools
 import os
 import pathlib
 import random
@@ -28,6 +29,8 @@ ENDS_WITH_THE_TESTS = ["setpriv", "--pdeathsig", "KILL", "--"]
 PORTS = range(15_000, 32_000)[
     int(os.environ.get("PYTEST_XDIST_WORKER", "gw0")[2:]) :: int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
 ]
+#: Ports are handed out in turn, so a port that is reserved for a server that has not started yet is not handed out again.
+NEXT_PORTS = itertools.cycle(random.SystemRandom().sample(PORTS, len(PORTS)))
 
 
 class ServerFailure(AssertionError):
@@ -37,7 +40,7 @@ class ServerFailure(AssertionError):
 def free_ports(count: int) -> list[int]:
     """Ports of 127.0.0.1 that nobody listens on, none twice."""
     found: list[int] = []
-    for port in random.SystemRandom().sample(PORTS, 40 + 10 * count):
+    for port in itertools.islice(NEXT_PORTS, 40 + 10 * count):
         with socket.socket() as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
