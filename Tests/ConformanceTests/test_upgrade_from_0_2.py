@@ -99,7 +99,7 @@ def test_one_static_line_survives_upgrade_and_rollback(former, tmp_path, begins_
     """The directory keeps the mode that its first start chose."""
     with Cluster(tmp_path, 1, settings={"reconfigEnabled": "true", "standaloneEnabled": "false"}) as cluster:
         server = cluster[1]
-        mode, programs = ("standalone", [former, None, former]) if begins_with_former else ("leader", [None, former])
+        mode, programs = ("standalone", [former, None, former]) if begins_with_former else ("leader", [None, None])
         for step, program in enumerate(programs):
             server.program = program
             server.launch()
@@ -108,6 +108,10 @@ def test_one_static_line_survives_upgrade_and_rollback(former, tmp_path, begins_
                 client.create(f"/steps/{step}", makepath=True)
                 assert len(client.get_children("/steps")) == step + 1
             assert server.stop() == 0
+        if not begins_with_former:
+            # Every member of this cluster of one was upgraded, which ends the option of a rollback.
+            server.program = former
+            assert "holds commands of version 5" in server.refuse()
 
 
 @pytest.mark.parametrize("line", ["4=127.0.0.1:1:2:observer;;3", "4=0.0.0.0:1:2:observer;3"])
