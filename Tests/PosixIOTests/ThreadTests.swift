@@ -35,27 +35,6 @@ struct ThreadTests {
         #expect(count.load(ordering: .relaxed) == 2000)
     }
 
-    @Test("a thread enters and leaves the idle class and keeps its niceness, if permitted")
-    func idleClass() {
-        let isAllowed = IdleClass.isAllowed(niceness: 5)
-        let seen = Mutex<[Int?]>([])
-        let thread = DedicatedThread(name: "idler", niceness: 5) {
-            let (policy, niceness) = (SchedulingClass.policy, SchedulingClass.niceness)
-            var policies: [Int?] = []
-            if isAllowed {
-                let thread = IdleClass.current
-                // Each second call finds the thread already in the target class.
-                for _ in 0..<2 { policies += [IdleClass.enter() ? 1 : -1, SchedulingClass.policy] }
-                for _ in 0..<2 { policies += [IdleClass.leave(thread) ? 1 : -1, SchedulingClass.policy] }
-            }
-            let isAsBefore = (SchedulingClass.policy, SchedulingClass.niceness) == (policy, niceness)
-            let all = policies + [isAsBefore ? 1 : -1]
-            seen.withLock { $0 = all }
-        }
-        thread.join()
-        #expect(seen.withLock { $0 } == (isAllowed ? [1, 5, -1, 5, 1, 0, 1, 0, 1] : [1]))
-    }
-
     @Test("a lock excludes")
     func locks() {
         // Sendable because `value` is touched only while `lock` is held.

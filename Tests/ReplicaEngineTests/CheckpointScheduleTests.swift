@@ -78,7 +78,7 @@ struct CheckpointScheduleTests {
         ]
         for (pages, commands) in cases {
             var schedule = CheckpointSchedule()
-            schedule.noteStore(byteCount: pages * 4_096)
+            schedule.noteStore(byteCount: pages * 4_096, allowsRuns: false)
             schedule.noteApplied(
                 commands: min(commands - 1, options.commandsPerCheckpointMax - 1), bytes: 1, deltaByteCount: 1,
                 nanoseconds: 1)
@@ -105,62 +105,21 @@ struct CheckpointScheduleTests {
         #expect(!schedule.isCheckpointDue(now: tick(3), options: options))
     }
 
-    @Test("a checkpoint runs at idle priority until writers would wait for it, and is then hurried once")
-    func pressing() {
-        var schedule = CheckpointSchedule()
-        schedule.noteApplied(commands: 5, bytes: 1, deltaByteCount: 1, nanoseconds: second)
-        var answers = [schedule.mustHurry(now: tick(1), options: options)]
-        let usesIdlePriority = schedule.checkpointBegan(now: tick(1), isNew: true)
-        schedule.noteApplied(commands: 5, bytes: 1, deltaByteCount: 1, nanoseconds: 89_000_000)
-        answers.append(schedule.mustHurry(now: tick(1_000), options: options))
-        schedule.noteApplied(commands: 5, bytes: 1, deltaByteCount: 1, nanoseconds: 2_000_000)
-        answers.append(schedule.mustHurry(now: tick(1_000), options: options))
-        answers.append(schedule.mustHurry(now: tick(1_000), options: options))
-        #expect(usesIdlePriority && !schedule.mustWait(options))
-        #expect(answers == [false, false, true, false])
-        schedule.checkpointEnded(slot: Slot(rawValue: 1), deltaByteCount: 1)
-        let givesWayAgain = schedule.checkpointBegan(now: tick(1_001), isNew: true)
-        schedule.noteApplied(
-            commands: 5, bytes: 1, deltaByteCount: options.deltaByteCountMax / 10 * 9, nanoseconds: 0)
-        let mustHurry = schedule.mustHurry(now: tick(1_001), options: options)
-        #expect(givesWayAgain && mustHurry)
-    }
-
-    @Test("a slow checkpoint is hurried even without pressure, and the next ones avoid idle priority for a while")
-    func late() {
-        var schedule = CheckpointSchedule()
-        var usesIdlePriority = [schedule.checkpointBegan(now: tick(5), isNew: true)]
-        var mustHurry = [schedule.mustHurry(now: tick(1_004), options: options)]
-        mustHurry.append(schedule.mustHurry(now: tick(1_005), options: options))
-        schedule.checkpointEnded(slot: Slot(rawValue: 1), deltaByteCount: 1)
-        usesIdlePriority.append(schedule.checkpointBegan(now: tick(61_004), isNew: true))
-        mustHurry.append(schedule.mustHurry(now: tick(99_004), options: options))
-        schedule.checkpointEnded(slot: Slot(rawValue: 2), deltaByteCount: 1)
-        usesIdlePriority.append(schedule.checkpointBegan(now: tick(61_005), isNew: true))
-        #expect(usesIdlePriority == [true, false, true])
-        #expect(mustHurry == [false, true, false])
-    }
-
-    @Test("a requested or retried checkpoint does not use idle priority")
-    func awaited() {
-        var schedule = CheckpointSchedule()
-        schedule.isRequested = true
-        let usesIdlePriority = schedule.checkpointBegan(now: tick(1), isNew: true)
-        schedule.checkpointFailed(retry: tick(2_001))
-        let givesWayAgain = schedule.checkpointBegan(now: tick(2_001), isNew: false)
-        let mustHurry = schedule.mustHurry(now: tick(9_000), options: options)
-        #expect(!usesIdlePriority && !givesWayAgain && !mustHurry)
-    }
-
-    @Test(
-        "a running checkpoint is hurried when another is requested or an operation waits for it",
-        arguments: [true, false])
-    func askedFor(isAwaited: Bool) {
+    @Test("while a checkpoint waits for the merge, each merge step lets writers continue a little")
+    func held() {
         var schedule = CheckpointSchedule()
         schedule.checkpointBegan(now: tick(1), isNew: true)
-        schedule.isRequested = !isAwaited
-        let mustHurry = schedule.mustHurry(now: tick(2), isAwaited: isAwaited, options: options)
-        #expect(mustHurry)
+        var counts: [Int] = []
+        for step in [0, 1, 2, 3, nil] {
+            schedule.heldStepCount = step
+            var count = 0
+            while !schedule.mustWait(options) {
+                schedule.noteApplied(commands: 1, bytes: 1, deltaByteCount: 1, nanoseconds: 1_000_000)
+                count += 1
+            }
+            counts.append(count)
+        }
+        #expect(counts == [15, 5, 5, 5, 70])
     }
 
     @Test("exported snapshots do not postpone scheduled ones, and a failed snapshot is retried")

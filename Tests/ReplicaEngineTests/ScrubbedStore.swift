@@ -21,7 +21,9 @@ final class ScrubbedStore: EngineStore {
     }
 
     func makeReader() throws(StorageFault) -> any ZnodeBaseReader { try store.makeReader() }
-    func writeCheckpoint(_ delta: Delta) throws(MaintenanceFailure) { try store.writeCheckpoint(delta) }
+    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure) {
+        try store.writeCheckpoint(delta, allowsRuns: allowsRuns)
+    }
     func writeSnapshot(
         to path: FilePath?, in snapshots: SnapshotDirectory, identity: DirectoryIdentity, time: WallClockTime
     ) throws(MaintenanceFailure) -> SnapshotReport {
@@ -33,8 +35,10 @@ final class ScrubbedStore: EngineStore {
         try store.prepare(from: reader, afterStep: afterStep)
     }
     func switchToPrepared() throws(MaintenanceFailure) { try store.switchToPrepared() }
-    func releaseCachedPages() { store.releaseCachedPages() }
-    func releaseCachedPagesIfIdle() { store.releaseCachedPagesIfIdle() }
+    var maintenanceNeed: MaintenanceNeed { store.maintenanceNeed }
+    func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport? {
+        try store.maintain(compacts: compacts)
+    }
     var byteCount: Int { store.byteCount }
     var figures: [(key: String, value: String)] { store.figures }
     func close() { store.close() }

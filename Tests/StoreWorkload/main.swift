@@ -1,4 +1,5 @@
-// Creates a store in the directory given as the first argument, and writes some checkpoints. A test records this
+// Creates a store in the directory given as the first argument, and writes some checkpoints. With a
+// second argument, it also writes runs, merges them and compacts the file. A test records this
 // process's system calls. Acknowledgements are printed line by line to standard output, so that they appear in the
 // recording too.
 
@@ -24,7 +25,10 @@ final class Workload {
     private var time: Int64 = 1_700_000_000_000
 
     init(_ directory: FilePath) throws {
-        store = try ZnodeStore.open(directory)
+        var options = ZnodeStoreOptions()
+        (options.tuning.pageCreditByteCount, options.tuning.pagesPerMergeStep) = (1, 2)
+        options.tuning.bytesPerCompactionStep = 24_000
+        store = try ZnodeStore.open(directory, options: options)
         say("opened")
         tree = try ZnodeTree.open(store)
         let body = ByteBuilder()
@@ -43,10 +47,10 @@ final class Workload {
             CommandHeader(kind: operation.rawValue, session: session, attachment: attachment, sequence: sequence), body)
     }
 
-    func checkpoint() throws {
+    func checkpoint(allowsRuns: Bool = false) throws {
         let delta = tree.freeze()
         say("writing \(delta.meta.appliedSlot.rawValue)")
-        try store.writeCheckpoint(delta)
+        try store.writeCheckpoint(delta, allowsRuns: allowsRuns)
         say("written \(delta.meta.appliedSlot.rawValue)")
         try tree.dropFrozen()
     }
@@ -81,3 +85,14 @@ for round in 0..<6 {
     }
     try workload.checkpoint()
 }
+for round in 0..<(CommandLine.arguments.count > 2 ? 6 : 0) {
+    for name in (0..<6).map({ "/d/\($0)-\(170 + round)" }) {
+        try workload.run(.setData) { $0.append(setDataRequest: name, data: [UInt8(round)], version: -1) }
+    }
+    try workload.run(.delete) { $0.append(deleteRequest: "/d/5-\(130 + round)", version: -1) }
+    try workload.checkpoint(allowsRuns: true)
+    for step in 0..<3 { _ = try workload.store.maintain(compacts: round == 1 && step == 0) }
+    try workload.tree.renewReader()
+}
+let status = workload.store.status
+exit(CommandLine.arguments.count == 2 || status.mergeStepCount > 0 && status.compactionCount == 1 ? 0 : 1)

@@ -80,7 +80,7 @@ struct CheckpointTests {
         Set(try store.chunkRows().map { Array($0.key.prefix(8)) }).count
     }
 
-    @Test("that appends rows fills pages completely")
+    @Test("that appends rows fills pages, except for 14 bytes per row")
     func appends() throws {
         let directory = try ScratchDirectory("store-append")
         let driver = try StoreDriver(directory.path)
@@ -91,11 +91,10 @@ struct CheckpointTests {
             if number % 500 == 0 { try driver.checkpoint() }
         }
         try driver.checkpoint()
-        let view = try StoreView(driver.store.environment, driver.store.databases)
-        let statistics = try view.transaction.statistics(driver.store.databases.nodes)
-        let byteCount = try driver.store.nodeRows().reduce(0) { $0 + $1.key.count + $1.value.count + 10 }
-        #expect(Double(statistics.leafPageCount * 4_080) < Double(byteCount) * 1.08)
-        #expect(statistics.overflowPageCount == 0)
+        let byteCount = try driver.store.nodeRows().reduce(0) { $0 + $1.key.count + $1.value.count + 10 + 14 }
+        #expect(try Double(driver.store.leafPageCount() * 4_080) < Double(byteCount) * 1.08)
+        #expect(
+            try driver.store.file.beginReading().statistics(driver.store.file.databases.nodes).overflowPageCount == 0)
     }
 
     @Test("that adds children to many parents in turn keeps pages full and preserves the following rows")
@@ -119,10 +118,8 @@ struct CheckpointTests {
             #expect(try driver.store.nodeRows() == driver.model.rows.map { StoredRow($0) }, "round \(round)")
         }
         #expect(try driver.store.verify().findings == [])
-        let view = try StoreView(driver.store.environment, driver.store.databases)
-        let statistics = try view.transaction.statistics(driver.store.databases.nodes)
-        let byteCount = try driver.store.nodeRows().reduce(0) { $0 + $1.key.count + $1.value.count + 10 }
-        #expect(Double(statistics.leafPageCount * 4_080) < Double(byteCount) * 1.3)
+        let byteCount = try driver.store.nodeRows().reduce(0) { $0 + $1.key.count + $1.value.count + 10 + 14 }
+        #expect(try Double(driver.store.leafPageCount() * 4_080) < Double(byteCount) * 1.3)
     }
 
     @Test("that writes the same delta twice gives the same rows")

@@ -31,7 +31,7 @@ struct StoreDamageTests {
             let driver = try makeSampleStore(source.path)
             try driver.delete("/dir/z9")
             try driver.checkpoint()
-            used = driver.store.environment.information.usedByteCount / 4_096
+            used = driver.store.file.environment.information.usedByteCount / 4_096
             rows = [
                 try driver.store.nodeRows(), try driver.store.chunkRows(), try driver.store.systemRows(),
             ]
@@ -149,24 +149,24 @@ struct StoreDamageTests {
         let session = try #require(try store.systemRows().first { $0.key.first == UInt8(ascii: "s") })
         try driver.set("/dir/z50", [1, 2, 3])
         try driver.checkpoint()
-        var transaction = try store.environment.beginWriting()
+        var transaction = try store.file.environment.beginWriting()
         var expected = ""
         switch damage {
         case "child lost":
-            try transaction.remove(store.databases.nodes, child.key.span.bytes)
+            try transaction.remove(store.file.databases.nodes, child.key.span.bytes)
             expected = "znodes"
         case "parent lost":
-            try transaction.remove(store.databases.nodes, parent.key.span.bytes)
+            try transaction.remove(store.file.databases.nodes, parent.key.span.bytes)
             expected = "znodes"
         case "older row":
-            try transaction.put(store.databases.nodes, child.key.span.bytes, child.value.span.bytes)
+            try transaction.put(store.file.databases.nodes, child.key.span.bytes, child.value.span.bytes)
             expected = "digest of the znodes"
         case "orphan piece":
             let key: [UInt8] = [0, 0, 0, 0, 0, 0, 0, 9, 0, 0]
-            try transaction.put(store.databases.chunks, key.span.bytes, key.span.bytes)
+            try transaction.put(store.file.databases.chunks, key.span.bytes, key.span.bytes)
             expected = "belongs to no znode"
         default:
-            try transaction.remove(store.databases.system, session.key.span.bytes)
+            try transaction.remove(store.file.databases.system, session.key.span.bytes)
             expected = "sessions"
         }
         try transaction.commit()
@@ -181,10 +181,10 @@ struct StoreDamageTests {
         let store = driver.store
         let child = try #require(try store.nodeRows().first { $0.key.suffix(3) == Array("z50".utf8) })
         let parent = try #require(try store.nodeRows().first { $0.key.suffix(3) == Array("dir".utf8) })
-        var transaction = try store.environment.beginWriting()
-        try transaction.remove(store.databases.nodes, child.key.span.bytes)
+        var transaction = try store.file.environment.beginWriting()
+        try transaction.remove(store.file.databases.nodes, child.key.span.bytes)
         try transaction.commit()
-        let view = try StoreView(store.environment, store.databases)
+        let view = try StoreView(store.file)
         let faults = try FamilySearch.run(view)
         let key = hexadecimal(parent.key.span.bytes)
         #expect(faults.count == 1)
@@ -200,9 +200,9 @@ struct StoreDamageTests {
             var marker = StoreMarker()
             marker.version = 9
             let value = marker.encode()
-            var transaction = try driver.store.environment.beginWriting()
+            var transaction = try driver.store.file.environment.beginWriting()
             let key = StoreMarker.key
-            try transaction.put(driver.store.databases.system, key.span.bytes, value.bytes)
+            try transaction.put(driver.store.file.databases.system, key.span.bytes, value.bytes)
             try transaction.commit()
         }
         var error = #expect(throws: StoreError.self) { try ZnodeStore.open(directory.path) }

@@ -92,12 +92,12 @@ struct PageAuditTests {
             let environment = try Environment.open(directory.file(Self.name).string)
             var transaction = try environment.beginWriting()
             let databases = try StoreDatabases(making: transaction)
-            try StoreBuilder.putMarker(&transaction, databases)
+            try StoreMarker().write(&transaction, databases)
             try transaction.commit()
         }
         do {
             let driver = try makeSampleStore(directory.path, znodes: 2_000)
-            #expect(driver.store.environment.pageByteCount == pageByteCount)
+            #expect(driver.store.file.environment.pageByteCount == pageByteCount)
             for number in 0..<1_500 { try driver.delete("/dir/z\(number)") }
             try driver.checkpoint()
             #expect(try driver.store.verify().findings == [])

@@ -31,14 +31,15 @@ final class StoreDriver {
     let directory: FilePath
     let store: ZnodeStore
     var tree: ZnodeTree
-    let model = ModelZnodeBase()
+    let model: ModelZnodeBase
     private let output = ApplyOutput()
     private let session = SessionID(rawValue: 0x0100_0000_0000_0001)
     private let attachment = AttachmentID(rawValue: 4)
-    private var sequence: UInt64 = 0
+    var sequence: UInt64 = 0
     private var time: Int64 = 1_700_000_000_000
 
-    init(_ directory: FilePath, options: ZnodeStoreOptions = .init()) throws {
+    init(_ directory: FilePath, options: ZnodeStoreOptions = .init(), model: ModelZnodeBase = .init()) throws {
+        self.model = model
         self.directory = directory
         store = try ZnodeStore.open(directory, options: options)
         tree = try ZnodeTree.open(store)
@@ -98,9 +99,9 @@ final class StoreDriver {
     }
 
     /// Freezes the delta, writes it to the store and the model, and drops it.
-    func checkpoint() throws {
+    func checkpoint(allowsRuns: Bool = false) throws {
         let delta = tree.freeze()
-        try store.writeCheckpoint(delta)
+        try store.writeCheckpoint(delta, allowsRuns: allowsRuns)
         model.writeCheckpoint(delta)
         try tree.dropFrozen()
     }
@@ -116,18 +117,18 @@ final class StoreDriver {
 }
 
 extension ZnodeStore {
-    /// All rows of one database, in key order.
-    private func rows(_ database: KeyPath<StoreDatabases, Database>) throws -> [StoredRow] {
+    /// All rows of one database, or for nil those of all znodes, in key order.
+    func rows(_ database: Database?) throws -> [StoredRow] {
         var rows: [StoredRow] = []
-        let view = try StoreView(environment, databases)
-        try view.forEachRow(databases[keyPath: database], "test", from: RawSpan()) { key, value in
+        try StoreView(file).scan(database, "test") { key, value in
             rows.append(StoredRow(key: key.copied, value: value.copied))
             return true
         }
         return rows
     }
 
-    func nodeRows() throws -> [StoredRow] { try rows(\.nodes) }
-    func chunkRows() throws -> [StoredRow] { try rows(\.chunks) }
-    func systemRows() throws -> [StoredRow] { try rows(\.system) }
+    func nodeRows() throws -> [StoredRow] { try rows(nil) }
+    func chunkRows() throws -> [StoredRow] { try rows(file.databases.chunks) }
+    func systemRows() throws -> [StoredRow] { try rows(file.databases.system) }
+    func leafPageCount() throws -> Int { try file.beginReading().statistics(file.databases.nodes).leafPageCount }
 }

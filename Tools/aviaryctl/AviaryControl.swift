@@ -33,7 +33,9 @@ struct AviaryControl: AsyncParsableCommand {
             CommandGroup(name: "Snapshot", subcommands: [SnapshotCommand.self, RestoreCommand.self]),
             CommandGroup(
                 name: "ZooKeeper", subcommands: [ImportZooKeeperCommand.self, ExportZooKeeperCommand.self]),
-            CommandGroup(name: "Server", subcommands: [StatusCommand.self, ClusterCommand.self, LeaderCommand.self]),
+            CommandGroup(
+                name: "Server",
+                subcommands: [StatusCommand.self, ClusterCommand.self, LeaderCommand.self, CompactCommand.self]),
             CommandGroup(name: "Security", subcommands: [CertificatesCommand.self, UserCommand.self]),
             CommandGroup(
                 name: "Client",

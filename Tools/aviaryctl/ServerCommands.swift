@@ -24,6 +24,15 @@ func ask(_ question: ControlMessage, _ directory: String) async throws -> Contro
     return answer
 }
 
+/// Prints every two seconds how long the server has been working on a request, until the task is cancelled.
+func reportElapsedTime(_ work: String) async throws {
+    let start = ContinuousClock.now
+    while true {
+        try await Task.sleep(for: .seconds(2))
+        printError("\(work): \((ContinuousClock.now - start).components.seconds) s")
+    }
+}
+
 /// Prints the metrics of a running server.
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

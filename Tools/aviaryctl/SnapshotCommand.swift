@@ -58,7 +58,7 @@ struct CreateSnapshot: AsyncParsableCommand {
         var question = ControlMessage(("command", "snapshot"))
         if let path { question = ControlMessage(("command", "snapshot"), ("path", absolute(path))) }
         guard question.isWritable else { throw ValidationError("--to must not contain line breaks") }
-        let waiting = Task { try await reportElapsedTime() }
+        let waiting = Task { try await reportElapsedTime("the server is writing the snapshot") }
         defer { waiting.cancel() }
         let answer: ControlMessage
         do throws(ControlClient.NoServer) {
@@ -102,14 +102,6 @@ struct CreateSnapshot: AsyncParsableCommand {
         } catch {
             printError("aviaryctl: \(error)")
             throw ExitCode(error)
-        }
-    }
-
-    private func reportElapsedTime() async throws {
-        let start = ContinuousClock.now
-        while true {
-            try await Task.sleep(for: .seconds(2))
-            printError("the server is writing the snapshot: \((ContinuousClock.now - start).components.seconds) s")
         }
     }
 

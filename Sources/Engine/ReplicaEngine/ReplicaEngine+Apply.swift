@@ -27,6 +27,7 @@ extension ReplicaEngine {
         for outcome in maintenance.takeOutcomes() {
             switch outcome {
             case .checkpoint(let result): checkpointer.checkpointEnded(result, self)
+            case .upkeep(let result): checkpointer.upkeep.stepEnded(result, self)
             case .snapshot(let result, let isOwn, let done):
                 checkpointer.snapshotEnded(result, isOwn: isOwn, done, self)
             case .scrub(let findings): checkpointer.scrubEnded(findings, self)
@@ -280,7 +281,9 @@ extension ReplicaEngine {
         for gateway in gateways.all { gateway.commandsDropped() }
         noteCongestion()
         checkpointer.schedule.installed(slot: slot, now: now)
-        checkpointer.schedule.noteStore(byteCount: store.byteCount)
+        checkpointer.upkeep.failRequests(
+            MaintenanceFailure("the store was replaced by a peer's snapshot, and is compact"))
+        checkpointer.upkeep.poll(self)
         step { $0.installed(through: slot, memberships, into: &$1) }
         _ = try? log.append(chosenThrough: slot)
         checkpointer.releaseLog(self)

@@ -3,7 +3,7 @@ package import CoreTypes
 internal import DurableLog
 package import PosixIO
 package import SystemPackage
-internal import ZnodeTree
+package import ZnodeTree
 
 extension ReplicaEngine {
     /// Opens a data directory and replays its log. A standalone engine is the leader when this returns.
@@ -52,6 +52,12 @@ extension ReplicaEngine {
     ) {
         if let stopReason { return done(.failure(MaintenanceFailure(stopReason))) }
         checkpointer.requestSnapshot(to: path.map { FilePath($0) }, done: done, self)
+    }
+
+    /// Rewrites the store without its free space, while the engine serves. `done` is called on the engine's thread.
+    package func requestCompaction(done: @escaping @Sendable (Result<CompactionReport, MaintenanceFailure>) -> Void) {
+        if let stopReason { return done(.failure(MaintenanceFailure(stopReason))) }
+        checkpointer.requestCompaction(done: done, self)
     }
 
     /// Starts a checkpoint soon, even if none is due.
@@ -141,10 +147,10 @@ extension ReplicaEngine {
                 return "cannot write the transaction log; the next start will fetch the missing slots"
             }
             if let frozen = shared.withLock({ $0.frozenDelta }) {
-                try store.writeCheckpoint(frozen)
+                try store.writeCheckpoint(frozen, allowsRuns: allowsRuns)
                 try dropFrozen()
             }
-            try store.writeCheckpoint(shared.withLock { $0.freeze() })
+            try store.writeCheckpoint(shared.withLock { $0.freeze() }, allowsRuns: allowsRuns)
             return nil
         } catch {
             return "the final checkpoint failed, so the next start will replay the transaction log: \(error.message)"

@@ -42,6 +42,10 @@ extension ReplicaEngine {
         return max(common, commandVersion)
     }
 
+    /// Whether the store may write runs, which 0.1 and 0.2 cannot read. In a cluster that waits until no member can
+    /// roll back.
+    var allowsRuns: Bool { !isClustered || commandVersion >= CommandVersion.fifth }
+
     /// Whether a client may use a feature that needs `version`. A standalone server activates that version with its
     /// next proposal.
     package func begins(version: UInt16) -> Bool {

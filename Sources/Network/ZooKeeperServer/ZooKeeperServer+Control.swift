@@ -4,6 +4,7 @@ import Logging
 import NIOCore
 import PeerTransport
 import ReplicaEngine
+import ZnodeTree
 
 /// Requests from `aviaryctl` over the control socket; the article *ControlSocket* lists the commands.
 extension ZooKeeperServer {
@@ -11,6 +12,7 @@ extension ZooKeeperServer {
     func answer(to request: ControlMessage) -> EventLoopFuture<ControlMessage> {
         switch request["command"] {
         case "snapshot": return takeSnapshot(to: request["path"])
+        case "compact": return compact()
         case "status": return eventLoop.makeSucceededFuture(status())
         case "cluster": return eventLoop.makeSucceededFuture(describeCluster())
         case "change-cluster": return changeCluster(request)
@@ -60,6 +62,19 @@ extension ZooKeeperServer {
             let leader = engine.leader
             return leader == .none ? ControlMessage() : ControlMessage(("leader", "\(engine.serverID(of: leader))"))
         }.nonisolated()
+    }
+
+    private func compact() -> EventLoopFuture<ControlMessage> {
+        let promise = eventLoop.makePromise(of: ControlMessage.self)
+        engine.requestCompaction { result in
+            switch result {
+            case .success(let report):
+                promise.succeed(
+                    ControlMessage(("before", "\(report.formerByteCount)"), ("after", "\(report.byteCount)")))
+            case .failure(let failure): promise.succeed(.failure(failure.message))
+            }
+        }
+        return promise.futureResult
     }
 
     private func takeSnapshot(to path: String?) -> EventLoopFuture<ControlMessage> {

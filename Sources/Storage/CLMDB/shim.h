@@ -129,6 +129,21 @@ static inline int aviary_lmdb_has_room(size_t byte_count) {
     return 1;
 }
 
+/// Writes a row so that at least `room` bytes of its page stay free. LMDB has no fill factor, so this first reserves a
+/// value that is longer by `room`, which decides the page, and then replaces it.
+static inline int aviary_lmdb_put(MDB_cursor *cursor, MDB_val *key, MDB_val *value, unsigned int flags, long room) {
+    if (room <= 0) return mdb_cursor_put(cursor, key, value, flags);
+    MDB_val padded = {value->mv_size + (size_t)room, NULL};
+    int code = mdb_cursor_put(cursor, key, &padded, flags | MDB_RESERVE);
+    return code ? code : mdb_cursor_put(cursor, key, value, MDB_CURRENT);
+}
+
+/// Compares two keys in LMDB's default order. Returns a negative number, zero or a positive number.
+static inline int aviary_lmdb_compare(MDB_val left, MDB_val right) {
+    int order = memcmp(left.mv_data, right.mv_data, left.mv_size < right.mv_size ? left.mv_size : right.mv_size);
+    return order ? order : (left.mv_size > right.mv_size) - (left.mv_size < right.mv_size);
+}
+
 /// The page size of this machine, in bytes.
 static inline size_t aviary_lmdb_machine_page(void) { return (size_t)sysconf(_SC_PAGESIZE); }
 

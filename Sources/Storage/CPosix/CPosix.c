@@ -131,6 +131,12 @@ int aviary_remove_gradually(const char *path, const char *directory) {
     return outcome;
 }
 
+int aviary_shrink_unreachable(int descriptor, const char *directory) {
+    struct stat status;
+    if (!is_unseen(descriptor, directory, &status)) return 0;
+    return status.st_size > 4 << 20 && ftruncate(descriptor, status.st_size - (4 << 20)) == 0;
+}
+
 int aviary_remove(const char *path) { return remove(path) == 0 ? 0 : -errno; }
 
 int aviary_exists(const char *path) {
@@ -282,45 +288,6 @@ int aviary_thread_join(uint64_t thread) { return -pthread_join((pthread_t)thread
 int64_t aviary_processor_count(void) { return sysconf(_SC_NPROCESSORS_ONLN); }
 
 uint64_t aviary_thread_self(void) { return (uint64_t)pthread_self(); }
-
-int aviary_thread_number(void) { return (int)syscall(SYS_gettid); }
-
-// Moves the thread with kernel thread ID `number` from scheduling policy `from` to policy `to`. Uses raw system calls,
-// because not every C library has wrappers that take a thread ID. The niceness is unchanged.
-static int move_thread(int number, int from, int to) {
-    struct sched_param none = {0};
-    long policy = syscall(SYS_sched_getscheduler, number);
-    if (policy < 0) return -errno;
-    if (policy != from) return -EBUSY;
-    return syscall(SYS_sched_setscheduler, number, to, &none) == 0 ? 0 : -errno;
-}
-
-int aviary_thread_enter_idle_class(void) {
-    int number = aviary_thread_number();
-    // Set the thread's I/O priority explicitly from its niceness, unless it is already set. Otherwise the kernel
-    // derives the I/O priority from the CPU scheduling class, and SCHED_IDLE would also make the thread's I/O idle; see
-    // ioprio_set(2). I/O class 2 is best effort.
-    int niceness = getpriority(PRIO_PROCESS, (id_t)number);
-    if (syscall(SYS_ioprio_get, 1, number) >> 13 == 0)
-        (void)syscall(SYS_ioprio_set, 1, number, 2 << 13 | (niceness + 20) / 5);
-    return move_thread(number, SCHED_OTHER, SCHED_IDLE);
-}
-
-int aviary_thread_leave_idle_class(int number) {
-    int outcome = move_thread(number, SCHED_IDLE, SCHED_OTHER);
-    return outcome == -EBUSY && syscall(SYS_sched_getscheduler, number) == SCHED_OTHER ? 0 : outcome;
-}
-
-// Tests whether the process may raise a thread's priority, by raising the niceness by one and lowering it again. The
-// kernel requires the same privilege for leaving SCHED_IDLE. Without the privilege, the calling thread's niceness stays
-// one higher.
-int aviary_thread_can_raise_priority(void) {
-    int number = aviary_thread_number();
-    int niceness = getpriority(PRIO_PROCESS, (id_t)number);
-    if (niceness == 19) return 0;
-    return setpriority(PRIO_PROCESS, (id_t)number, niceness + 1) == 0
-        && setpriority(PRIO_PROCESS, (id_t)number, niceness) == 0;
-}
 
 void aviary_thread_yield(void) { sched_yield(); }
 

@@ -44,6 +44,10 @@ internal import CLMDB
     @_lifetime(self: copy self)
     package mutating func moveToNext() throws(LMDBError) -> Bool { try place.move(MDB_NEXT, path) }
 
+    /// Moves to the previous row. Returns false if there is none.
+    @_lifetime(self: copy self)
+    package mutating func moveToPrevious() throws(LMDBError) -> Bool { try place.move(MDB_PREV, path) }
+
     /// Moves to the first row with an equal or greater key, comparing unsigned bytes. Returns false if there is none.
     @_lifetime(self: copy self)
     package mutating func move(toOrAfter key: RawSpan) throws(LMDBError) -> Bool {

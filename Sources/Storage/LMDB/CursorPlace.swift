@@ -41,6 +41,10 @@ internal import CLMDB
         return try arrived(code, path)
     }
 
+    /// Whether the current row is in the memory map, as opposed to a page that a write transaction has copied.
+    /// True if the map's address is unknown.
+    var isMapped: Bool { unsafe bounds.end == 0 || (bounds.start..<bounds.end).contains(UInt(bitPattern: key.mv_data)) }
+
     /// Clears the current row.
     mutating func forget() {
         unsafe key = MDB_val()

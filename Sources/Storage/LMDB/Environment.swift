@@ -16,7 +16,7 @@ internal import Synchronization
 @safe package final class Environment: @unchecked Sendable {
     /// LMDB's handle; valid until `deinit`.
     let pointer: OpaquePointer
-    /// The data file.
+    /// The data file, as it appears in errors.
     package let path: String
     let format: FileFormat
     /// Address space reserved, in bytes.
@@ -29,7 +29,8 @@ internal import Synchronization
     let map: UnsafeMutableRawPointer?
     /// Read transactions that are reset and wait for reuse.
     let pool = Mutex<[ReadHandle]>([])
-    private let identity: EnvironmentIdentity
+    /// Nil after another environment has taken over this one's file name.
+    private let identity: Mutex<EnvironmentIdentity?>
 
     /// Opens the data file at `path`. Creates it if necessary, readable only by this user.
     ///
@@ -41,7 +42,7 @@ internal import Synchronization
         guard EnvironmentIdentity.enter(identity) else { throw LMDBError(.openTwice, "open", path: path) }
         do throws(LMDBError) {
             let pointer = unsafe try openedEnvironment(path, options)
-            return unsafe Environment(pointer, path: path, format: format, identity: identity)
+            return unsafe Environment(pointer, path: path, options, format: format, identity: identity)
         } catch {
             EnvironmentIdentity.leave(identity)
             throw error
@@ -53,15 +54,18 @@ internal import Synchronization
         EnvironmentIdentity.contains(try EnvironmentIdentity(of: path))
     }
 
-    private init(_ pointer: OpaquePointer, path: String, format: FileFormat, identity: EnvironmentIdentity) {
+    private init(
+        _ pointer: OpaquePointer, path: String, _ options: EnvironmentOptions, format: FileFormat,
+        identity: EnvironmentIdentity
+    ) {
         var information = unsafe MDB_envinfo()
         unsafe mdb_env_info(pointer, &information)
         var statistics = MDB_stat()
         unsafe mdb_env_stat(pointer, &statistics)
         unsafe self.pointer = pointer
-        self.path = path
+        self.path = options.finalPath ?? path
         self.format = format
-        self.identity = identity
+        self.identity = Mutex(identity)
         mapByteCount = unsafe information.me_mapsize
         pageByteCount = Int(statistics.ms_psize)
         let inode = (try? EnvironmentIdentity.status(of: path, reportedAs: path))?.1 ?? 0
@@ -76,7 +80,13 @@ internal import Synchronization
             handles.removeAll()
         }
         unsafe aviary_lmdb_close(pointer)
-        EnvironmentIdentity.leave(identity)
+        if let identity = identity.withLock({ $0 }) { EnvironmentIdentity.leave(identity) }
+    }
+
+    /// Records that this environment's file was renamed over the file of `replaced`, which may stay open.
+    package func takeName(of replaced: Environment) {
+        let name = replaced.identity.withLock { exchange(&$0, with: nil) }
+        if let former = identity.withLock({ exchange(&$0, with: name) }) { EnvironmentIdentity.leave(former) }
     }
 
     private static func openedEnvironment(
@@ -105,7 +115,7 @@ internal import Synchronization
         try check(unsafe mdb_env_set_maxdbs(pointer, UInt32(options.databaseCountMax)), "reserve databases", path)
         try check(unsafe mdb_env_set_maxreaders(pointer, UInt32(options.readerCountMax)), "reserve readers", path)
         try check(unsafe aviary_lmdb_open_exclusive(pointer, path, flags, 0o600), "open", path)
-        unsafe aviary_lmdb_explain_assertions(pointer, path)
+        unsafe aviary_lmdb_explain_assertions(pointer, options.finalPath ?? path)
     }
 }
 
@@ -115,7 +125,7 @@ package struct EnvironmentOptions: Sendable {
     /// is large because a reservation costs no memory, and LMDB cannot grow a map while transactions are open.
     package var mapByteCount = 1 << 40
     /// The maximum number of named databases.
-    package var databaseCountMax = 8
+    package var databaseCountMax = 60
     /// The maximum number of concurrent read transactions.
     package var readerCountMax = 126
     /// Whether the kernel reads ahead on a page cache miss. That helps while the file fits in memory. Beyond that,
@@ -123,6 +133,8 @@ package struct EnvironmentOptions: Sendable {
     package var readsAhead = true
     /// Opens for reading only; fails when the file does not exist.
     package var isReadOnly = false
+    /// The path to which a temporary file will be renamed while it is open. Errors show this path.
+    package var finalPath: String?
 
     package init() {}
 }

@@ -62,19 +62,7 @@ internal import Synchronization
     /// Returns an unpositioned cursor over a database. Reuses a cached cursor to avoid an allocation.
     @_lifetime(borrow self)
     package func cursor(_ database: Database) throws(LMDBError) -> Cursor {
-        if let kept = unsafe handle.takeCursor(database.handle) {
-            let code = unsafe mdb_cursor_renew(handle.transaction, kept)
-            guard code == 0 else {
-                unsafe mdb_cursor_close(kept)
-                throw LMDBError(code: code, "renew cursor", path: environment.path)
-            }
-            return unsafe Cursor(kept, database, handle, environment.path)
-        }
-        var opened: OpaquePointer?
-        try check(
-            unsafe mdb_cursor_open(handle.transaction, database.handle, &opened), "open cursor", environment.path)
-        guard let opened = unsafe opened else { throw LMDBError(.fatal, "open cursor", path: environment.path) }
-        return unsafe Cursor(opened, database, handle, environment.path)
+        unsafe Cursor(try handle.openCursor(database, environment.path), database, handle, environment.path)
     }
 
     /// Pages and entries of a database.
@@ -126,24 +114,32 @@ extension Environment {
     /// The address range in which this transaction's values must be. A value outside it indicates a corrupt page.
     var bounds = ValueBounds()
     /// Cached cursors, indexed by database handle. Handles beyond the array have no cached cursor.
-    private var cursors: InlineArray<8, OpaquePointer?>
+    private var cursors: InlineArray<64, OpaquePointer?>
 
     init(_ transaction: OpaquePointer) {
         unsafe self.transaction = transaction
         unsafe cursors = InlineArray(repeating: nil)
     }
 
-    /// Takes the cursor kept for a database, to be renewed by the caller.
-    func takeCursor(_ database: UInt32) -> OpaquePointer? {
-        guard database < 8 else { return nil }
-        let cursor = unsafe cursors[Int(database)]
-        unsafe cursors[Int(database)] = nil
-        return unsafe cursor
+    /// Returns a cursor for a database. Reuses the cached one if there is one.
+    func openCursor(_ database: Database, _ path: String) throws(LMDBError) -> OpaquePointer {
+        let index = Int(database.handle)
+        if unsafe index < cursors.count, let kept = unsafe cursors[index] {
+            unsafe cursors[index] = nil
+            let code = unsafe mdb_cursor_renew(transaction, kept)
+            if code == 0 { return unsafe kept }
+            unsafe mdb_cursor_close(kept)
+            throw LMDBError(code: code, "renew cursor", path: path)
+        }
+        var opened: OpaquePointer?
+        try check(unsafe mdb_cursor_open(transaction, database.handle, &opened), "open cursor", path)
+        guard let opened = unsafe opened else { throw LMDBError(.fatal, "open cursor", path: path) }
+        return unsafe opened
     }
 
     /// Keeps a cursor for the next use, or closes it.
     func giveBack(cursor: OpaquePointer, _ database: UInt32) {
-        if database < 8, unsafe cursors[Int(database)] == nil {
+        if unsafe database < cursors.count, unsafe cursors[Int(database)] == nil {
             unsafe cursors[Int(database)] = cursor
         } else {
             unsafe mdb_cursor_close(cursor)
@@ -152,7 +148,7 @@ extension Environment {
 
     /// Ends the transaction for good; the handle must not be used again.
     func end() {
-        for index in 0..<8 {
+        for index in unsafe cursors.indices {
             if let cursor = unsafe cursors[index] { unsafe mdb_cursor_close(cursor) }
         }
         unsafe mdb_txn_abort(transaction)

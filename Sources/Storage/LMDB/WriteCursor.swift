@@ -52,16 +52,23 @@ internal import CLMDB
     /// which rows share a page.
     package var rowAddress: UInt { unsafe UInt(bitPattern: place.key.mv_data) }
 
-    /// Sets the value of a key.
-    @_lifetime(self: copy self)
-    package mutating func put(_ key: RawSpan, _ value: RawSpan) throws(LMDBError) { try put(key, value, 0) }
+    /// Whether the current row's page is still unchanged in this transaction, so that a change must copy it.
+    package var isOnCleanPage: Bool { place.isMapped }
 
-    /// Appends a row whose key is greater than all others. Fills pages completely and needs no search.
+    /// Sets the value of a key.
+    ///
+    /// - Parameter room: the bytes that must stay free in the row's page. If they do not, the page is split.
+    @_lifetime(self: copy self)
+    package mutating func put(_ key: RawSpan, _ value: RawSpan, leaving room: Int = 0) throws(LMDBError) {
+        try put(key, value, 0, room: room)
+    }
+
+    /// Appends a row whose key is greater than all others. Needs no search, and fills each page except for `room`.
     ///
     /// - Throws: `.keyExists` when the key is not the greatest.
     @_lifetime(self: copy self)
-    package mutating func append(_ key: RawSpan, _ value: RawSpan) throws(LMDBError) {
-        try put(key, value, UInt32(MDB_APPEND))
+    package mutating func append(_ key: RawSpan, _ value: RawSpan, leaving room: Int = 0) throws(LMDBError) {
+        try put(key, value, UInt32(MDB_APPEND), room: room)
     }
 
     /// Removes the row the cursor was moved to; `moveToNext` then goes to the one after it.
@@ -72,11 +79,11 @@ internal import CLMDB
     }
 
     @_lifetime(self: copy self)
-    private mutating func put(_ key: RawSpan, _ value: RawSpan, _ flags: UInt32) throws(LMDBError) {
+    private mutating func put(_ key: RawSpan, _ value: RawSpan, _ flags: UInt32, room: Int) throws(LMDBError) {
         place.forget()
         let pointer = unsafe place.pointer
         let code = unsafe withValue(key) { key in
-            unsafe withValue(value) { unsafe mdb_cursor_put(pointer, &key, &$0, flags) }
+            unsafe withValue(value) { unsafe aviary_lmdb_put(pointer, &key, &$0, flags, room) }
         }
         try check(code, "write", path)
     }

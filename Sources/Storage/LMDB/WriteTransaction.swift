@@ -92,6 +92,11 @@ internal import CoreTypes
         return true
     }
 
+    /// Removes all rows of a database. The database and its handle remain.
+    package func removeAll(_ database: Database) throws(LMDBError) {
+        try check(unsafe mdb_drop(open, database.handle, 0), "empty a database", environment.path)
+    }
+
     /// Returns a cursor that modifies a database. It is cheaper than `put` for rows in key order.
     @_lifetime(borrow self)
     package func cursor(_ database: Database) throws(LMDBError) -> WriteCursor {

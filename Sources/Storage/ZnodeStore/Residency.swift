@@ -3,7 +3,8 @@ internal import PosixIO
 internal import Synchronization
 internal import SystemPackage
 
-/// Limits the number of the store's pages that are resident in this process's page tables.
+/// Measures the store's pages that are resident in this process's page tables. Limits them for offline tools, which
+/// read each page only once. A server has no limit.
 ///
 /// These are clean pages that the kernel can reclaim at any time. They count as this process's memory, however, and the
 /// kernel offers no limit for them. Above the limit, this class releases consecutive 8 MiB windows of the file,
@@ -11,16 +12,11 @@ internal import SystemPackage
 /// back at the cost of one minor fault per 64 KiB.
 final class Residency: Sendable {
     private let environment: Environment
-    private let byteCountMax: Int
+    private let byteCountMax: Int?
     /// `/proc/self/statm`, kept open; nil where there is none.
     private let statistics: (any File)?
     /// The resident size of mapped files before the store was opened, which is the executable itself.
     private let baseByteCount: Int
-    private let releaseCount = Atomic(0)
-    /// The approximate number of reads since the last `releaseAfterWork`.
-    private let readCount = Atomic(0)
-    /// The value of `readCount` at the last `releaseIfIdle`. If it is unchanged at the next call, the store is idle.
-    private let idleReadCount = Atomic(-1)
     /// A counter that selects the next 8 MiB range of the data file whose pages are released, so that releases rotate
     /// through the file.
     private let windowStart = Atomic(0)
@@ -29,11 +25,8 @@ final class Residency: Sendable {
     /// `releaseAll` does nothing unless more than this many bytes of the store are resident, because the gain would be
     /// too small.
     private static let releasedByteCountMin = 16 * 1_048_576
-    /// With fewer reads than this between two checkpoints, readers are considered inactive, and `releaseAfterWork`
-    /// removes all of the store's pages from the process's resident memory.
-    private static let readCountMin = 16_384
 
-    init(_ environment: Environment, byteCountMax: Int) {
+    init(_ environment: Environment, byteCountMax: Int?) {
         self.environment = environment
         self.byteCountMax = byteCountMax
         statistics = try? RealFileSystem().open("/proc/self/statm", [])
@@ -43,13 +36,9 @@ final class Residency: Sendable {
     /// The approximate resident size of the file; nil if the kernel does not report it.
     var byteCount: Int? { Self.read(statistics).map { max($0 - baseByteCount, 0) } }
 
-    /// The number of times that pages were released.
-    var releases: Int { releaseCount.load(ordering: .relaxed) }
-
     /// Releases pages if they exceed the limit. Costs about 1 µs if they do not. Thread-safe.
     func releaseIfNeeded() {
-        guard let byteCount, byteCount > byteCountMax else { return }
-        releaseCount.wrappingAdd(1, ordering: .relaxed)
+        guard let byteCountMax, let byteCount, byteCount > byteCountMax else { return }
         let wanted = byteCountMax - byteCountMax / 8
         let windowCount = environment.information.usedByteCount / Self.windowByteCount + 1
         for _ in 0..<windowCount {
@@ -58,28 +47,9 @@ final class Residency: Sendable {
         }
     }
 
-    /// Counts reads, and releases pages if they exceed the limit.
-    func noteReads(_ count: Int) {
-        readCount.wrappingAdd(count, ordering: .relaxed)
-        releaseIfNeeded()
-    }
-
-    /// Releases all pages after a checkpoint or another bulk operation, unless readers are active enough to need them.
-    func releaseAfterWork() {
-        let reads = readCount.exchange(0, ordering: .relaxed)
-        if reads < Self.readCountMin { releaseAll() }
-    }
-
-    /// Releases all pages if almost no reads happened since the last call. Call this about once a second.
-    func releaseIfIdle() {
-        let reads = readCount.load(ordering: .relaxed)
-        if idleReadCount.exchange(reads, ordering: .relaxed) == reads { releaseAll() }
-    }
-
     /// Releases all pages, unless too few are resident to make that worthwhile.
     func releaseAll() {
         guard let byteCount, byteCount > Self.releasedByteCountMin else { return }
-        releaseCount.wrappingAdd(1, ordering: .relaxed)
         // A failure affects only the reported memory use, so it is ignored.
         try? environment.releaseResidentPages()
     }

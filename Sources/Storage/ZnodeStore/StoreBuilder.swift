@@ -8,23 +8,22 @@ enum StoreBuilder {
     /// Creates an empty store, with its databases and the row that records its format version (`StoreMarker`). Durable
     /// on return.
     static func makeEmpty(in directory: FilePath) throws(StoreError) {
-        let temporary = StoreFiles.temporary(in: directory)
-        try StoreError.ofLMDB { () throws(LMDBError) in
-            let environment = try Environment.open(temporary.string)
-            var transaction = try environment.beginWriting()
-            let databases = try StoreDatabases(making: transaction)
-            try putMarker(&transaction, databases)
-            try transaction.commit()
-        }
+        _ = try create(StoreFiles.temporary(in: directory))
         try renameIntoPlace(in: directory)
     }
 
-    static func putMarker(
-        _ transaction: inout WriteTransaction, _ databases: StoreDatabases
-    ) throws(LMDBError) {
-        let key = StoreMarker.key
-        let value = StoreMarker().encode()
-        unsafe try transaction.put(databases.system, key.span.bytes, value.bytes)
+    /// Creates and opens an empty data file.
+    static func create(
+        _ path: FilePath, _ options: EnvironmentOptions = .init()
+    ) throws(StoreError) -> (Environment, StoreDatabases) {
+        try StoreError.ofLMDB { () throws(LMDBError) in
+            let environment = try Environment.open(path.string, options: options)
+            var transaction = try environment.beginWriting()
+            let databases = try StoreDatabases(making: transaction)
+            try StoreMarker().write(&transaction, databases)
+            try transaction.commit()
+            return (environment, databases)
+        }
     }
 
     /// Renames the temporary file, which must be synced and closed, to the data file. Durable on return.
@@ -43,11 +42,15 @@ enum StoreBuilder {
 
     /// Removes a temporary file that a crash left behind.
     static func removeTemporary(in directory: FilePath) throws(StoreError) {
+        try remove(StoreFiles.temporary(in: directory))
+    }
+
+    /// Removes a data file and its lock file, if they exist.
+    static func remove(_ data: FilePath) throws(StoreError) {
         let fileSystem = RealFileSystem()
-        let temporary = StoreFiles.temporary(in: directory)
         try StoreError.ofFiles { () throws(FileError) in
-            try remove(temporary, fileSystem)
-            try remove(StoreFiles.lock(of: temporary), fileSystem)
+            try remove(data, fileSystem)
+            try remove(StoreFiles.lock(of: data), fileSystem)
         }
     }
 

@@ -14,6 +14,8 @@ final class StoreConversion {
 
     private let environment: Environment
     private let databases: StoreDatabases
+    /// Empty until the first row of a run.
+    private var runs: [Database] = []
     private var batch: [(database: Database, key: [UInt8], value: [UInt8])] = []
     private var batchedByteCount = 0
 
@@ -43,7 +45,7 @@ final class StoreConversion {
 
     private func copy(_ source: any File) throws(StoreError) {
         let add: PageAudit.RowVisitor = { [self] name, key, value throws(StoreError) in
-            guard let database = databases[name] else {
+            guard let database = try database(named: name) else {
                 throw StoreError(
                     .newerVersion(StoreMarker.versionMax + 1), source.path.string, "convert: unknown database \(name)")
             }
@@ -55,10 +57,25 @@ final class StoreConversion {
         try commitBatch()
     }
 
+    private func database(named name: String) throws(StoreError) -> Database? {
+        guard let slot = databases[name] == nil ? StoreDatabases.runNames.firstIndex(of: name) : nil else {
+            return databases[name]
+        }
+        if runs.isEmpty {
+            runs = try StoreError.ofLMDB { () throws(LMDBError) in
+                let transaction = try environment.beginWriting()
+                let made = try StoreDatabases.makeRuns(transaction)
+                try transaction.commit()
+                return made
+            }
+        }
+        return runs[slot]
+    }
+
     private func commitBatch() throws(StoreError) {
         try StoreError.ofLMDB { () throws(LMDBError) in
             let transaction = try environment.beginWriting()
-            for database in [databases.chunks, databases.nodes, databases.system] {
+            for database in [databases.chunks, databases.nodes, databases.system] + runs {
                 try appendBatch(to: database, in: transaction)
             }
             try transaction.commit()

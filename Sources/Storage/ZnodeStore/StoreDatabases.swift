@@ -3,7 +3,7 @@ internal import LMDB
 internal import SystemPackage
 internal import ZnodeTree
 
-/// The three B-trees of a store.
+/// The three B-trees that every store has.
 struct StoreDatabases: Sendable {
     /// Key and value of `ZnodeRow`: one row for each znode.
     var nodes: Database
@@ -33,6 +33,24 @@ struct StoreDatabases: Sendable {
         nodes = try transaction.makeDatabase(named: Self.nodesName)
         chunks = try transaction.makeDatabase(named: Self.chunksName)
         system = try transaction.makeDatabase(named: Self.systemName)
+    }
+
+    /// The names of the databases for runs. A file has all of them or none.
+    static let runNames = (0..<RunTable.slotCount).map { "run\($0)" }
+
+    static func runs(in environment: Environment) throws(LMDBError) -> [Database] {
+        var runs: [Database] = []
+        for name in runNames {
+            guard let run = try environment.database(named: name) else { return [] }
+            runs.append(run)
+        }
+        return runs
+    }
+
+    static func makeRuns(_ transaction: borrowing WriteTransaction) throws(LMDBError) -> [Database] {
+        var runs: [Database] = []
+        for name in runNames { runs.append(try transaction.makeDatabase(named: name)) }
+        return runs
     }
 
     subscript(name: String) -> Database? {
@@ -89,6 +107,9 @@ enum StoreFiles {
     static func data(in directory: FilePath) -> FilePath { directory.appending(name) }
 
     static func temporary(in directory: FilePath) -> FilePath { directory.appending(name + temporarySuffix) }
+
+    /// The file that a compaction is writing.
+    static func compacted(in directory: FilePath) -> FilePath { directory.appending(name + ".compact") }
 
     static func damaged(in directory: FilePath, number: Int) -> FilePath {
         directory.appending(name + damagedSuffix + (number == 1 ? "" : "-\(number)"))

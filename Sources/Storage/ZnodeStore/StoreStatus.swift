@@ -9,8 +9,11 @@ package struct StoreStatus: Sendable {
     package var mapByteCount = 0
     /// The approximate size of the file's pages in this process's page tables; nil if the kernel does not report it.
     package var residentByteCount: Int?
-    /// How often resident pages were released.
-    package var residentReleaseCount = 0
+    /// The size of the pages that hold rows.
+    package var liveByteCount = 0
+    package var runCount = 0
+    package var mergeStepCount: UInt64 = 0
+    package var compactionCount: UInt64 = 0
     /// Write transactions ever committed to this file.
     package var transactionCount: UInt64 = 0
     package var readerCount = 0

@@ -4,16 +4,25 @@ internal import ZnodeTree
 
 /// A read transaction with the store's read operations. Used by one thread at a time.
 struct StoreView: ~Copyable {
-    var transaction: ReadTransaction
+    let transaction: ReadTransaction
+    let file: StoreFile
     let databases: StoreDatabases
+    /// Nil if this state has no runs.
+    let runs: RunSet?
     let path: String
     private let key = ByteBuilder(capacity: ZnodeKey.byteCountMax + 8)
     private let chunkKey = ByteBuilder(capacity: ChunkKey.byteCount)
 
-    init(_ environment: Environment, _ databases: StoreDatabases) throws(LMDBError) {
-        transaction = try environment.beginReading()
-        self.databases = databases
-        path = environment.path
+    /// A view of the newest state.
+    init(_ file: StoreFile) throws(StoreError) { try self.init(file, try file.beginReading()) }
+
+    init(_ file: StoreFile, _ transaction: consuming ReadTransaction) throws(StoreError) {
+        let runs = try file.runSet(transaction)
+        self.runs = runs
+        self.transaction = transaction
+        self.file = file
+        databases = file.databases
+        path = file.path
     }
 
     /// Reads one znode, and returns false if it does not exist. Verifies the row's checksum. Large data, which is
@@ -38,13 +47,47 @@ struct StoreView: ~Copyable {
         return true
     }
 
+    /// Returns the newest row of a znode, unverified, or nil if the znode does not exist.
     @_lifetime(borrow self)
-    private func nodeValue(_ key: RawSpan) throws(StorageFault) -> RawSpan? {
+    func nodeValue(_ key: RawSpan) throws(StorageFault) -> RawSpan? {
+        if let value = try runValue(key) {
+            if Tombstone.matches(key: key, value: value) { return nil }
+            return unsafe _overrideLifetime(value, borrowing: self)
+        }
         do throws(LMDBError) {
             return try transaction.value(databases.nodes, key)
         } catch {
             throw StorageFault(error, "nodes", key: key)
         }
+    }
+
+    /// Returns the row or tombstone in the newest run that has the key.
+    @_lifetime(borrow self)
+    func runValue(_ key: RawSpan) throws(StorageFault) -> RawSpan? {
+        guard let runs else { return nil }
+        var candidates = runs.candidates(for: key)
+        while candidates != 0 {
+            let database = runs.databases[candidates.trailingZeroBitCount]
+            do throws(LMDBError) {
+                if let value = try transaction.value(database, key) { return value }
+                guard try provesAbsence(of: key, in: database) else { break }
+            } catch {
+                throw StorageFault(error, "run", key: key)
+            }
+            candidates &= candidates - 1
+        }
+        guard candidates == 0 else { throw StorageFault("a row next to the key is corrupt", path, "run", key: key) }
+        return nil
+    }
+
+    /// Whether the rows on both sides of a missing key are intact. A corrupt key in a run would otherwise uncover an
+    /// older row, which has a valid checksum.
+    private func provesAbsence(of key: RawSpan, in run: Database) throws(LMDBError) -> Bool {
+        var cursor = try transaction.cursor(run)
+        let hasNext = try cursor.move(toOrAfter: key)
+        if hasNext, !key.precedes(cursor.key) || !ZnodeRow.verify(key: cursor.key, value: cursor.value) { return false }
+        guard try hasNext ? cursor.moveToPrevious() : cursor.moveToLast() else { return hasNext }
+        return cursor.key.precedes(key) && ZnodeRow.verify(key: cursor.key, value: cursor.value)
     }
 
     /// Returns the value of a row in the system database, or nil if there is none. Does not verify its checksum.
@@ -105,11 +148,45 @@ struct StoreView: ~Copyable {
         ZnodeKey.append(parent: parent, keyName: keyName, to: start)
         let first = start.bytes
         let prefix = first.extracting(0..<8)
-        try forEachRow(databases.nodes, "nodes", from: first) { key, value throws(StorageFault) in
+        try forEachNode(from: first, in: runs?.databases(withChildrenOf: prefix) ?? [], within: prefix) {
+            key, value throws(StorageFault) in
             guard key.begins(with: prefix) else { return false }
             if key.equals(first) { return true }
             return try body(key.extracting(8..<key.byteCount), value)
         }
+    }
+
+    /// Calls `body` with the newest row of each znode from a key on, until it returns false.
+    func forEachNode(
+        from start: RawSpan, _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
+    ) throws(StorageFault) {
+        try forEachNode(from: start, in: runs?.databases ?? [], within: RawSpan(), body)
+    }
+
+    /// - Parameter prefix: the scan may end at the first key without it.
+    private func forEachNode(
+        from start: RawSpan, in runs: [Database], within prefix: RawSpan,
+        _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
+    ) throws(StorageFault) {
+        guard !runs.isEmpty else { return try forEachRow(databases.nodes, "nodes", from: start, body) }
+        var rows = MergedCursor(transaction, runs + [databases.nodes])
+        do throws(LMDBError) { try rows.move(toOrAfter: start) } catch {
+            throw StorageFault(error, "nodes", key: start)
+        }
+        while rows.isAtRow, rows.key.begins(with: prefix) {
+            if !rows.isDuplicate, !Tombstone.matches(key: rows.key, value: rows.value) {
+                guard try body(rows.key, rows.value) else { return }
+            }
+            do throws(LMDBError) { try rows.moveToNext() } catch { throw StorageFault(error, "nodes", key: start) }
+        }
+    }
+
+    /// Calls `body` with all rows of a database, or for nil with those of all znodes, until it returns false.
+    func scan(
+        _ database: Database?, _ name: String, _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
+    ) throws(StorageFault) {
+        guard let database else { return try forEachNode(from: RawSpan(), body) }
+        try forEachRow(database, name, from: RawSpan(), body)
     }
 
     /// Calls `body` with all rows of a database from a key on, until it returns false.

@@ -1,6 +1,7 @@
 package import CoreTypes
 internal import LMDB
 internal import PosixIO
+import Synchronization
 package import SystemPackage
 internal import ZnodeTree
 
@@ -8,8 +9,8 @@ extension ZnodeStore {
     /// Verifies the whole last checkpoint: LMDB's page structure, the row checksums, data stored in chunks, each
     /// parent's count and digest of its children, and the totals in the meta row, which describes the whole tree.
     ///
-    /// May run concurrently with checkpoints and readers. It holds one read transaction, so the file may grow
-    /// meanwhile. For a background scrub, `pace` waits between steps. Memory use is a few pages, one bit per page, and
+    /// May run concurrently with checkpoints and readers. It holds one read transaction, and `LongReads` limits the
+    /// growth of the file meanwhile. For a background scrub, `pace` waits between steps. Memory use is a few pages, one bit per page, and
     /// eight bytes per znode with large data.
     ///
     /// - Throws: if the verification cannot run or is cancelled. Corruption is returned in the report instead.
@@ -17,38 +18,51 @@ extension ZnodeStore {
     package func verify(_ pace: VerifyPace = .init()) throws(StoreError) -> VerifyReport {
         let start = MonotonicClock.nanoseconds
         let number = readers.enter()
-        defer { readers.leave(number) }
-        // Block commits until the LMDB meta page of the read transaction has been read from the file. LMDB keeps only
-        // two meta pages and overwrites one on each commit, so the page could otherwise be gone or half written.
-        let pause = try pauseCommits()
-        let view = try StoreError.ofLMDB { () throws(LMDBError) in try StoreView(environment, databases) }
+        longReads.begin(number)
+        defer {
+            longReads.end(number)
+            readers.leave(number)
+        }
+        let pace = hurried(pace, number)
         var report = VerifyReport()
         do throws(StoreError) {
-            let file = try StoreError.ofFiles { () throws(FileError) in
-                try fileSystem.open(StoreFiles.data(in: directory), [])
+            var transaction: ReadTransaction?
+            // Block commits until the LMDB meta page of the read transaction has been read from the file. LMDB keeps only
+            // two meta pages and overwrites one on each commit, so the page could otherwise be gone or half written.
+            let (file, handle, meta) = try writer.withLock { writer throws(StoreError) in
+                let begun = try writer.file.beginReading()
+                let handle = try StoreError.ofFiles { () throws(FileError) in
+                    try fileSystem.open(StoreFiles.data(in: directory), [])
+                }
+                let meta = try MetaPage.read(handle, transaction: begun.transactionID)
+                transaction = consume begun
+                return (writer.file, handle, meta)
             }
-            let meta = try MetaPage.read(file, transaction: view.transaction.transactionID)
-            _ = consume pause
-            try walkPages(file, meta, pace, into: &report)
+            try walkPages(handle, meta, pace, into: &report)
+            // Only now may LMDB read the file, because its pages are intact.
+            if let begun = transaction.take() {
+                let verifier = RowVerifier(path: path, pace: pace, report: report)
+                try verifier.run(StoreView(file, begun))
+                report = verifier.report
+            }
         } catch {
             guard error.provesCorruption else { throw error }
             report.findings.append(error)
         }
-        // Never let LMDB read a file with corrupt pages.
-        if report.isWhole {
-            let verifier = RowVerifier(path: path, pace: pace, report: report)
-            try verifier.run(view)
-            report = verifier.report
-        }
-        residency.releaseAfterWork()
         report.nanoseconds = MonotonicClock.nanoseconds - start
         return report
     }
 
-    /// Blocks commits by opening a write transaction. Returns nil for a read-only store.
-    private func pauseCommits() throws(StoreError) -> WriteTransaction? {
-        if options.isReadOnly { return nil }
-        return try StoreError.ofLMDB { () throws(LMDBError) in try environment.beginWriting() }
+    /// Returns a pace that reports no bytes while the file grows too fast, so that a caller who limits the rate does not
+    /// wait.
+    private func hurried(_ pace: VerifyPace, _ reader: Int) -> VerifyPace {
+        var made = pace
+        made.afterStep = { [longReads] progress in
+            var progress = progress
+            if longReads.advance(reader, byteCount: progress.byteCount, passCount: 2) { progress.byteCount = 0 }
+            return pace.afterStep?(progress) ?? true
+        }
+        return made
     }
 
     private func walkPages(

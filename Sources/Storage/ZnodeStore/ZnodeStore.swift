@@ -8,12 +8,12 @@ package import ZnodeTree
 /// The znodes as of the last checkpoint, in one LMDB file. The store is derived from the transaction log, which is the
 /// source of truth.
 ///
-/// One thread writes checkpoints. Any number of threads may read, each with its own reader. The article *ZnodeStore*
+/// One thread writes checkpoints and calls `maintain`. Any number of threads may read, each with its own reader. The article *ZnodeStore*
 /// covers checkpoints and crashes, and the article *RowFormat* covers the rows.
 // Safe to share: LMDB's environment is thread-safe, and Mutexes and atomics guard the mutable state.
 package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
-    let environment: Environment
-    let databases: StoreDatabases
+    /// The data file.
+    package let path: String
     let directory: FilePath
     let options: ZnodeStoreOptions
     let fileSystem: any FileSystem
@@ -21,12 +21,20 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
     /// Nil unless that happened when this instance was opened.
     package let conversionNotice: String?
     let readers = ReaderRegistry()
-    let residency: Residency
-    let state = Mutex(State())
+    let longReads = LongReads()
+    /// Locked during each change of the file.
+    let writer: Mutex<StoreWriter>
+    let state: Mutex<State>
     /// The number of rows that the current checkpoint has written.
     let rowsWritten = Atomic(0)
 
     struct State: Sendable {
+        var file: StoreFile
+        var plan: MaintenancePlan
+        /// The duration of the last checkpoint or step of maintenance.
+        var workNanoseconds: UInt64 = 0
+        var mergeStepCount: UInt64 = 0
+        var compactionCount: UInt64 = 0
         var last: WrittenCheckpoint?
         var checkpointCount: UInt64 = 0
         var failedCheckpointCount: UInt64 = 0
@@ -35,8 +43,8 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         var current: (slot: Slot, rowCount: Int, start: UInt64)?
     }
 
-    /// The data file.
-    package var path: String { environment.path }
+    /// The current data file. A compaction replaces it.
+    var file: StoreFile { state.withLock { $0.file } }
 
     /// Opens the store in an existing directory. Creates an empty store if there is none. Converts the data file if it
     /// was written with LMDB 0.9 and this process uses 1.0, or the reverse.
@@ -55,14 +63,16 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         let foreign = try foreignFormat(in: directory, options.fileSystem)
         if !options.isReadOnly {
             try StoreBuilder.removeTemporary(in: directory)
+            try StoreBuilder.remove(StoreFiles.compacted(in: directory))
             let isThere = try StoreError.ofFiles { () throws(FileError) in try RealFileSystem().exists(data) }
             if !isThere { try StoreBuilder.makeEmpty(in: directory) }
             if foreign != nil { try StoreConversion.run(in: directory, options.fileSystem) }
         }
         try checkPages(in: directory, byteCountMax: options.pagesCheckedByteCountMax, options.fileSystem)
         if options.isReadOnly, foreign != nil { try checkLibrary(for: directory, options.fileSystem) }
+        let size = (try? RealFileSystem().open(data, []).byteCount()) ?? 0
         let environment = try StoreError.ofLMDB { () throws(LMDBError) in
-            try Environment.open(data.string, options: environmentOptions(options, data))
+            try Environment.open(data.string, options: options.environmentOptions(fileByteCount: Int(clamping: size)))
         }
         return try ZnodeStore(environment, directory, options, convertedFrom: foreign)
     }
@@ -100,19 +110,19 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
         guard let databases = found else {
             throw StoreError(.notAStore, path, "open: the file lacks the store's databases")
         }
-        self.environment = environment
-        self.databases = databases
+        let file = try StoreFile(environment, databases, options)
+        try StoreMarker.check(file)
+        if !options.isReadOnly { try file.reserveSlack(at: StoreFiles.data(in: directory)) }
+        let writer = try StoreWriter(file, in: directory, options)
+        state = Mutex(State(file: file, plan: writer.plan))
+        self.writer = Mutex(writer)
+        self.path = path
         self.directory = directory
         self.options = options
         conversionNotice = convertedFrom.map {
             "\(path): converted the store from the file format of \($0) to that of LMDB \(LibraryVersion.linked)"
         }
         fileSystem = options.fileSystem
-        let memory = AllowedMemory.byteCount ?? 0
-        residency = Residency(
-            environment, byteCountMax: options.residentByteCountMax ?? max(memory / 8, ZnodeStore.residentByteCountMin))
-        try checkMarker()
-        if !options.isReadOnly { try reserveSlack() }
     }
 
     /// Returns whether a directory has a store file. Also returns true if the check fails.
@@ -124,63 +134,17 @@ package final class ZnodeStore: ZnodeBase, @unchecked Sendable {
 
     /// A reader of the last checkpoint.
     package func makeStoreReader() throws(StorageFault) -> ZnodeStoreReader {
-        do throws(LMDBError) {
-            return ZnodeStoreReader(self, try StoreView(environment, databases))
+        ZnodeStoreReader(self, try makeView())
+    }
+
+    func makeView() throws(StorageFault) -> StoreView {
+        do throws(StoreError) {
+            return try StoreView(file)
         } catch {
-            throw StorageFault("\(error.operation): \(error.kind.text)", at: path, remedy: "close readers")
+            throw StorageFault(error.what, at: path, remedy: error.provesCorruption ? error.remedy : "close readers")
         }
     }
 
     /// Takes the file's pages out of this process's page tables.
-    package func trimResidentPages() { residency.releaseAll() }
-
-    /// Releases the file's resident pages if almost no reads happened since the last call. Call this about once a
-    /// second.
-    package func trimResidentPagesIfIdle() { residency.releaseIfIdle() }
-
-    private static func environmentOptions(
-        _ options: ZnodeStoreOptions, _ data: FilePath
-    ) -> EnvironmentOptions {
-        var made = EnvironmentOptions()
-        made.mapByteCount = options.mapByteCount
-        made.readerCountMax = options.readerCountMax
-        made.isReadOnly = options.isReadOnly
-        let size = (try? RealFileSystem().open(data, []).byteCount()) ?? 0
-        made.readsAhead = options.readsAhead(inFileOf: Int(clamping: size))
-        return made
-    }
-
-    /// Checks the row that records the store's format version (`StoreMarker`). Throws if it is missing or corrupt, or
-    /// if the version is too new.
-    private func checkMarker() throws(StoreError) {
-        let view = try StoreError.ofLMDB { () throws(LMDBError) in try StoreView(environment, databases) }
-        let key = StoreMarker.key
-        let value: RawSpan?
-        do throws(StorageFault) {
-            value = unsafe try view.systemValue(key.span.bytes)
-        } catch {
-            throw StoreError(error, path: path)
-        }
-        guard let value else { throw StoreError(.notAStore, path, "open: the file lacks the store's marker row") }
-        guard let marker = StoreMarker(value: value) else {
-            throw StoreError(.damaged, path, "open: the marker row's checksum does not match")
-        }
-        guard marker.version <= StoreMarker.versionMax else {
-            throw StoreError(.newerVersion(marker.version), path, "open: format version \(marker.version)")
-        }
-    }
-
-    /// Extends the data file so that unused space follows its last page. A corrupt page can make LMDB read up to 128
-    /// KiB past that page, and a mapped read beyond the end of the file would kill the process.
-    func reserveSlack() throws(StoreError) {
-        let wanted = UInt64(environment.information.usedByteCount + ZnodeStore.slackByteCount / 2)
-        let data = StoreFiles.data(in: directory)
-        try StoreError.ofFiles { () throws(FileError) in
-            let file = try fileSystem.open(data, [.write])
-            if try file.byteCount() < wanted { try file.resize(to: wanted + UInt64(ZnodeStore.slackByteCount / 2)) }
-        }
-    }
-
-    private static let residentByteCountMin = 192 * 1_048_576
-    private static let slackByteCount = 1_048_576
+    package func trimResidentPages() { file.residency.releaseAll() }
 }

@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import LMDB
 package import PosixIO
 
 /// Options for opening a store. None of them weakens durability.
@@ -10,7 +11,7 @@ package struct ZnodeStoreOptions: Sendable {
     package var readerCountMax = 510
     /// The limit on the size of the file's pages in this process's page tables. Released pages stay in the page cache,
     /// and touching them again costs one minor fault per 64 KiB (about 5 µs). A limit below the working set therefore
-    /// makes reads several times slower. Nil means an eighth of `AllowedMemory`, and at least 192 MiB.
+    /// makes reads several times slower. Nil means no limit.
     package var residentByteCountMax: Int?
     /// Whether the kernel reads ahead. Nil: as long as the file is smaller than half of `AllowedMemory`.
     package var readsAhead: Bool?
@@ -20,8 +21,18 @@ package struct ZnodeStoreOptions: Sendable {
     package var fileSystem: any FileSystem = RealFileSystem()
     /// Whether to open read-only, without writing checkpoints or creating a missing store.
     package var isReadOnly = false
+    package var tuning = StoreTuning()
 
     package init() {}
+
+    func environmentOptions(fileByteCount: Int) -> EnvironmentOptions {
+        var made = EnvironmentOptions()
+        made.mapByteCount = mapByteCount
+        made.readerCountMax = readerCountMax
+        made.isReadOnly = isReadOnly
+        made.readsAhead = readsAhead(inFileOf: fileByteCount)
+        return made
+    }
 
     func readsAhead(inFileOf byteCount: Int) -> Bool {
         readsAhead ?? AllowedMemory.byteCount.map { byteCount < $0 / 2 } ?? true

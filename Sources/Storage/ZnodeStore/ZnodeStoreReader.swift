@@ -1,5 +1,4 @@
 internal import CoreTypes
-internal import LMDB
 internal import PosixIO
 internal import Synchronization
 package import ZnodeTree
@@ -7,7 +6,7 @@ package import ZnodeTree
 /// Reads one consistent state of a `ZnodeStore`: the last checkpoint before the reader was created or renewed.
 ///
 /// While a reader holds its state, LMDB cannot reuse the pages that later checkpoints replace, so the file grows. Call
-/// `renew` after every checkpoint. A reader is not thread-safe, so each thread needs its own.
+/// `renew` after every checkpoint and every step of maintenance. A reader is not thread-safe, so each thread needs its own.
 package final class ZnodeStoreReader: ZnodeBaseReader {
     // Only one thread uses a reader at a time, so run-time exclusivity checks (4% of a read) are unnecessary.
     @exclusivity(unchecked) var view: StoreView
@@ -58,17 +57,12 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     }
 
     package func renew() throws(StorageFault) {
-        do throws(LMDBError) {
-            unsafe try view.transaction.renew()
-        } catch {
-            throw StorageFault(
-                "\(error.operation): \(error.kind.text)", at: store.path, remedy: "open the store again")
-        }
+        unsafe view = try store.makeView()
         store.readers.renewed(number)
     }
 
     private func look() {
-        unsafe store.residency.noteReads(ZnodeStoreReader.readsPerResidencyCheck - readsLeft)
+        unsafe view.file.residency.releaseIfNeeded()
         unsafe readsLeft = ZnodeStoreReader.readsPerResidencyCheck
     }
 }

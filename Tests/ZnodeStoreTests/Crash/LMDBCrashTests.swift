@@ -11,7 +11,7 @@ import Testing
 @Suite("LMDB's own writes and syncs, recorded, cut and reordered")
 struct LMDBCrashTests {
     /// Runs the workload under strace and reads the record.
-    private func record(in directory: FilePath) throws -> [SystemCall] {
+    private func record(in directory: FilePath, arguments: [String] = []) throws -> [SystemCall] {
         let path = try BuiltProgram.path("store-workload")
         let strace = "/usr/bin/strace"
         try #require(
@@ -20,10 +20,11 @@ struct LMDBCrashTests {
         let record = FilePath(directory.string + ".strace")
         let process = Process()
         process.executableURL = URL(filePath: strace)
-        process.arguments = [
-            "-qq", "-xx", "-s", "16777216", "-e", "trace=" + SystemCallReader.traced, "-o", record.string, path,
-            directory.string,
-        ]
+        process.arguments =
+            [
+                "-qq", "-xx", "-s", "16777216", "-e", "trace=" + SystemCallReader.traced, "-o", record.string, path,
+                directory.string,
+            ] + arguments
         process.standardOutput = FileHandle.nullDevice
         try process.run()
         process.waitUntilExit()
@@ -97,6 +98,25 @@ struct LMDBCrashTests {
         #expect(faults.isEmpty, "\(faults.count) of \(imageCount): \(faults.prefix(3))")
         // Each of the six commits, and that of the empty store, has two syncs.
         #expect(moments.count >= 14 && imageCount > 600, "\(moments.count) moments, \(imageCount) images")
+        try removeAll(directory)
+    }
+
+    @Test("the same holds during merges and a compaction")
+    func maintenance() throws {
+        let scratch = try ScratchDirectory("record-runs")
+        let directory = FilePath(scratch.path.string + "-store")
+        let calls = try record(in: directory, arguments: ["runs"])
+        let moments = try CrashReplay(recordedIn: directory).run(calls).dropFirst(14)
+        var random = SplitMix64(seed: 0xC4A5_4EE)
+        var faults: [String] = []
+        for moment in moments {
+            let all = fates(moment.image.unsyncedChanges.count, &random)
+            for fate in all.shuffled(using: &random).prefix(4) {
+                if let fault = try fault(moment.image.crashed { fate[$0] }, moment) { faults.append(fault) }
+            }
+        }
+        #expect(
+            faults.isEmpty && moments.count > 40, "\(faults.count) in \(moments.count) moments: \(faults.prefix(3))")
         try removeAll(directory)
     }
 

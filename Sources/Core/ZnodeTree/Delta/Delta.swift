@@ -26,7 +26,7 @@ package final class Delta: @unchecked Sendable {
     @_lifetime(borrow self)
     func bytes(_ run: ByteRun) -> RawSpan { unsafe _overrideLifetime(RawSpan(run), borrowing: self) }
 
-    /// Calls `body` with all rows of znodes in key order, encoded on the fly; the spans are valid during the call only.
+    /// Calls `body` with all changed rows of znodes in key order, encoded on the fly; the spans are valid during the call only.
     ///
     /// - Complexity: O(n log n) in the number of entries, once for the sort.
     package func forEachRow<Failure: Error>(
@@ -45,7 +45,7 @@ package final class Delta: @unchecked Sendable {
                 try body(
                     DeltaRow(
                         key: key.bytes, value: none, isRemoved: true, node: entry.node.id, largeDataChange: .none,
-                        largeData: none))
+                        largeData: none, replacesLargeRow: entry.flags.contains(.largeBelow)))
                 continue
             }
             let isLarge = ZnodeRow.isLarge(dataByteCount: Int(entry.node.dataByteCount))
@@ -60,7 +60,8 @@ package final class Delta: @unchecked Sendable {
             try body(
                 DeltaRow(
                     key: key.bytes, value: scratch.bytes, isRemoved: false, node: entry.node.id,
-                    largeDataChange: change, largeData: bytes(change == .replaced ? entry.data : .empty)))
+                    largeDataChange: change, largeData: bytes(change == .replaced ? entry.data : .empty),
+                    replacesLargeRow: entry.flags.contains(.largeBelow)))
         }
     }
 
@@ -100,7 +101,7 @@ package final class Delta: @unchecked Sendable {
         keys.reserveCapacity(table.count)
         for number in 0..<table.entryLimit {
             let index = DeltaIndex(rawValue: number)
-            if table[index].flags.contains(.free) { continue }
+            guard table[index].flags.contains(.changed) else { continue }
             let name = bytes(table[index].keyName)
             keys.append(
                 SortKey(

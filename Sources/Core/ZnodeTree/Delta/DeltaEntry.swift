@@ -27,6 +27,10 @@ struct DeltaEntry {
         static var dataBelow: Flags { Flags(rawValue: 1 << 3) }
         /// The entry is on the free list.
         static var free: Flags { Flags(rawValue: 1 << 4) }
+        /// A command has changed the entry. Otherwise it is a copy of a lower layer's row, which a checkpoint skips.
+        static var changed: Flags { Flags(rawValue: 1 << 5) }
+        /// The row with this key in the lower layers has large data.
+        static var largeBelow: Flags { Flags(rawValue: 1 << 6) }
     }
 
     var node: Znode
@@ -89,10 +93,13 @@ package struct DeltaRow: ~Escapable {
     package let largeDataChange: LargeData
     /// The new data to store outside the row, if `largeDataChange` is `replaced`; otherwise empty.
     package let largeData: RawSpan
+    /// Whether the row that this one replaces has large data.
+    package let replacesLargeRow: Bool
 
     @_lifetime(copy key, copy value, copy largeData)
     init(
-        key: RawSpan, value: RawSpan, isRemoved: Bool, node: NodeID, largeDataChange: LargeData, largeData: RawSpan
+        key: RawSpan, value: RawSpan, isRemoved: Bool, node: NodeID, largeDataChange: LargeData, largeData: RawSpan,
+        replacesLargeRow: Bool
     ) {
         self.key = key
         self.value = value
@@ -100,5 +107,6 @@ package struct DeltaRow: ~Escapable {
         self.node = node
         self.largeDataChange = largeDataChange
         self.largeData = largeData
+        self.replacesLargeRow = replacesLargeRow
     }
 }

@@ -314,7 +314,7 @@ extension ZnodeTree {
             longName: RawSpan(entry.longName), flags: [.existsBelow])
         unsafe active.setACL(index, RawSpan(entry.acl))
         if ZnodeRow.isLarge(dataByteCount: Int(entry.node.dataByteCount)) {
-            active[index].flags.insert(.dataBelow)
+            active[index].flags.formUnion([.dataBelow, .largeBelow])
         } else {
             unsafe active.setData(index, RawSpan(entry.data), isInPlaceAllowed: false)
         }
@@ -330,7 +330,7 @@ extension ZnodeTree {
             flags: [.existsBelow])
         active.setACL(index, buffer.acl)
         active.setData(index, buffer.data, isInPlaceAllowed: false)
-        if buffer.isDataLeftOut { active[index].flags.insert(.dataBelow) }
+        if buffer.isDataLeftOut { active[index].flags.formUnion([.dataBelow, .largeBelow]) }
         active[index].checksum = buffer.rowChecksum
         active[index].dataHash = buffer.dataHash
         return index

@@ -5,7 +5,7 @@ extension ZnodeTree {
     /// Loads the znodes that some of a proposal's commands refer to, so that applying it does not wait for the store.
     ///
     /// Prefetching has no observable effect. The znodes are copied into the active delta as if a command had looked
-    /// them up, and a checkpoint rewrites an unchanged row with the same bytes. It therefore does not matter which
+    /// them up, and a checkpoint skips unchanged rows. It therefore does not matter which
     /// proposals are prefetched, or how far. Read faults are ignored, because apply hits the same fault and reports it.
     ///
     /// - Parameters:

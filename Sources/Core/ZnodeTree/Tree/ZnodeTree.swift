@@ -169,6 +169,10 @@ package struct ZnodeTree: ~Copyable {
         frozenOrders = ByParent()
     }
 
+    /// Moves to the newest state of the base, so that the base can reuse the space of older states. The tree's contents
+    /// do not change, because the base only ever gains the frozen delta.
+    package mutating func renewReader() throws(StorageFault) { try reader.renew() }
+
     private mutating func putMeta() {
         let payload = ByteBuilder()
         meta.sessionCount = UInt64(sessions.count)
@@ -202,7 +206,7 @@ package struct ZnodeTree: ~Copyable {
     mutating func markStale(_ index: DeltaIndex) {
         guard !active[index].flags.contains(.stale) else { return }
         meta.digest.znodes &-= active[index].checksum
-        active[index].flags.insert(.stale)
+        active[index].flags.formUnion([.stale, .changed])
         staleEntries.append(index)
     }
 

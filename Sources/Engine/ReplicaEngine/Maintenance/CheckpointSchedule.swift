@@ -26,17 +26,8 @@ package struct CheckpointSchedule {
     var isRequested = false
     /// When to retry after a failed checkpoint.
     var retryTick: Tick?
-    /// Whether the running checkpoint has idle priority, which means that it runs only while no other thread needs the
-    /// CPU.
-    private var hasIdlePriority = false
-    /// Until this time, no checkpoint uses idle priority, because the last one that did took too long.
-    private var idlePriorityTick = Tick(rawValue: 0)
-
-    /// How long a checkpoint may run at idle priority. If it needs longer, the machine has no spare CPU time or its
-    /// disk is slow.
-    private static let idlePriorityMilliseconds: UInt64 = 1_000
-    /// How long checkpoints avoid idle priority after one has run longer than `idlePriorityMilliseconds`.
-    private static let hurryingMilliseconds: UInt64 = 60_000
+    /// While the frozen delta waits for the store to merge its runs: the merge steps that have ended meanwhile.
+    var heldStepCount: Int?
 
     // MARK: Snapshot
 
@@ -89,7 +80,11 @@ package struct CheckpointSchedule {
     }
 
     /// Recomputes the number of commands that triggers a checkpoint. Called when the store was opened or has grown.
-    mutating func noteStore(byteCount: Int) { commandCountDue = Self.commandCountDue(storeByteCount: byteCount) }
+    ///
+    /// - Parameter allowsRuns: whether scattered rows go to a run, and so copy no pages.
+    mutating func noteStore(byteCount: Int, allowsRuns: Bool) {
+        commandCountDue = allowsRuns ? .max : Self.commandCountDue(storeByteCount: byteCount)
+    }
 
     /// The number of commands after which a checkpoint would copy its maximum number of pages.
     ///
@@ -128,26 +123,15 @@ package struct CheckpointSchedule {
 
     /// Whether writers must wait for the running checkpoint, which bounds memory use and the replay time of the next
     /// start.
+    ///
+    /// While the checkpoint waits for the merge, each merge step releases a little more of these limits. Writers then
+    /// slow down to the merge's pace, instead of using up the limits at once and stopping until it has caught up.
     func mustWait(_ options: EngineOptions) -> Bool {
         guard isRunning else { return false }
-        return deltaByteCount >= options.deltaByteCountMax
-            || activeReplayNanoseconds >= options.replayMillisecondsWaiting * 1_000_000
-    }
-
-    /// Whether the running checkpoint must leave idle priority: writers would soon have to wait for it, a checkpoint
-    /// was requested, or it is taking too long. Returns true at most once per checkpoint.
-    ///
-    /// - Parameter isAwaited: another operation is waiting for the checkpoint to finish.
-    mutating func mustHurry(now: Tick, isAwaited: Bool = false, options: EngineOptions) -> Bool {
-        guard isRunning, hasIdlePriority else { return false }
-        let isLate = now >= checkpointTick.adding(milliseconds: Self.idlePriorityMilliseconds)
-        let isPressing =
-            isAwaited || isRequested || deltaByteCount >= options.deltaByteCountMax / 10 * 9
-            || activeReplayNanoseconds >= options.replayMillisecondsWaiting * 900_000
-        guard isLate || isPressing else { return false }
-        if isLate { idlePriorityTick = now.adding(milliseconds: Self.hurryingMilliseconds) }
-        hasIdlePriority = false
-        return true
+        let (share, whole) = heldStepCount.map { ($0 + 2, $0 + 14) } ?? (1, 1)
+        let headroom = max(options.deltaByteCountMax - options.deltaByteCountCheckpoint, 0)
+        return deltaByteCount >= options.deltaByteCountMax - headroom / whole * (whole - share)
+            || activeReplayNanoseconds >= options.replayMillisecondsWaiting * 1_000_000 / UInt64(whole) * UInt64(share)
     }
 
     /// Whether checkpoints are failing and the deltas have reached their memory limit. If so, no more writes are
@@ -157,11 +141,8 @@ package struct CheckpointSchedule {
     }
 
     /// - Parameter isNew: true if the active delta was just frozen; false if an older frozen delta is being retried.
-    /// - Returns: whether the checkpoint should run at idle priority until `mustHurry` returns true.
-    @discardableResult
-    mutating func checkpointBegan(now: Tick, isNew: Bool) -> Bool {
+    mutating func checkpointBegan(now: Tick, isNew: Bool) {
         isRunning = true
-        hasIdlePriority = isNew && !isRequested && now >= idlePriorityTick
         checkpointTick = now
         // A retried checkpoint lacks the changes made after its delta was frozen, so another one follows at once.
         isRequested = !isNew
@@ -170,7 +151,6 @@ package struct CheckpointSchedule {
             activeReplayNanoseconds = 0
             commandsSinceCheckpoint = 0
         }
-        return hasIdlePriority
     }
 
     mutating func checkpointFailed(retry: Tick) {

@@ -27,8 +27,6 @@ final class Checkpointer {
     private struct FrozenDelta {
         var delta: Delta
         var sequence: LogSequence
-        /// Whether the checkpoint may run in the idle scheduling class.
-        var usesIdlePriority: Bool
     }
 
     @safe @exclusivity(unchecked) var schedule = CheckpointSchedule()
@@ -37,36 +35,40 @@ final class Checkpointer {
     @safe @exclusivity(unchecked) private var scrubbing: ScrubSchedule
     /// The total number of bytes written to the transaction log, as of the last tick.
     private var logByteCount: UInt64 = 0
-    private var idleCheckTick: Tick
+    let upkeep = StoreUpkeep()
 
     private static let checkpointRetryMilliseconds: UInt64 = 2_000
     private static let snapshotRetryMilliseconds: UInt64 = 60_000
     /// The delay before the next scrub, after a scrub that could not read the store.
     private static let scrubRetryMilliseconds: UInt64 = 3_600_000
-    /// How often an idle store may release the pages that it has read.
-    private static let idleCheckMilliseconds: UInt64 = 1_000
 
     init(_ parts: EngineParts) {
         let replay = parts.replay
         let wasClean = replay.notices.isEmpty && (replay.log.wasCleanStop || replay.log.isNew)
         let scrubDelay = parts.options.scrub.map { wasClean ? $0.intervalMilliseconds : $0.delayMilliseconds }
         scrubbing = ScrubSchedule(tick: parts.now.adding(milliseconds: scrubDelay ?? 0))
-        idleCheckTick = parts.now
         (schedule.checkpointSlot, schedule.snapshotSlot) = (replay.checkpointSlot, parts.snapshotSlot)
         (schedule.checkpointTick, schedule.snapshotTick) = (parts.now, parts.now)
-        schedule.noteStore(byteCount: parts.store.byteCount)
         let (byteCount, isCut) = parts.shared.withLock { ($0.deltaByteCount, $0.frozenDelta != nil) }
         schedule.noteReplayed(
             commands: replay.activeCommandCount, nanoseconds: replay.replayNanoseconds, deltaByteCount: byteCount,
             isCut: isCut)
     }
 
-    /// Whether no checkpoint, snapshot or scrub is running, so that no maintenance thread uses the store.
-    var isIdle: Bool { !schedule.isRunning && !schedule.isSnapshotRunning && scrubbing.running == nil }
+    /// Whether no job is running, so that no maintenance thread uses the store.
+    var isIdle: Bool {
+        !schedule.isRunning && !schedule.isSnapshotRunning && scrubbing.running == nil && !upkeep.isRunning
+    }
 
     func cancelScrub() { scrubbing.running?.cancel() }
 
     // MARK: Requests
+
+    func requestCompaction(done: @escaping StoreUpkeep.Completion, _ engine: ReplicaEngine) {
+        upkeep.request(after: engine.appliedSlot, done: done)
+        if schedule.checkpointSlot < engine.appliedSlot { schedule.isRequested = true }
+        startDueWork(engine)
+    }
 
     func requestSnapshot(to path: FilePath?, done: @escaping Completion, _ engine: ReplicaEngine) {
         add(SnapshotRequest(path: path, slot: engine.appliedSlot, isAwaited: true, done: done), engine)
@@ -95,6 +97,7 @@ final class Checkpointer {
 
     func failRequests(_ reason: String) {
         for request in exchange(&requests, with: []) { request.done(.failure(MaintenanceFailure(reason))) }
+        upkeep.failRequests(MaintenanceFailure(reason))
     }
 
     private func add(_ request: SnapshotRequest, _ engine: ReplicaEngine) {
@@ -114,23 +117,18 @@ final class Checkpointer {
     func tick(_ engine: ReplicaEngine) {
         let written = engine.log.writtenByteCount
         schedule.noteWritten(byteCount: Int(written - exchange(&logByteCount, with: written)))
+        schedule.noteStore(byteCount: engine.store.byteCount, allowsRuns: engine.allowsRuns)
+        upkeep.poll(engine)
         startDueWork(engine)
-        guard engine.now >= idleCheckTick.adding(milliseconds: Self.idleCheckMilliseconds) else { return }
-        idleCheckTick = engine.now
-        engine.store.releaseCachedPagesIfIdle()
     }
 
     func startDueWork(_ engine: ReplicaEngine) {
         guard engine.stopReason == nil else { return }
         let now = engine.now
         writeFrozen(engine)
-        if frozen == nil, schedule.mustHurry(now: now, isAwaited: engine.isInstalling, options: engine.options),
-            engine.maintenance.checkpoints.hurry()
-        {
-            engine.counters.hurriedCheckpoints += 1
-        }
         guard !engine.isInstalling else { return }
         if engine.isAppliedRecorded, schedule.isCheckpointDue(now: now, options: engine.options) { freeze(engine) }
+        if !schedule.isRunning || frozen != nil { upkeep.startStep(checkpointSlot: schedule.checkpointSlot, engine) }
         if !requests.isEmpty, !schedule.isSnapshotRunning, !lacksCheckpoint(engine),
             let index = requests.firstIndex(where: { $0.slot <= schedule.checkpointSlot })
         {
@@ -162,13 +160,14 @@ final class Checkpointer {
             if let frozen = tree.frozenDelta { return (frozen, false) }
             return (tree.freeze(), true)
         }
-        let usesIdlePriority = schedule.checkpointBegan(now: engine.now, isNew: isNew)
+        schedule.checkpointBegan(now: engine.now, isNew: isNew)
         invariant(delta.meta.appliedSlot <= engine.appliedSlot, "a checkpoint beyond the applied slot")
-        frozen = FrozenDelta(delta: delta, sequence: engine.appliedSequence, usesIdlePriority: usesIdlePriority)
+        frozen = FrozenDelta(delta: delta, sequence: engine.appliedSequence)
         writeFrozen(engine)
     }
 
-    /// Starts writing the frozen delta once its slots are durable in this replica's log.
+    /// Starts writing the frozen delta once its slots are durable in this replica's log, and the store's merge is not
+    /// overdue.
     ///
     /// Invariant (article *Design*, Checkpoints): the checkpoint is never ahead of the durable log. The log records of
     /// all slots in the frozen delta are at or before `frozen.sequence`, and the log becomes durable in order, so it is
@@ -176,20 +175,25 @@ final class Checkpointer {
     /// wait therefore ends even on a disk that always lags behind the writers.
     private func writeFrozen(_ engine: ReplicaEngine) {
         guard let frozen, frozen.sequence <= engine.log.durableSequence else { return }
+        if upkeep.isOverdue, !engine.isInstalling {
+            schedule.heldStepCount = schedule.heldStepCount ?? 0
+            return
+        }
+        if schedule.heldStepCount.take() != nil { engine.counters.heldCheckpoints += 1 }
         self.frozen = nil
         schedule.checkpointTick = engine.now
-        let (delta, store) = (frozen.delta, engine.store)
+        let (delta, store, allowsRuns) = (frozen.delta, engine.store, engine.allowsRuns)
         let job: @Sendable () -> MaintenanceOutcome = {
             let start = MonotonicClock.nanoseconds
             do throws(MaintenanceFailure) {
-                try store.writeCheckpoint(delta)
+                try store.writeCheckpoint(delta, allowsRuns: allowsRuns)
             } catch {
                 return .checkpoint(.failure(error))
             }
             let milliseconds = (MonotonicClock.nanoseconds - start) / 1_000_000
             return .checkpoint(.success(CheckpointReport(slot: delta.meta.appliedSlot, milliseconds: milliseconds)))
         }
-        engine.maintenance.checkpoints.perform(usesIdlePriority: frozen.usesIdlePriority, job) {
+        engine.maintenance.checkpoints.perform(job) {
             .checkpoint(.failure(MaintenanceFailure("cancelled because the store was closed")))
         }
     }
@@ -238,7 +242,7 @@ final class Checkpointer {
                 return tree.deltaByteCount
             }
             schedule.checkpointEnded(slot: report.slot, deltaByteCount: deltaByteCount)
-            schedule.noteStore(byteCount: engine.store.byteCount)
+            upkeep.poll(engine)
         } catch {
             // Mark the checkpoint as ended, because a failed store cannot be replaced while a checkpoint counts as
             // running.

@@ -2,9 +2,11 @@ package import CoreTypes
 internal import PeerWire
 internal import PosixIO
 internal import Synchronization
+internal import ZnodeTree
 
 /// The background threads, one per kind of work, so that a checkpoint never waits for a snapshot (article *0005*).
 struct Maintenance: Sendable {
+    /// The only thread that changes the store: checkpoints, merges and compactions.
     let checkpoints: MaintenanceThread
     let snapshots: MaintenanceThread
     /// Reads all files periodically to detect corruption.
@@ -13,14 +15,11 @@ struct Maintenance: Sendable {
     /// because a peer or a caller is waiting for its work.
     let transfers: MaintenanceThread
 
-    /// - Parameters:
-    ///  - usesIdlePriority: checkpoints may run at idle priority.
-    ///   - onOutcome: called on these threads after each job; wakes the driver.
-    init(usesIdlePriority: Bool, onOutcome: @escaping @Sendable () -> Void) {
-        checkpoints = MaintenanceThread(
-            name: "aviary-maint", niceness: 5, usesIdlePriority: usesIdlePriority, onOutcome: onOutcome)
-        snapshots = MaintenanceThread(name: "aviary-snapshot", niceness: 15, onOutcome: onOutcome)
-        scrubs = MaintenanceThread(name: "aviary-scrub", niceness: 19, onOutcome: onOutcome)
+    /// - Parameter onOutcome: called on these threads after each job; wakes the driver.
+    init(onOutcome: @escaping @Sendable () -> Void) {
+        checkpoints = MaintenanceThread(name: "aviary-maint", niceness: 10, onOutcome: onOutcome)
+        snapshots = MaintenanceThread(name: "aviary-snapshot", niceness: 10, onOutcome: onOutcome)
+        scrubs = MaintenanceThread(name: "aviary-scrub", niceness: 10, onOutcome: onOutcome)
         transfers = MaintenanceThread(name: "aviary-transfer", niceness: 5, onOutcome: onOutcome)
     }
 
@@ -30,7 +29,6 @@ struct Maintenance: Sendable {
 
     /// Waits for the running jobs, and cancels the queued ones.
     func stop() {
-        checkpoints.hurry()
         for thread in [scrubs, transfers, snapshots, checkpoints] { thread.stop() }
     }
 
@@ -52,19 +50,12 @@ final class MaintenanceThread: Sendable {
         var run: @Sendable () -> MaintenanceOutcome
         /// Produces the outcome if the job is cancelled before it runs.
         var cancel: @Sendable () -> MaintenanceOutcome
-        /// Whether the job runs at idle priority until `hurry` is called.
-        var usesIdlePriority: Bool
     }
 
     private struct State {
         var jobs: [Job] = []
         var outcomes: [MaintenanceOutcome] = []
         var isStopping = false
-        /// The thread's ID, while it runs a job at idle priority.
-        var idler: Int32?
-        /// The thread could not leave idle priority, because the process has dropped the necessary privilege. A new
-        /// thread replaces it.
-        var isStranded = false
     }
 
     private let state = Mutex(State())
@@ -77,20 +68,11 @@ final class MaintenanceThread: Sendable {
 
     private let name: String
     private let niceness: Int32
-    /// Whether jobs may run at idle priority. They may only if the process has permission to raise a thread's priority
-    /// back to normal.
-    private let canUseIdlePriority: Atomic<Bool>
-    /// The running job must leave idle priority. It is atomic so that `hurry` never waits for a lock held by an
-    /// idle-priority thread.
-    private let isHurried = Atomic(false)
 
-    /// - Parameters:
-    ///  - usesIdlePriority: jobs may request idle priority.
-    ///   - onOutcome: called on this thread after each job; wakes the driver.
-    init(name: String, niceness: Int32, usesIdlePriority: Bool = false, onOutcome: @escaping @Sendable () -> Void) {
+    /// - Parameter onOutcome: called on this thread after each job; wakes the driver.
+    init(name: String, niceness: Int32, onOutcome: @escaping @Sendable () -> Void) {
         self.name = name
         self.niceness = niceness
-        canUseIdlePriority = Atomic(usesIdlePriority && IdleClass.isAllowed(niceness: niceness))
         self.onOutcome = onOutcome
     }
 
@@ -102,48 +84,12 @@ final class MaintenanceThread: Sendable {
 
     /// Queues a job.
     ///
-    /// - Parameters:
-    ///  - usesIdlePriority: runs the job at idle priority, if this thread supports that. The caller must monitor the job, and
-    ///    call `hurry` if it stalls.
-    ///   - cancel: produces the outcome if the thread is stopped before the job starts.
+    /// - Parameter cancel: produces the outcome if the thread is stopped before the job starts.
     func perform(
-        usesIdlePriority: Bool = false, _ job: @escaping @Sendable () -> MaintenanceOutcome,
-        cancel: @escaping @Sendable () -> MaintenanceOutcome
+        _ job: @escaping @Sendable () -> MaintenanceOutcome, cancel: @escaping @Sendable () -> MaintenanceOutcome
     ) {
-        let usesIdlePriority = usesIdlePriority && canUseIdlePriority.load(ordering: .relaxed)
-        let isStranded = state.withLock { state in
-            state.jobs.append(Job(run: job, cancel: cancel, usesIdlePriority: usesIdlePriority))
-            return state.isStranded
-        }
-        if isStranded { replaceThread() }
+        state.withLock { $0.jobs.append(Job(run: job, cancel: cancel)) }
         signal.signal()
-    }
-
-    /// Ends idle priority for the running job and all queued jobs. Call it only from the thread that also calls `stop`.
-    ///
-    /// - Returns: false if no job had idle priority.
-    @discardableResult
-    func hurry() -> Bool {
-        let (idler, didWait) = state.withLock { state in
-            let didWait = state.jobs.contains(where: \.usesIdlePriority)
-            for index in state.jobs.indices { state.jobs[index].usesIdlePriority = false }
-            defer { state.idler = nil }
-            isHurried.store(true, ordering: .sequentiallyConsistent)
-            return (state.idler, didWait)
-        }
-        // Since the lock was released, the maintenance thread may have finished its job and started another. The new
-        // job then loses its idle priority instead, which is harmless.
-        if let idler { _ = IdleClass.leave(idler) }
-        return idler != nil || didWait
-    }
-
-    /// Replaces a thread that is stuck at idle priority. That thread takes no more jobs, and has exited or is about to.
-    private func replaceThread() {
-        thread.withLock { thread in
-            thread?.join()
-            state.withLock { $0.isStranded = false }
-            thread = DedicatedThread(name: name, niceness: niceness) { [self] in run() }
-        }
     }
 
     var isAnyDone: Bool { hasOutcomes.load(ordering: .sequentiallyConsistent) }
@@ -171,7 +117,6 @@ final class MaintenanceThread: Sendable {
             for job in state.jobs { add(job.cancel(), to: &state) }
             state.jobs.removeAll()
         }
-        hurry()
         signal.signal()
         thread.withLock { thread in
             thread?.join()
@@ -184,48 +129,16 @@ final class MaintenanceThread: Sendable {
     ///
     /// - Returns: false if no job was queued.
     func step() -> Bool {
-        guard let job = state.withLock({ takeJob(&$0) }) else { return false }
-        // Change the scheduling class without holding the lock. An idle-priority thread could be descheduled while
-        // holding it, and block all other threads.
-        if job.usesIdlePriority { enterIdlePriority() }
+        guard let job = state.withLock({ $0.jobs.isEmpty ? nil : $0.jobs.removeFirst() }) else { return false }
         let outcome = job.run()
-        if job.usesIdlePriority { leaveIdlePriority() }
-        state.withLock { state in
-            state.idler = nil
-            add(outcome, to: &state)
-        }
+        state.withLock { add(outcome, to: &$0) }
         onOutcome()
         return true
     }
 
-    private func takeJob(_ state: inout State) -> Job? {
-        guard !state.jobs.isEmpty else { return nil }
-        let job = state.jobs.removeFirst()
-        if job.usesIdlePriority {
-            state.idler = IdleClass.current
-            isHurried.store(false, ordering: .sequentiallyConsistent)
-        }
-        return job
-    }
-
-    private func enterIdlePriority() {
-        guard IdleClass.enter() else { return canUseIdlePriority.store(false, ordering: .relaxed) }
-        // A `hurry` call just before the thread entered idle priority had no effect, so check for one.
-        if isHurried.load(ordering: .sequentiallyConsistent) { leaveIdlePriority() }
-    }
-
-    private func leaveIdlePriority() {
-        if IdleClass.leave(IdleClass.current) { return }
-        canUseIdlePriority.store(false, ordering: .relaxed)
-        state.withLock { $0.isStranded = true }
-    }
-
     private func run() {
         while true {
-            if step() {
-                if state.withLock({ $0.isStranded }) { return }
-                continue
-            }
+            if step() { continue }
             if state.withLock({ $0.isStopping }) { return }
             signal.wait()
         }
@@ -235,6 +148,8 @@ final class MaintenanceThread: Sendable {
 /// The outcome of a maintenance job.
 enum MaintenanceOutcome: Sendable {
     case checkpoint(Result<CheckpointReport, MaintenanceFailure>)
+    /// A step of merging or compacting the store has ended. The report is that of a compaction that it completed.
+    case upkeep(Result<CompactionReport?, MaintenanceFailure>)
     case snapshot(
         Result<SnapshotReport, MaintenanceFailure>, isOwn: Bool,
         @Sendable (Result<SnapshotReport, MaintenanceFailure>) -> Void)

@@ -174,7 +174,6 @@ struct EngineOpening {
             // A member's log may hold unchosen values, even if the member is now the sole voter.
             let isShared = options.cluster != nil && !(known ?? identity).isStandalone
             try replay(recovered, log, into: &tree, storeByteCount: store.byteCount, isShared: isShared, &report)
-            store.releaseCachedPages()
             let life = try directory.takeRunNumber(
                 atLeast: max(recovered.promised.round + 1, identity.firstRunNumber))
             return try makeEngine(directory, identity, store, tree, log, recovered, report, life)
@@ -383,7 +382,7 @@ struct EngineOpening {
             progress.signal()
             wake()
         }
-        let maintenance = Maintenance(usesIdlePriority: options.runsMaintenanceThreads, onOutcome: onOutcome)
+        let maintenance = Maintenance(onOutcome: onOutcome)
         let (appliedSlot, appliedZxid, treeTime) = (tree.appliedSlot, tree.lastZxid, tree.lastTime)
         let time = max(treeTime, wallClock())
         let nextSessionNumber = firstSessionNumber(tree, time)

@@ -80,9 +80,8 @@ package struct EngineCounters: Sendable {
     package var checkpoints: UInt64 = 0
     package var failedCheckpoints: UInt64 = 0
     package var lastCheckpointMilliseconds: UInt64 = 0
-    /// Checkpoints that had to leave idle priority, because writers would soon have waited or the checkpoint took too
-    /// long.
-    package var hurriedCheckpoints: UInt64 = 0
+    /// Checkpoints that waited for the store to merge its runs.
+    package var heldCheckpoints: UInt64 = 0
     package var snapshots: UInt64 = 0
     package var failedSnapshots: UInt64 = 0
     /// The number of completed scrubs. `scrubFindings` holds the corruption that the last one found.

@@ -14,7 +14,7 @@ package final class DiskStore: EngineStore {
     private let path: FilePath
     private let options: ZnodeStoreOptions
     private let deaths: StoreCrashCounter
-    /// Checkpoints in a row that failed with an I/O error.
+    /// Writes in a row that failed with an I/O error.
     private let ioErrorCount = Atomic(0)
 
     /// The number of consecutive I/O errors after which the store counts as permanently failed. That is about 20
@@ -60,11 +60,23 @@ package final class DiskStore: EngineStore {
         return store
     }
 
-    package func writeCheckpoint(_ delta: Delta) throws(MaintenanceFailure) {
+    package func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure) {
+        try change { () throws(StoreError) in try store.writeCheckpoint(delta, allowsRuns: allowsRuns) }
+        deaths.checkpointWasWritten()
+    }
+
+    package var maintenanceNeed: MaintenanceNeed { opened.withLock { $0 }?.maintenanceNeed ?? .none }
+
+    package func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport? {
+        try change { () throws(StoreError) in try store.maintain(compacts: compacts) }
+    }
+
+    /// Runs a write to the store, and records a failure after which the store must be rebuilt.
+    private func change<Result>(_ body: () throws(StoreError) -> Result) throws(MaintenanceFailure) -> Result {
         do throws(StoreError) {
-            try store.writeCheckpoint(delta)
-            deaths.checkpointWasWritten()
+            let result = try body()
             ioErrorCount.store(0, ordering: .relaxed)
+            return result
         } catch {
             let count = error.kind == .ioError ? ioErrorCount.load(ordering: .relaxed) + 1 : 0
             ioErrorCount.store(count, ordering: .relaxed)
@@ -172,15 +184,16 @@ package final class DiskStore: EngineStore {
         }
     }
 
-    package func releaseCachedPages() { store.trimResidentPages() }
-    package func releaseCachedPagesIfIdle() { store.trimResidentPagesIfIdle() }
-
     package var byteCount: Int { opened.withLock { $0 }?.usedByteCount ?? 0 }
 
     package var figures: [(key: String, value: String)] {
         guard let status = opened.withLock({ $0 })?.status else { return [] }
         return [
             ("store_used_bytes", "\(status.usedByteCount)"),
+            ("store_live_bytes", "\(status.liveByteCount)"),
+            ("store_runs", "\(status.runCount)"),
+            ("store_merge_steps", "\(status.mergeStepCount)"),
+            ("store_compactions", "\(status.compactionCount)"),
             ("store_map_bytes", "\(status.mapByteCount)"),
             ("store_resident_bytes", "\(status.residentByteCount ?? 0)"),
             ("store_readers", "\(status.readerCount)"),

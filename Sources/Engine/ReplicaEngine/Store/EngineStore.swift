@@ -14,7 +14,19 @@ package protocol EngineStore: ZnodeBase {
     var conversionNotice: String? { get }
 
     /// Writes a frozen delta to the store atomically. Durable on return.
-    func writeCheckpoint(_ delta: Delta) throws(MaintenanceFailure)
+    ///
+    /// - Parameter allowsRuns: whether the store may defer scattered rows to a later merge, in a layout that 0.1 and 0.2
+    ///   cannot read.
+    func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure)
+
+    /// Whether `maintain` has work to do.
+    var maintenanceNeed: MaintenanceNeed { get }
+
+    /// Does one small step of merging or compacting, on the thread that writes checkpoints. The contents do not change.
+    ///
+    /// - Parameter compacts: begins a compaction, unless one is running.
+    /// - Returns: the result of a compaction that this step completed.
+    func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport?
 
     /// Writes a snapshot of the last checkpoint. Durable and verified on return.
     ///
@@ -45,12 +57,6 @@ package protocol EngineStore: ZnodeBase {
     /// - Returns: the corruption found, each finding with its file, position and remedy.
     /// - Throws: if the store could not be checked, which does not imply corruption.
     func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) throws(MaintenanceFailure) -> [String]
-
-    /// Releases the memory of cached pages, after a bulk read whose data is unlikely to be needed soon.
-    func releaseCachedPages()
-
-    /// Releases the memory of cached pages if little was read since the last call. Called about once a second.
-    func releaseCachedPagesIfIdle()
 
     /// Bytes on disk.
     var byteCount: Int { get }

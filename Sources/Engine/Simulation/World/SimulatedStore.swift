@@ -2,6 +2,7 @@ package import CoreTypes
 package import PosixIO
 package import ReplicaEngine
 package import SnapshotFile
+internal import Synchronization
 package import SystemPackage
 package import TestDoubles
 package import ZnodeTree
@@ -15,6 +16,9 @@ package final class SimulatedStore: EngineStore {
     /// The store that `prepare` has built from a snapshot, and that `switchToPrepared` makes current. Empty at other
     /// times.
     private let prepared = ModelZnodeBase()
+    /// The merge steps that checkpoints have left. They change no row, but the engine must schedule them, hold
+    /// checkpoints for them and slow writers down.
+    private let owedStepCount = Atomic(0)
 
     /// - Parameters:
     ///   - base: the durable state, which outlives the process.
@@ -27,14 +31,29 @@ package final class SimulatedStore: EngineStore {
 
     package func makeReader() throws(StorageFault) -> any ZnodeBaseReader { base.makeReader() }
 
-    package func writeCheckpoint(_ delta: Delta) throws(MaintenanceFailure) {
-        if base.isCorrupt {
-            var failure = MaintenanceFailure("the store is corrupt")
-            failure.isPermanent = true
-            throw failure
-        }
+    package func writeCheckpoint(_ delta: Delta, allowsRuns: Bool) throws(MaintenanceFailure) {
+        try refuseIfCorrupt()
         base.writeCheckpoint(delta)
         if mutant == .tornCheckpoint, base.rows.count > 8 { base.removeRow(at: base.rows.count - 1) }
+        if allowsRuns { owedStepCount.add(Int(delta.meta.appliedSlot.rawValue % 5), ordering: .relaxed) }
+    }
+
+    package var maintenanceNeed: MaintenanceNeed {
+        let count = owedStepCount.load(ordering: .relaxed)
+        return count == 0 ? .none : count > 2 ? .overdue : .due
+    }
+
+    package func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport? {
+        try refuseIfCorrupt()
+        if maintenanceNeed != .none { owedStepCount.subtract(1, ordering: .relaxed) }
+        return compacts ? CompactionReport(formerByteCount: 0, byteCount: 0) : nil
+    }
+
+    private func refuseIfCorrupt() throws(MaintenanceFailure) {
+        guard base.isCorrupt else { return }
+        var failure = MaintenanceFailure("the store is corrupt")
+        failure.isPermanent = true
+        throw failure
     }
 
     package func writeSnapshot(
@@ -69,8 +88,6 @@ package final class SimulatedStore: EngineStore {
     }
 
     package func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) -> [String] { [] }
-    package func releaseCachedPages() {}
-    package func releaseCachedPagesIfIdle() {}
     package var byteCount: Int { 0 }
     package var figures: [(key: String, value: String)] { [] }
     package func close() {}

@@ -36,6 +36,8 @@ int aviary_make_directory(const char *path);
 int aviary_rename(const char *source, const char *target);
 int aviary_remove(const char *path);
 int aviary_remove_gradually(const char *path, const char *directory);
+// Frees the last 4 MiB of a removed file that nothing else can read. Returns whether it did.
+int aviary_shrink_unreachable(int descriptor, const char *directory);
 // Returns 1 if the path exists and 0 if not. Does not follow a symbolic link.
 int aviary_exists(const char *path);
 // Lists a directory, except "." and "..". Each name is zero-terminated. The caller frees `*names`.
@@ -66,17 +68,6 @@ int64_t aviary_wall_clock_milliseconds(void);
 int aviary_thread_start(uint64_t *thread, const char *name, int niceness, void *(*body)(void *), void *context);
 int aviary_thread_join(uint64_t thread);
 uint64_t aviary_thread_self(void);
-
-// The kernel's thread ID of the calling thread.
-int aviary_thread_number(void);
-// Moves the calling thread from SCHED_OTHER to SCHED_IDLE. Returns -EBUSY if the thread is not in SCHED_OTHER, even if
-// it is already in SCHED_IDLE. The thread keeps the I/O priority that corresponds to its niceness.
-int aviary_thread_enter_idle_class(void);
-// Moves a thread back to SCHED_OTHER, and returns 0 also if it is already there. Returns -EPERM if the process lacks
-// the privilege, and -EBUSY if the thread is in a third class.
-int aviary_thread_leave_idle_class(int number);
-// Returns 1 if this process may raise the calling thread's priority back to its current niceness.
-int aviary_thread_can_raise_priority(void);
 
 // Yields the CPU to other threads.
 void aviary_thread_yield(void);

@@ -1,60 +1,178 @@
 internal import CoreTypes
 internal import LMDB
+internal import PosixIO
 internal import ZnodeTree
 
 /// Moves the rows of a delta into the databases of one write transaction. Rows come in key order.
+///
+/// A znode's row goes to the main database where that is cheap, because several rows share each copied page. Scattered
+/// rows are deferred to a new run. Each row adds to a credit, and each copied page is paid from it.
 struct CheckpointWriter: ~Copyable, ~Escapable {
-    private var nodes: NodeRunWriter
+    private var nodes: NodeWriter
     private var chunks: WriteCursor
     private var system: WriteCursor
+    private let run: NewRun
     private let path: String
+    private let pageByteCount: Int
+    /// Only the rows before this position are written.
+    private let position: CopyPosition
+    /// The bytes of pages that may still be copied, and the limit of that credit.
+    private var credit: Int
+    private let creditMax: Int
+    /// Whether the previous row went to the main database, so that this one may be in the same page.
+    private var wasDirect = true
     /// The greatest key in the chunks database so far; empty if there is none. A greater key can be appended without a
     /// search.
     private let lastChunk = ByteBuilder(capacity: ChunkKey.byteCount)
     private let chunkKey = ByteBuilder(capacity: ChunkKey.byteCount)
-    private(set) var counts = CheckpointCounts()
+    private var counts = CheckpointCounts()
+
+    /// The number of rows (about 50 µs of work) after which the writer yields the CPU. Otherwise even a
+    /// latency-critical thread on the same CPU may wait a millisecond or more for the time slice to end. The kernel
+    /// lets a thread preempt others when it wakes from sleep, but not when it has only yielded and is still runnable.
+    static let rowsPerYield = 32
+    private static let rowsPerProgressUpdate = 4_096
+    /// A row in the main database pays for this many times its size in copied pages. That is about what a row costs
+    /// in a run and its merge.
+    private static let amplificationMax = 6
+    /// A deferred row pays for this fraction of its size, so that the writer notices when rows become dense again.
+    private static let probeShare = 32
+
+    /// Writes a delta in one transaction, which is durable on return.
+    ///
+    /// - Parameter allowsRuns: if false, only the rows whose keys are already in a run are deferred.
+    static func write(
+        _ delta: Delta, to file: StoreFile, allowsRuns: Bool, upTo position: CopyPosition,
+        progress: (_ rowCount: Int) -> Void
+    ) throws(StoreError) -> StoreWriter.Written {
+        let defers = allowsRuns && file.usedByteCount > file.tuning.pageCreditByteCount
+        if defers { try file.makeRunDatabases() }
+        while try file.runSet(file.beginReading()).map({ $0.table.freeSlot == nil }) == true {
+            _ = try RunMerge.step(file)
+        }
+        let view = try StoreView(file)
+        let run = NewRun()
+        var transaction = try file.beginWriting()
+        var counts = CheckpointCounts()
+        do {
+            var writer: CheckpointWriter
+            do throws(LMDBError) {
+                writer = try CheckpointWriter(
+                    transaction, file, run, position, creditMax: defers ? file.tuning.pageCreditByteCount : 1 << 60)
+            } catch {
+                throw StoreError(error)
+            }
+            counts = try writer.put(delta, view, progress)
+        }
+        do throws(LMDBError) {
+            try run.write(after: view.runs?.table ?? RunTable(), &transaction, file)
+            let start = MonotonicClock.nanoseconds
+            try transaction.commit()
+            return (counts, MonotonicClock.nanoseconds - start)
+        } catch {
+            throw StoreError(error)
+        }
+    }
 
     @_lifetime(borrow transaction)
-    init(
-        _ transaction: borrowing WriteTransaction, _ databases: StoreDatabases, path: String, pageByteCount: Int
+    private init(
+        _ transaction: borrowing WriteTransaction, _ file: StoreFile, _ run: NewRun, _ position: CopyPosition,
+        creditMax: Int
     ) throws(LMDBError) {
-        let nodes = try NodeRunWriter(transaction.cursor(databases.nodes), pageByteCount: pageByteCount)
-        var chunks = try transaction.cursor(databases.chunks)
-        let system = try transaction.cursor(databases.system)
+        let pageByteCount = file.environment.pageByteCount
+        let nodes = try NodeWriter(transaction.cursor(file.databases.nodes), pageByteCount: pageByteCount)
+        var chunks = try transaction.cursor(file.databases.chunks)
+        let system = try transaction.cursor(file.databases.system)
         if try chunks.moveToLast() { lastChunk.append(chunks.key) }
         self.nodes = nodes
         self.chunks = chunks
         self.system = system
-        self.path = path
+        self.run = run
+        self.position = position
+        self.pageByteCount = pageByteCount
+        self.creditMax = creditMax
+        credit = creditMax
+        path = file.path
+    }
+
+    @_lifetime(self: copy self)
+    private mutating func put(
+        _ delta: Delta, _ view: borrowing StoreView, _ progress: (_ rowCount: Int) -> Void
+    ) throws(StoreError) -> CheckpointCounts {
+        var rowCount = 0
+        try delta.forEachRow { row throws(StoreError) in
+            if position.includes(.nodes, row.key) { try put(row, view) }
+            rowCount += 1
+            if rowCount.isMultiple(of: Self.rowsPerYield) { DedicatedThread.yield() }
+            if rowCount.isMultiple(of: Self.rowsPerProgressUpdate) { progress(rowCount) }
+        }
+        do throws(LMDBError) { try nodes.finish() } catch { throw StoreError(error) }
+        try delta.forEachSystemRow { key, value, isRemoved throws(StoreError) in
+            if position.includes(.system, key) { try putSystem(key, value, isRemoved: isRemoved) }
+        }
+        counts.deferredRowCount = run.rowCount
+        return counts
     }
 
     /// Writes or removes the row of one znode, and its large data.
     @_lifetime(self: copy self)
-    mutating func put(_ row: borrowing DeltaRow) throws(StoreError) {
-        try clear(row)
-        do throws(LMDBError) {
-            if row.isRemoved {
-                counts.removedRowCount += 1
-                return
+    private mutating func put(_ row: borrowing DeltaRow, _ view: borrowing StoreView) throws(StoreError) {
+        let isStored = try seekIfDirect(row.key, view)
+        let byteCount = row.key.byteCount + row.value.byteCount
+        wasDirect = isStored != nil
+        credit = min(
+            credit + (wasDirect ? byteCount * Self.amplificationMax : byteCount / Self.probeShare + 1), creditMax)
+        if isStored != true { counts.writtenByteCount += byteCount }
+        if row.isRemoved { counts.removedRowCount += 1 } else { counts.rowCount += 1 }
+        var obsolete: NodeID?
+        do throws(StorageFault) {
+            if isStored == true {
+                obsolete = try obsoleteChunks(of: nodes.value, replacedBy: row)
+            } else if !wasDirect, row.replacesLargeRow, let old = try view.nodeValue(row.key) {
+                obsolete = try obsoleteChunks(of: old, replacedBy: row)
             }
-            try nodes.put(row.key, row.value)
-            counts.rowCount += 1
+        } catch {
+            throw StoreError(error, path: path)
+        }
+        do throws(LMDBError) {
+            if !wasDirect {
+                run.add(row)
+            } else if !row.isRemoved {
+                try nodes.put(row.key, row.value)
+            } else if isStored == true {
+                try nodes.removeFound()
+            }
+            if let obsolete { try removeChunks(of: obsolete) }
             if row.largeDataChange == .replaced { try putChunks(row.node, row.largeData) }
         } catch {
             throw StoreError(error, key: row.key)
         }
     }
 
-    /// Reinserts the rows that `NodeRunWriter` removed temporarily in order to fill pages completely. Call this before
-    /// the commit.
+    /// Decides whether a row goes to the main database. A key that is in a run never does, because the run would hide
+    /// the row.
+    ///
+    /// - Returns: nil to defer the row; otherwise whether the main database has a row with this key.
     @_lifetime(self: copy self)
-    mutating func finish() throws(StoreError) {
-        do throws(LMDBError) { try nodes.finish() } catch { throw StoreError(error) }
+    private mutating func seekIfDirect(_ key: RawSpan, _ view: borrowing StoreView) throws(StoreError) -> Bool? {
+        guard credit > 0 || wasDirect || nodes.isAppend(key) else { return nil }
+        do throws(StorageFault) {
+            guard try view.runValue(key) == nil else { return nil }
+        } catch {
+            throw StoreError(error, path: path)
+        }
+        let isStored: Bool
+        do throws(LMDBError) { isStored = try nodes.seek(key) } catch { throw StoreError(error, key: key) }
+        guard nodes.needsPageCopy else { return isStored }
+        guard credit > 0 else { return nil }
+        credit -= pageByteCount
+        counts.writtenByteCount += pageByteCount
+        return isStored
     }
 
     /// Writes or removes a system row.
     @_lifetime(self: copy self)
-    mutating func putSystem(_ key: RawSpan, _ value: RawSpan, isRemoved: Bool) throws(StoreError) {
+    private mutating func putSystem(_ key: RawSpan, _ value: RawSpan, isRemoved: Bool) throws(StoreError) {
         do throws(LMDBError) {
             if isRemoved {
                 if try system.move(toOrAfter: key), system.key.equals(key) { try system.removeCurrent() }
@@ -62,33 +180,20 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
                 try system.put(key, value)
             }
             counts.systemRowCount += 1
+            counts.writtenByteCount += key.byteCount + value.byteCount
         } catch {
             throw StoreError(error)
         }
     }
 
-    /// Prepares to write a delta row: verifies the stored row with the same key, if any. Removes that row's data chunks
-    /// if they are obsolete, and the row itself if the znode is deleted.
-    @_lifetime(self: copy self)
-    private mutating func clear(_ row: borrowing DeltaRow) throws(StoreError) {
-        do throws(LMDBError) {
-            guard try nodes.seek(row.key) else { return }
-        } catch {
-            throw StoreError(error, key: row.key)
-        }
-        let old: (id: NodeID, largeData: ZnodeRow.LargeData?)
+    /// Verifies the stored row that `row` replaces. Returns its node ID if it has chunks that become obsolete.
+    private func obsoleteChunks(of value: RawSpan, replacedBy row: borrowing DeltaRow) throws(StorageFault) -> NodeID? {
         do throws(RowError) {
-            guard ZnodeRow.verify(key: nodes.key, value: nodes.value) else { throw RowError(.checksum) }
-            old = try ZnodeRow.peek(value: nodes.value)
+            guard ZnodeRow.verify(key: row.key, value: value) else { throw RowError(.checksum) }
+            let old = try ZnodeRow.peek(value: value)
+            return old.largeData == nil || row.largeDataChange == .unchanged && old.id == row.node ? nil : old.id
         } catch {
-            throw StoreError(.damaged, path, "nodes, key \(hexadecimal(row.key)): \(error.description)")
-        }
-        let keepsData = row.largeDataChange == .unchanged && old.id == row.node
-        do throws(LMDBError) {
-            if row.isRemoved { try nodes.removeFound() }
-            if old.largeData != nil, !keepsData { try removeChunks(of: old.id) }
-        } catch {
-            throw StoreError(error, key: row.key)
+            throw StorageFault(error.description, path, "nodes", key: row.key)
         }
     }
 
@@ -108,6 +213,9 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
     @_lifetime(self: copy self)
     private mutating func putChunks(_ node: NodeID, _ data: RawSpan) throws(LMDBError) {
         let (key, last) = (chunkKey, lastChunk)
+        ChunkKey.replace(key, node: node, index: 0)
+        guard position.includes(.chunks, key.bytes) else { return }
+        counts.writtenByteCount += data.byteCount + pageByteCount
         for index in 0..<ChunkKey.count(dataByteCount: data.byteCount) {
             let start = index * ChunkKey.dataByteCount
             let piece = data.extracting(start..<min(start + ChunkKey.dataByteCount, data.byteCount))
@@ -134,6 +242,10 @@ package struct CheckpointCounts: Equatable, Sendable {
     package var removedChunkCount = 0
     /// System rows written or removed.
     package var systemRowCount = 0
+    /// The rows and deletions that went to a run.
+    package var deferredRowCount = 0
+    /// The approximate size of the pages written.
+    package var writtenByteCount = 0
 
     package init() {}
 }

@@ -2,7 +2,7 @@ internal import CoreTypes
 internal import LMDB
 internal import ZnodeTree
 
-/// Writes znode rows in key order so that pages end up full.
+/// Writes znode rows in key order so that pages end up full, except for the room that their rows will need to grow.
 ///
 /// LMDB splits a full page in the middle, unless the new row is the last in the page. In that case the old page stays
 /// full, and the row starts a new one. When clients add children to many parents in turn, each new row lands after its
@@ -11,7 +11,7 @@ internal import ZnodeTree
 /// A *gap* is the key range between two adjacent existing rows. Once a gap has received a few new rows, the writer
 /// removes the rows that follow it in the same page, and reinserts them when it moves past the gap. The new rows are
 /// then the last in their page.
-struct NodeRunWriter: ~Copyable, ~Escapable {
+struct NodeWriter: ~Copyable, ~Escapable {
     private var cursor: WriteCursor
     /// The greatest key before this transaction; empty when there was none.
     private let lastKey = ByteBuilder(capacity: ZnodeKey.byteCountMax)
@@ -20,9 +20,10 @@ struct NodeRunWriter: ~Copyable, ~Escapable {
     /// While new rows are being inserted between two existing rows: the key of the second of these. Otherwise empty.
     private let gapEnd = ByteBuilder(capacity: ZnodeKey.byteCountMax)
     private var gapRowCount = 0
-    /// The existing rows that are temporarily removed so that new rows are the last in their page. Each is encoded as
-    /// key length, value length, key and value.
-    private let tail = ByteBuilder(capacity: 8_192)
+    /// The existing rows that are temporarily removed so that new rows are the last in their page.
+    private let tail = RowList()
+    /// Whether writing the row that `seek` was called for copies a page that this transaction has not yet changed.
+    private(set) var needsPageCopy = false
 
     /// Once this many new rows have been inserted between the same two existing rows, the rest of the page is
     /// temporarily removed, so that page splits leave full pages. For fewer rows, that is not worth the work.
@@ -40,11 +41,26 @@ struct NodeRunWriter: ~Copyable, ~Escapable {
         self.pageByteCount = pageByteCount
     }
 
+    /// The bytes to leave free in a page of rows like this one. Without them, the first change of each znode would
+    /// split every page, and double the size of the store.
+    static func room(after key: RawSpan, _ value: RawSpan, pageByteCount: Int) -> Int {
+        let (growth, byteCount) = (ZnodeRow.growthByteCount(value: value), key.byteCount + value.byteCount + 10)
+        // A longer row would move to an overflow page while the room is reserved.
+        return byteCount > pageByteCount / 3 ? 0 : pageByteCount / (byteCount + growth) * growth
+    }
+
+    /// Whether a key is greater than all stored keys.
+    func isAppend(_ key: RawSpan) -> Bool {
+        let lastKey = lastKey
+        return isAppending || lastKey.bytes.precedes(key)
+    }
+
     /// Moves to the position of a key, which must be greater than all earlier keys.
     ///
     /// - Returns: whether a row with that key exists. If so, `key` and `value` refer to it.
     @_lifetime(self: copy self)
     mutating func seek(_ key: RawSpan) throws(LMDBError) -> Bool {
+        needsPageCopy = false
         if isAppending { return false }
         let (lastKey, gapEnd) = (lastKey, gapEnd)
         if gapEnd.count > 0 {
@@ -56,6 +72,7 @@ struct NodeRunWriter: ~Copyable, ~Escapable {
             return false
         }
         guard try cursor.move(toOrAfter: key) else { return false }
+        needsPageCopy = cursor.isOnCleanPage
         if cursor.key.equals(key) { return true }
         gapEnd.append(cursor.key)
         return false
@@ -76,8 +93,10 @@ struct NodeRunWriter: ~Copyable, ~Escapable {
     /// Puts the row that `seek` was called for.
     @_lifetime(self: copy self)
     mutating func put(_ key: RawSpan, _ value: RawSpan) throws(LMDBError) {
-        if isAppending { return try cursor.append(key, value) }
-        try cursor.put(key, value)
+        let isLast = isAppending || gapRowCount >= Self.gapRowCountMin
+        let room = isLast ? Self.room(after: key, value, pageByteCount: pageByteCount) : 0
+        if isAppending { return try cursor.append(key, value, leaving: room) }
+        try cursor.put(key, value, leaving: room)
         guard gapEnd.count > 0 else { return }
         gapRowCount += 1
         if gapRowCount == Self.gapRowCountMin { try takeTail() }
@@ -97,13 +116,10 @@ struct NodeRunWriter: ~Copyable, ~Escapable {
     private mutating func takeTail() throws(LMDBError) {
         guard try cursor.readCurrent() else { return }
         var address = cursor.rowAddress
-        while tail.count < pageByteCount {
+        while tail.byteCount < pageByteCount {
             guard try cursor.moveToNext(), isNear(address, cursor.rowAddress) else { return }
             address = cursor.rowAddress
-            tail.append(littleEndian: UInt32(cursor.key.byteCount))
-            tail.append(littleEndian: UInt32(cursor.value.byteCount))
-            tail.append(cursor.key)
-            tail.append(cursor.value)
+            tail.append(cursor.key, cursor.value)
             try cursor.removeCurrent()
         }
     }
@@ -117,18 +133,8 @@ struct NodeRunWriter: ~Copyable, ~Escapable {
     private mutating func endGap() throws(LMDBError) {
         gapRowCount = 0
         gapEnd.removeAll()
-        guard tail.count > 0 else { return }
         let tail = tail
-        let bytes = tail.bytes
-        var offset = 0
-        while offset < bytes.byteCount {
-            let keyCount = Int(bytes.integer(at: offset, UInt32.self))
-            let valueCount = Int(bytes.integer(at: offset + 4, UInt32.self))
-            let keyEnd = offset + 8 + keyCount
-            try cursor.put(
-                bytes.extracting((offset + 8)..<keyEnd), bytes.extracting(keyEnd..<(keyEnd + valueCount)))
-            offset = keyEnd + valueCount
-        }
+        try tail.forEach { key, value throws(LMDBError) in try cursor.put(key, value) }
         tail.removeAll()
     }
 }

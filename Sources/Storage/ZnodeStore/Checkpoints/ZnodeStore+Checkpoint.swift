@@ -10,9 +10,12 @@ extension ZnodeStore {
     ///
     /// Runs on the maintenance thread and blocks until it is done. Readers keep their state until they renew.
     ///
+    /// - Parameter allowsRuns: whether scattered rows may be written as a run, which 0.1 and 0.2 cannot read. The caller
+    ///   should then call `maintain` while `maintenanceNeed` asks for it.
     /// - Throws: on any failure. The previous checkpoint is then intact and current, and the same delta may be written
     ///   again. The exception is `.fenced`, after which either checkpoint may be current when the store is reopened.
-    package func writeCheckpoint(_ delta: Delta) throws(StoreError) {
+    package func writeCheckpoint(_ delta: Delta, allowsRuns: Bool = false) throws(StoreError) {
+        longReads.pause(afterWorkOf: state.withLock { $0.workNanoseconds })
         let start = MonotonicClock.nanoseconds
         let slot = delta.meta.appliedSlot
         let isFree = state.withLock { state in
@@ -23,7 +26,7 @@ extension ZnodeStore {
         invariant(isFree, "only one checkpoint may run at a time")
         rowsWritten.store(0, ordering: .relaxed)
         do throws(StoreError) {
-            let written = try write(delta, start: start)
+            let written = try write(delta, allowsRuns: allowsRuns, start: start)
             state.withLock { state in
                 state.current = nil
                 state.last = written
@@ -39,50 +42,61 @@ extension ZnodeStore {
             }
             throw failure
         }
-        // Keep unused space after the file's last page, so that a corrupt page cannot make LMDB read beyond the end of
-        // the file. Ignore a failure, because the checkpoint is already durable.
-        try? reserveSlack()
-        if !options.readsAhead(inFileOf: usedByteCount) { environment.stopReadingAhead() }
-        residency.releaseAfterWork()
     }
 
-    private func write(_ delta: Delta, start: UInt64) throws(StoreError) -> WrittenCheckpoint {
-        let usedBefore = environment.information.usedByteCount
-        let transaction = try StoreError.ofLMDB { () throws(LMDBError) in try environment.beginWriting() }
-        let counts = try fill(transaction, delta)
-        let commitStart = MonotonicClock.nanoseconds
-        do throws(LMDBError) { try transaction.commit() } catch { throw StoreError(error) }
-        let end = MonotonicClock.nanoseconds
-        return WrittenCheckpoint(
-            slot: delta.meta.appliedSlot, counts: counts, nanoseconds: end - start,
-            commitNanoseconds: end - commitStart, grownByteCount: environment.information.usedByteCount - usedBefore)
-    }
-
-    private func fill(
-        _ transaction: borrowing WriteTransaction, _ delta: Delta
-    ) throws(StoreError) -> CheckpointCounts {
-        var writer: CheckpointWriter
-        do throws(LMDBError) {
-            writer = try CheckpointWriter(
-                transaction, databases, path: path, pageByteCount: environment.pageByteCount)
-        } catch {
-            throw StoreError(error)
-        }
-        var rowCount = 0
-        try delta.forEachRow { row throws(StoreError) in
-            try writer.put(row)
-            rowCount += 1
-            if rowCount.isMultiple(of: ZnodeStore.rowsPerYield) { DedicatedThread.yield() }
-            if rowCount.isMultiple(of: ZnodeStore.rowsPerProgressUpdate) {
-                rowsWritten.wrappingAdd(ZnodeStore.rowsPerProgressUpdate, ordering: .relaxed)
-                residency.releaseIfNeeded()
+    private func write(_ delta: Delta, allowsRuns: Bool, start: UInt64) throws(StoreError) -> WrittenCheckpoint {
+        let usedBefore = usedByteCount
+        let written = try withWriter { writer throws(StoreError) in
+            try writer.write(delta, allowsRuns: allowsRuns) { rowCount in
+                rowsWritten.store(rowCount, ordering: .relaxed)
+                writer.file.residency.releaseIfNeeded()
             }
         }
-        try writer.finish()
-        try delta.forEachSystemRow { key, value, isRemoved throws(StoreError) in
-            try writer.putSystem(key, value, isRemoved: isRemoved)
+        longReads.noteWritten(byteCount: written.counts.writtenByteCount)
+        return WrittenCheckpoint(
+            slot: delta.meta.appliedSlot, counts: written.counts, nanoseconds: MonotonicClock.nanoseconds - start,
+            commitNanoseconds: written.commitNanoseconds, grownByteCount: usedByteCount - usedBefore)
+    }
+
+    /// Whether `maintain` has work to do. Non-blocking and thread-safe.
+    package var maintenanceNeed: MaintenanceNeed { state.withLock { $0.plan }.need(now: MonotonicClock.nanoseconds) }
+
+    /// Does one small step of merging runs or compacting the file. The store's contents do not change, but readers
+    /// should renew afterwards.
+    ///
+    /// Work that no checkpoint is waiting for takes at most half of the time, to leave the disk to the transaction log.
+    ///
+    /// - Parameter compacts: begins a compaction, unless one is running.
+    /// - Returns: the result of a compaction that this step completed.
+    package func maintain(compacts: Bool = false) throws(StoreError) -> CompactionReport? {
+        let (plan, last) = state.withLock { ($0.plan, $0.workNanoseconds) }
+        if plan.lateness <= 0 { _ = WakeSignal().wait(nanoseconds: min(last, Self.restNanosecondsMax)) }
+        longReads.pause(afterWorkOf: last)
+        do throws(StoreError) {
+            let done = try withWriter { writer throws(StoreError) in try writer.maintain(compacts: compacts) }
+            longReads.noteWritten(byteCount: done.byteCount)
+            state.withLock { state in
+                if done.byteCount > 0 { state.mergeStepCount += 1 }
+                if done.compaction != nil { state.compactionCount += 1 }
+            }
+            return done.compaction
+        } catch {
+            throw classified(error)
         }
-        return writer.counts
+    }
+
+    /// Runs a change, and then publishes the writer's file and plan.
+    private func withWriter<Result: Sendable>(
+        _ body: (StoreWriter) throws(StoreError) -> Result
+    ) throws(StoreError) -> Result {
+        try writer.withLock { writer throws(StoreError) in
+            let start = MonotonicClock.nanoseconds
+            defer {
+                let (file, plan, nanoseconds) = (writer.file, writer.plan, MonotonicClock.nanoseconds - start)
+                state.withLock { ($0.file, $0.plan, $0.workNanoseconds) = (file, plan, nanoseconds) }
+            }
+            return try body(writer)
+        }
     }
 
     /// Reclassifies a write error as `.outOfSpace` if the disk is full or a quota is exhausted. LMDB reports the
@@ -108,34 +122,30 @@ extension ZnodeStore {
         }
     }
 
-    /// The number of rows (about 50 µs of work) after which the checkpoint thread yields the CPU. Otherwise even a
-    /// latency-critical thread on the same CPU may wait a millisecond or more for the time slice to end. The kernel
-    /// lets a thread preempt others when it wakes from sleep, but not when it has only yielded and is still runnable.
-    private static let rowsPerYield = 32
-    /// The number of rows that a checkpoint writes between updates of its progress counter and checks of the store's
-    /// resident memory.
-    private static let rowsPerProgressUpdate = 4_096
+    private static let restNanosecondsMax: UInt64 = 10_000_000
     /// If less disk space than this is free, a failed checkpoint is attributed to a full disk.
     private static let freeByteCountMin: UInt64 = 16 * 1_048_576
 
     /// The size of the file up to its last used page. Non-blocking and thread-safe.
-    package var usedByteCount: Int { environment.information.usedByteCount }
+    package var usedByteCount: Int { file.usedByteCount }
 
     /// The store's current state and counters. Costs a few microseconds. Thread-safe.
     package var status: StoreStatus {
         var status = StoreStatus()
-        let information = environment.information
+        let file = file
+        let information = file.environment.information
         status.path = path
         status.usedByteCount = information.usedByteCount
         status.mapByteCount = information.mapByteCount
         status.transactionCount = information.lastTransaction
-        status.residentByteCount = residency.byteCount
-        status.residentReleaseCount = residency.releases
+        status.residentByteCount = file.residency.byteCount
         (status.readerCount, status.oldestReaderNanoseconds) = readers.ages
         let now = MonotonicClock.nanoseconds
         let rowCount = rowsWritten.load(ordering: .relaxed)
         state.withLock { state in
             status.last = state.last
+            (status.liveByteCount, status.runCount) = (state.plan.liveByteCount, state.plan.runCount)
+            (status.mergeStepCount, status.compactionCount) = (state.mergeStepCount, state.compactionCount)
             status.checkpointCount = state.checkpointCount
             status.failedCheckpointCount = state.failedCheckpointCount
             status.failure = state.failure

@@ -19,20 +19,11 @@ struct BulkLoad: ~Copyable {
     /// until the environment is closed.
     private static let transactionByteCount = 16 * 1_048_576
 
-    init(
-        _ environment: Environment, _ reader: SnapshotReader, afterStep: ((_ byteCount: Int) -> Bool)?
-    ) throws(StoreError) {
-        let made = try StoreError.ofLMDB { () throws(LMDBError) in
-            var transaction = try environment.beginWriting()
-            let databases = try StoreDatabases(making: transaction)
-            try StoreBuilder.putMarker(&transaction, databases)
-            try transaction.commit()
-            return databases
-        }
-        self.environment = environment
+    init(_ path: FilePath, _ reader: SnapshotReader, afterStep: ((_ byteCount: Int) -> Bool)?) throws(StoreError) {
+        let made = try StoreBuilder.create(path)
+        (environment, databases) = made
         self.reader = reader
         self.afterStep = afterStep
-        databases = made
     }
 
     /// Loads everything. The file is durable on return.
@@ -57,7 +48,7 @@ struct BulkLoad: ~Copyable {
         while byteCount < Self.transactionByteCount {
             guard let section = try Self.next(reader) else { return false }
             try take(section, reader.key, reader.value)
-            try cursors.append(section, reader.key, reader.value)
+            try cursors.append(section, reader.key, reader.value, pageByteCount: environment.pageByteCount)
             byteCount += reader.key.byteCount + reader.value.byteCount
         }
         if let afterStep, !afterStep(byteCount) { throw StoreError(.cancelled, reader.path.string, "restore") }
@@ -141,10 +132,13 @@ private struct BulkCursors: ~Copyable, ~Escapable {
     }
 
     @_lifetime(self: copy self)
-    mutating func append(_ section: SnapshotSection, _ key: RawSpan, _ value: RawSpan) throws(StoreError) {
+    mutating func append(_ section: SnapshotSection, _ key: RawSpan, _ value: RawSpan, pageByteCount: Int)
+        throws(StoreError)
+    {
         do throws(LMDBError) {
             switch section {
-            case StoreSection.nodes: try nodes.append(key, value)
+            case StoreSection.nodes:
+                try nodes.append(key, value, leaving: NodeWriter.room(after: key, value, pageByteCount: pageByteCount))
             case StoreSection.chunks: try chunks.append(key, value)
             default: try system.append(key, value)
             }

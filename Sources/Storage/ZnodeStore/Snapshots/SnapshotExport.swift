@@ -12,8 +12,12 @@ final class SnapshotExport {
     private var digest = TreeDigest()
     private var rowCount: UInt64 = 0
     private var failure: StoreError?
+    private let progress: (_ byteCount: Int) -> Void
+    private var unreportedByteCount = 0
 
-    init(_ writer: SnapshotWriter, meta: MetaRow, path: String) {
+    /// - Parameter progress: called periodically with the bytes copied since the last call.
+    init(_ writer: SnapshotWriter, meta: MetaRow, path: String, progress: @escaping (_ byteCount: Int) -> Void) {
+        self.progress = progress
         self.writer = writer
         self.meta = meta
         self.path = path
@@ -21,7 +25,7 @@ final class SnapshotExport {
 
     /// Copies everything and finishes the file.
     func run(_ view: borrowing StoreView) throws(StoreError) -> SnapshotFooter {
-        try copy(view, view.databases.nodes, "nodes", StoreSection.nodes) { key, value throws(StorageFault) in
+        try copy(view, nil, "nodes", StoreSection.nodes) { key, value throws(StorageFault) in
             guard ZnodeRow.verify(key: key, value: value) else {
                 throw StorageFault("the checksum of the row does not match its key and value", path, "nodes", key: key)
             }
@@ -60,12 +64,16 @@ final class SnapshotExport {
     }
 
     /// Copies the rows of a database for which `check` returns true.
+    ///
+    /// - Parameter database: nil for the znodes, from the main database and the runs.
     private func copy(
-        _ view: borrowing StoreView, _ database: Database, _ name: String, _ section: SnapshotSection,
+        _ view: borrowing StoreView, _ database: Database?, _ name: String, _ section: SnapshotSection,
         _ check: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StoreError) {
         do throws(StorageFault) {
-            try view.forEachRow(database, name, from: RawSpan()) { key, value throws(StorageFault) in
+            try view.scan(database, name) { key, value throws(StorageFault) in
+                unreportedByteCount += key.byteCount + value.byteCount
+                if unreportedByteCount >= 262_144 { progress(exchange(&unreportedByteCount, with: 0)) }
                 guard try check(key, value) else { return true }
                 do throws(SnapshotError) {
                     try writer.append(section, key: key, value: value)

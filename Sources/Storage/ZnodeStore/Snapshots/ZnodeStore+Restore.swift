@@ -87,8 +87,7 @@ extension ZnodeStore {
     private static func load(
         _ path: FilePath, _ reader: SnapshotReader, _ afterStep: ((_ byteCount: Int) -> Bool)?
     ) throws(StoreError) -> MetaRow {
-        let environment = try StoreError.ofLMDB { () throws(LMDBError) in try Environment.open(path.string) }
-        var load = try BulkLoad(environment, reader, afterStep: afterStep)
+        var load = try BulkLoad(path, reader, afterStep: afterStep)
         return try load.run()
     }
 }

@@ -9,16 +9,19 @@ extension ZnodeStore {
     /// Writes the last checkpoint to a snapshot at `path`. The result is a complete, durable file or no file.
     ///
     /// Verifies every row and all large data. Runs concurrently with checkpoints and readers, from one read transaction
-    /// that cannot be renewed, because a snapshot is a single state. Meanwhile no page is reused, so the file grows by
-    /// at most the size of a checkpoint times the number of checkpoints. `StoreStatus.oldestReaderNanoseconds` shows
-    /// the elapsed time.
+    /// that cannot be renewed, because a snapshot is a single state. `LongReads` limits the growth of the file
+    /// meanwhile.
     package func writeSnapshot(
         to path: FilePath, origin: SnapshotOrigin, fileSystem: any FileSystem, pace: SnapshotPace = .init()
     ) throws(StoreError) -> WrittenSnapshot {
         let start = MonotonicClock.nanoseconds
         let number = readers.enter()
-        defer { readers.leave(number) }
-        let view = try StoreError.ofLMDB { () throws(LMDBError) in try StoreView(environment, databases) }
+        longReads.begin(number)
+        defer {
+            longReads.end(number)
+            readers.leave(number)
+        }
+        let view = try StoreView(file)
         guard let meta = try meta(view) else {
             throw StoreError(.notAStore, self.path, "snapshot: the store has no checkpoint yet")
         }
@@ -28,8 +31,9 @@ extension ZnodeStore {
         let writer = try StoreError.ofSnapshots { () throws(SnapshotError) in
             try SnapshotWriter(path, header: header, fileSystem: fileSystem, pace: releasing(pace))
         }
-        let footer = try SnapshotExport(writer, meta: meta, path: self.path).run(view)
-        residency.releaseAfterWork()
+        let footer = try SnapshotExport(writer, meta: meta, path: self.path) { [longReads] in
+            longReads.advance(number, byteCount: $0, passCount: 1)
+        }.run(view)
         return WrittenSnapshot(
             slot: meta.appliedSlot, zxid: meta.lastZxid, rowCount: footer.rowCount, byteCount: writer.byteCount,
             rowByteCount: footer.rowByteCount, nanoseconds: MonotonicClock.nanoseconds - start)
@@ -56,7 +60,7 @@ extension ZnodeStore {
 
     /// Returns the slot and last zxid of the last checkpoint, or nil if the store has no checkpoint yet.
     package func meta() throws(StoreError) -> (slot: Slot, zxid: Zxid)? {
-        let view = try StoreError.ofLMDB { () throws(LMDBError) in try StoreView(environment, databases) }
+        let view = try StoreView(file)
         return try meta(view).map { ($0.appliedSlot, $0.lastZxid) }
     }
 
@@ -82,7 +86,7 @@ extension ZnodeStore {
     private func releasing(_ pace: SnapshotPace) -> SnapshotPace {
         var pace = pace
         let afterBlock = pace.afterBlock
-        let residency = residency
+        let residency = file.residency
         pace.afterBlock = { byteCount in
             residency.releaseIfNeeded()
             return afterBlock?(byteCount) ?? true

@@ -42,7 +42,15 @@ final class RowVerifier {
         }
         report.slot = meta?.appliedSlot ?? .none
         progress.rowCountTotal = meta?.nodeCount ?? 0
-        try scan(view, view.databases.nodes, "nodes") { key, value in
+        do throws(StorageFault) {
+            try RunVerifier.run(view) { byteCount in
+                progress.byteCount += byteCount
+                return step()
+            }
+        } catch {
+            add(error)
+        }
+        try scan(view, nil, "nodes") { key, value in
             report.rowCount += 1
             progress.rowCount += 1
             checkNode(key, value, view)
@@ -60,13 +68,13 @@ final class RowVerifier {
         }
     }
 
-    /// Calls `body` with every row of a database. An LMDB error ends the scan and becomes a finding.
+    /// Calls `body` with every row of a database, or for nil of every znode. An LMDB error ends the scan and becomes a finding.
     private func scan(
-        _ view: borrowing StoreView, _ database: Database, _ name: String,
+        _ view: borrowing StoreView, _ database: Database?, _ name: String,
         _ body: (_ key: RawSpan, _ value: RawSpan) -> Void
     ) throws(StoreError) {
         do throws(StorageFault) {
-            try view.forEachRow(database, name, from: RawSpan()) { key, value throws(StorageFault) in
+            try view.scan(database, name) { key, value throws(StorageFault) in
                 body(key, value)
                 report.byteCount += UInt64(key.byteCount + value.byteCount)
                 progress.byteCount += key.byteCount + value.byteCount

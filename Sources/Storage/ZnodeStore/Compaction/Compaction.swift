@@ -1,0 +1,120 @@
+internal import CoreTypes
+internal import LMDB
+internal import PosixIO
+internal import SystemPackage
+internal import ZnodeTree
+
+/// How far a compaction has copied the store. The databases are copied in the order of `Section`.
+struct CopyPosition {
+    enum Section: Comparable { case nodes, chunks, system, end }
+
+    var section = Section.nodes
+    /// The next key to copy.
+    var key: [UInt8] = []
+
+    static let end = CopyPosition(section: .end)
+
+    /// Whether a key is in the part that was already copied.
+    func includes(_ other: Section, _ candidate: RawSpan) -> Bool {
+        if other != section { return other < section }
+        let key = key
+        return unsafe candidate.precedes(key.span.bytes)
+    }
+}
+
+/// Copies the store into a new file in small steps, between checkpoints.
+///
+/// Invariant: before `position`, the new file holds exactly the rows of the store's last checkpoint. Each step reads
+/// the newest state, and each checkpoint also writes its rows before `position` to the new file. No read transaction
+/// outlives a step. The new file has no meaning until it is renamed, so a crash only loses the work.
+final class Compaction {
+    let target: StoreFile
+    let location: FilePath
+    private(set) var position = CopyPosition()
+    /// The store's size when the compaction began.
+    let formerByteCount: Int
+    /// The error of the last write to the new file. It says nothing about the store.
+    private(set) var failure: StoreError?
+
+    init(of source: StoreFile, in directory: FilePath, _ options: ZnodeStoreOptions) throws(StoreError) {
+        let location = StoreFiles.compacted(in: directory)
+        try StoreBuilder.remove(location)
+        var settings = options.environmentOptions(fileByteCount: 0)
+        settings.finalPath = source.path
+        let (environment, databases) = try StoreBuilder.create(location, settings)
+        guard environment.information.mapByteCount >= source.environment.information.mapByteCount else {
+            throw StoreError(.mapFull, location.string, "no address space for a second data file")
+        }
+        target = try StoreFile(environment, databases, options)
+        formerByteCount = source.usedByteCount
+        self.location = location
+    }
+
+    deinit { try? StoreBuilder.remove(location) }
+
+    /// Runs a write to the new file, and records its failure.
+    func write(_ body: () throws(StoreError) -> Void) {
+        guard failure == nil else { return }
+        do throws(StoreError) { try body() } catch { failure = error }
+        target.didCommit(at: location)
+    }
+
+    /// Copies the next rows.
+    ///
+    /// - Throws: if the store cannot be read or is corrupt.
+    func step(_ source: StoreFile) throws(StoreError) {
+        let view = try StoreView(source)
+        let (rows, section) = (RowList(), position.section)
+        let next: CopyPosition
+        do throws(StorageFault) { next = try read(view, into: rows) } catch {
+            throw StoreError(error, path: source.path)
+        }
+        write { () throws(StoreError) in
+            try StoreError.ofLMDB { () throws(LMDBError) in
+                let transaction = try target.environment.beginWriting()
+                try put(rows, section, transaction)
+                try transaction.commit()
+            }
+        }
+        position = next
+    }
+
+    /// - Returns: the position after the rows.
+    private func read(_ view: borrowing StoreView, into rows: RowList) throws(StorageFault) -> CopyPosition {
+        let (section, start, path) = (position.section, position.key, view.path)
+        var next = CopyPosition(section: section == .nodes ? .chunks : section == .chunks ? .system : .end)
+        let take: (RawSpan, RawSpan) throws(StorageFault) -> Bool = { [target] key, value throws(StorageFault) in
+            // A checkpoint writes all chunks of a znode or none, so a step must not end between them.
+            if rows.byteCount >= target.tuning.bytesPerCompactionStep,
+                section != .chunks || ChunkKey.parse(key)?.index == 0
+            {
+                next = CopyPosition(section: section, key: [UInt8](copying: key))
+                return false
+            }
+            guard section == .chunks || ZnodeRow.verify(key: key, value: value) else {
+                throw StorageFault(
+                    "the checksum of the row does not match its key and value", path, "\(section)", key: key)
+            }
+            if section != .system || StoreMarker.isReplicated(key) { rows.append(key, value) }
+            return true
+        }
+        switch section {
+        case .nodes: unsafe try view.forEachNode(from: start.span.bytes, take)
+        case .chunks: unsafe try view.forEachRow(view.databases.chunks, "chunks", from: start.span.bytes, take)
+        case .system, .end: unsafe try view.forEachRow(view.databases.system, "system", from: start.span.bytes, take)
+        }
+        return next
+    }
+
+    private func put(
+        _ rows: RowList, _ section: CopyPosition.Section, _ transaction: borrowing WriteTransaction
+    ) throws(LMDBError) {
+        let (databases, pageByteCount) = (target.databases, target.environment.pageByteCount)
+        var cursor = try transaction.cursor(
+            section == .nodes ? databases.nodes : section == .chunks ? databases.chunks : databases.system)
+        try rows.forEach { key, value throws(LMDBError) in
+            let room = section == .nodes ? NodeWriter.room(after: key, value, pageByteCount: pageByteCount) : 0
+            try cursor.append(key, value, leaving: room)
+        }
+    }
+}

@@ -1,0 +1,56 @@
+internal import ZnodeTree
+
+/// Decides from a store's sizes which background work is due. Times are monotonic nanoseconds.
+struct MaintenancePlan: Sendable {
+    var tuning = StoreTuning()
+    var runCount = 0
+    /// The larger `RunTable.lateness` of the store's file and the file that a compaction is writing.
+    var lateness = -Double.infinity
+    /// Whether the compaction's file is the one that needs the next merge step.
+    var isTargetLater = false
+    var lastRunTime: UInt64 = 0
+    var lastCheckpoint: (time: UInt64, byteCount: Int) = (0, 0)
+    var liveByteCount = 0
+    var usedByteCount = 0
+    var isCompacting = false
+    /// When to free more of a file that a compaction has replaced; nil if there is none.
+    var releaseTime: UInt64?
+    private var compactionTime: UInt64 = 0
+
+    private static let compactionRetryNanoseconds: UInt64 = 600_000_000_000
+
+    var isOverdue: Bool { lateness > RunTable.latenessMax }
+
+    func isMergeDue(now: UInt64) -> Bool {
+        lateness > 0 || runCount > 0 && now >= lastRunTime + tuning.idleNanoseconds
+    }
+
+    /// Whether about half of the file is free. The pages that the last checkpoints have freed do not count while
+    /// checkpoints are frequent, because the next ones reuse them.
+    func isCompactionDue(now: UInt64) -> Bool {
+        let churn = now < lastCheckpoint.time + tuning.idleNanoseconds ? 4 * lastCheckpoint.byteCount : 0
+        return now >= compactionTime && usedByteCount > liveByteCount / 10 * 18 + tuning.toleratedByteCount + churn
+    }
+
+    mutating func postponeCompaction(now: UInt64) { compactionTime = now + Self.compactionRetryNanoseconds }
+
+    func need(now: UInt64) -> MaintenanceNeed {
+        if isOverdue { return .overdue }
+        let isReleaseDue = releaseTime.map { now >= $0 } ?? false
+        return isCompacting || isReleaseDue || isMergeDue(now: now) || isCompactionDue(now: now) ? .due : .none
+    }
+}
+
+/// The thresholds of the store's write path. Tests lower them to reach every case with little data.
+package struct StoreTuning: Sendable {
+    /// The bytes of pages that a checkpoint may copy for scattered rows before it writes such rows as a run.
+    package var pageCreditByteCount = 512 * 1_024
+    /// The pages that one merge step copies. The transaction log's fsync may have to wait for that many.
+    package var pagesPerMergeStep = 512
+    package var rowsPerMergeStep = 8_192
+    package var bytesPerCompactionStep = 1_048_576
+    /// The time without a new run after which all runs are merged.
+    package var idleNanoseconds: UInt64 = 5_000_000_000
+    /// Free space in the file that never causes a compaction.
+    package var toleratedByteCount = 32 * 1_048_576
+}

@@ -1,0 +1,102 @@
+internal import CoreTypes
+internal import LMDB
+internal import ZnodeTree
+
+/// The system row that lists the runs and records how far they are merged. The article *Runs* describes it.
+struct RunTable: Equatable {
+    struct Run: Equatable {
+        /// The transaction that wrote the run.
+        var id: UInt64
+        /// The index of the database that holds the run.
+        var slot: Int
+        var rowCount: Int
+        /// The number of its rows that the merge has passed.
+        var mergedCount = 0
+        var byteCount: Int
+        var filterBlockCount: Int
+
+        var isMerged: Bool { mergedCount >= rowCount }
+    }
+
+    /// Newest first.
+    var runs: [Run] = []
+    /// The key at which the merge continues.
+    var position: [UInt8] = []
+
+    static let key: [UInt8] = [UInt8(ascii: "M")]
+    /// The number of run databases, and so the maximum number of runs.
+    static let slotCount = 40
+    /// The maximum number of runs that one pass of the merge collects.
+    static let runsPerPassMax = 32
+    /// The `lateness` above which checkpoints wait for the merge.
+    static let latenessMax = 4.0
+
+    var freeSlot: Int? { (0..<Self.slotCount).first { slot in !runs.contains { $0.slot == slot } } }
+
+    /// How far the merge is behind its schedule, in runs; negative if it is ahead.
+    ///
+    /// The merge should pass once over all keys while a certain number of runs is written. The more runs that is, the
+    /// more rows share each page write. It is limited so that the runs stay below a quarter of the main database.
+    func lateness(mainByteCount: Int) -> Double {
+        let byteCount = runs.reduce(1) { $0 + $1.byteCount }
+        let runsPerPass = min(max(mainByteCount / 4 * runs.count / byteCount, 1), Self.runsPerPassMax)
+        var (owed, rowCount) = (0, 1)
+        for (age, run) in runs.enumerated() {
+            owed += (age + 1) * run.rowCount - runsPerPass * run.mergedCount
+            rowCount += run.rowCount
+        }
+        return max(Double(owed) / Double(rowCount), Double(runs.count - Self.runsPerPassMax))
+    }
+
+    /// Writes the table, and the format version that a store with these runs needs.
+    func write(_ transaction: inout WriteTransaction, _ databases: StoreDatabases) throws(LMDBError) {
+        let (key, value) = (Self.key, ByteBuilder())
+        if runs.isEmpty {
+            unsafe try transaction.remove(databases.system, key.span.bytes)
+        } else {
+            let payload = encoded()
+            unsafe SystemRow.encode(key: key.span.bytes, payload: payload.bytes, into: value)
+            unsafe try transaction.put(databases.system, key.span.bytes, value.bytes)
+        }
+        try StoreMarker(hasRuns: !runs.isEmpty).write(&transaction, databases)
+    }
+
+    private func encoded() -> ByteBuilder {
+        let payload = ByteBuilder()
+        payload.append(littleEndian: UInt8(runs.count))
+        for run in runs {
+            payload.append(littleEndian: run.id)
+            payload.append(littleEndian: UInt8(run.slot))
+            for number in [run.rowCount, run.mergedCount, run.byteCount, run.filterBlockCount] {
+                payload.append(littleEndian: UInt32(clamping: number))
+            }
+        }
+        let position = position
+        unsafe payload.append(position.span.bytes)
+        return payload
+    }
+}
+
+extension RunTable {
+    /// Decodes the row's value, or returns nil if it is corrupt.
+    init?(value: RawSpan) {
+        let (key, runByteCount) = (Self.key, 25)
+        guard let payload = unsafe SystemRow.payload(key: key.span.bytes, value: value), payload.byteCount > 0
+        else { return nil }
+        let end = 1 + Int(payload.byte(at: 0)) * runByteCount
+        guard end <= payload.byteCount else { return nil }
+        for start in stride(from: 1, to: end, by: runByteCount) {
+            let run = Run(
+                id: payload.integer(at: start, UInt64.self), slot: Int(payload.byte(at: start + 8)),
+                rowCount: Int(payload.integer(at: start + 9, UInt32.self)),
+                mergedCount: Int(payload.integer(at: start + 13, UInt32.self)),
+                byteCount: Int(payload.integer(at: start + 17, UInt32.self)),
+                filterBlockCount: Int(payload.integer(at: start + 21, UInt32.self)))
+            guard run.slot < Self.slotCount, !runs.contains(where: { $0.slot == run.slot }),
+                (1...max(run.rowCount, 1)).contains(run.filterBlockCount)
+            else { return nil }
+            runs.append(run)
+        }
+        position = [UInt8](copying: payload.extracting(end..<payload.byteCount))
+    }
+}

@@ -1,0 +1,288 @@
+import CoreTypes
+import Foundation
+import LMDB
+import PosixIO
+import SnapshotFile
+import Synchronization
+import SystemPackage
+import TestDoubles
+import TestSupport
+import Testing
+import ZnodeTree
+import ZooKeeperWire
+
+@testable import ZnodeStore
+
+extension ZnodeStoreOptions {
+    /// Thresholds at which a few hundred rows reach runs, partial merges and compactions of many steps.
+    static var miniature: ZnodeStoreOptions {
+        var options = ZnodeStoreOptions()
+        options.tuning.pageCreditByteCount = 1
+        options.tuning.pagesPerMergeStep = 2
+        options.tuning.rowsPerMergeStep = 12
+        options.tuning.bytesPerCompactionStep = 6_000
+        options.tuning.idleNanoseconds = 0
+        return options
+    }
+}
+
+/// A store of 600 children of `/dir`, with two runs that change and delete some of them.
+func makeStoreWithRuns(_ directory: FilePath) throws -> StoreDriver {
+    let driver = try StoreDriver(directory, options: .miniature)
+    try driver.open()
+    try driver.create("/dir")
+    for number in 100..<700 { try driver.create("/dir/z\(number)", data: [UInt8](repeating: 1, count: 100)) }
+    try driver.checkpoint()
+    for round in 2...3 {
+        for number in stride(from: 100, to: 700, by: 50) { try driver.set("/dir/z\(number)", [UInt8(round)]) }
+        try driver.delete("/dir/z\(600 + round)")
+        try driver.checkpoint(allowsRuns: true)
+    }
+    return driver
+}
+
+@Suite("Runs and compaction")
+struct RunTests {
+    @Test("hold the model's rows through random checkpoints, merges, compactions and restarts", arguments: 1...4)
+    func model(seed: UInt64) throws {
+        var random = SplitMix64(seed: 0x5255_4E00 + seed)
+        let directory = try ScratchDirectory("runs-model")
+        var driver: StoreDriver? = try StoreDriver(directory.path, options: .miniature)
+        let model = try #require(driver?.model)
+        var (mostRuns, compactionCount) = (0, 0)
+        try driver?.open()
+        for parent in 0..<8 { try driver?.create("/p\(parent)") }
+        for round in 0..<70 {
+            if round % 35 == 34 {
+                let sequence = driver?.sequence ?? 0
+                driver = nil
+                driver = try StoreDriver(directory.path, options: .miniature, model: model)
+                driver?.sequence = sequence
+            }
+            let driver = try #require(driver)
+            for _ in 0..<(round == 0 ? 500 : Int.random(in: 1..<25, using: &random)) { try change(driver, &random) }
+            try driver.checkpoint(allowsRuns: round > 0 && round % 9 != 0)
+            mostRuns = max(mostRuns, driver.store.status.runCount)
+            for step in 0..<Int.random(in: 0...(2 * Int(seed) + 2), using: &random) {
+                if try driver.store.maintain(compacts: step == 0 && round % 4 == 0) != nil { compactionCount += 1 }
+            }
+            try driver.tree.renewReader()
+            try compare(driver, isThorough: round % 7 == 0, "seed \(seed) round \(round)")
+        }
+        let last = try #require(driver)
+        while last.store.maintenanceNeed != .none, last.store.status.runCount > 0 || last.store.isCompacting {
+            if try last.store.maintain() != nil { compactionCount += 1 }
+        }
+        try compare(last, isThorough: true, "seed \(seed), merged")
+        #expect(mostRuns >= 4 && compactionCount >= 1, "\(mostRuns) runs, \(compactionCount) compactions")
+        #expect(try last.store.systemRows().filter { $0.key[0] < 97 }.map(\.key) == [StoreMarker.key])
+    }
+
+    private func change(_ driver: StoreDriver, _ random: inout SplitMix64) throws {
+        let path = "/p\(Int.random(in: 0..<8, using: &random))/\(Int.random(in: 0..<60, using: &random))"
+        let size = Int.random(in: 0..<25, using: &random) == 0 ? 2_500 : Int.random(in: 0..<200, using: &random)
+        let data = [UInt8](repeating: UInt8.random(in: 0...255, using: &random), count: size)
+        let kind = Int.random(in: 0..<8, using: &random)
+        if kind < 2 { try driver.delete(path) }
+        if kind > 0, try driver.create(path, kind == 7 ? .ephemeral : .persistent, data: data) != .ok {
+            try driver.set(path, data)
+        }
+    }
+
+    private func compare(_ driver: StoreDriver, isThorough: Bool, _ note: Comment) throws {
+        let rows = driver.model.rows.map { StoredRow($0) }
+        #expect(try driver.store.nodeRows() == rows, note)
+        guard isThorough else { return }
+        #expect(try driver.store.verify().findings == [], note)
+        let system = try driver.store.systemRows().filter { $0.key[0] >= 97 }
+        #expect(system == driver.model.systemRows.map { StoredRow($0) }, note)
+        let (reader, buffer) = (try driver.store.makeReader(), ZnodeBuffer())
+        for (prefix, children) in Dictionary(grouping: rows, by: { Array($0.key.prefix(8)) }) {
+            let parent = NodeID(rawValue: prefix.reduce(0) { $0 << 8 | UInt64($1) })
+            guard parent != .none else { continue }
+            var listed: [StoredRow] = []
+            try reader.forEachChild(of: parent, after: RawSpan()) { name, value in
+                listed.append(StoredRow(key: prefix + name.copied, value: value.copied))
+                return true
+            }
+            #expect(listed == children, note)
+            for name in (0..<60).map({ Array("\($0)".utf8) }) {
+                let isFound = try reader.read(
+                    parent: parent, keyName: name.span.bytes, includingLargeData: true, into: buffer)
+                let expected = children.first { $0.key == prefix + name }?.value
+                let checksum = expected.map { $0.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) } }
+                #expect((isFound ? buffer.rowChecksum : nil) == checksum, note)
+            }
+        }
+    }
+
+    @Test("take scattered rows, which then copy few pages; dense rows go to the main database")
+    func scattered() throws {
+        let directory = try ScratchDirectory("runs-scattered")
+        var options = ZnodeStoreOptions()
+        options.tuning.pageCreditByteCount = 8_192
+        let driver = try StoreDriver(directory.path, options: options)
+        let data = [UInt8](repeating: 7, count: 100)
+        try driver.open()
+        for number in 0..<3_000 { try driver.create("/\(10_000 + number)", data: data) }
+        try driver.checkpoint(allowsRuns: true)
+        let pageCount = try driver.store.leafPageCount()
+        for number in 0..<3_000 { try driver.set("/\(10_000 + number)", data) }
+        try driver.checkpoint(allowsRuns: true)
+        #expect(driver.store.status.runCount == 0)
+        #expect(try driver.store.leafPageCount() <= pageCount + 2, "the first change of each znode splits no page")
+        for number in stride(from: 0, to: 3_000, by: 30) { try driver.set("/\(10_000 + number)", data) }
+        try driver.checkpoint(allowsRuns: true)
+        let counts = try #require(driver.store.status.last?.counts)
+        #expect(counts.deferredRowCount > 90 && counts.writtenByteCount < 10 * 4_096, "\(counts)")
+    }
+
+    @Test("are limited in number, even if the caller never merges")
+    func bounded() throws {
+        let directory = try ScratchDirectory("runs-bounded")
+        let driver = try makeStoreWithRuns(directory.path)
+        for round in 0..<50 {
+            for number in [100, 350, 650] { try driver.set("/dir/z\(number)", [UInt8(round)]) }
+            try driver.checkpoint(allowsRuns: true)
+            #expect(driver.store.status.runCount <= RunTable.slotCount)
+            if round == 30 { #expect(driver.store.maintenanceNeed == .overdue) }
+        }
+        #expect(try driver.store.nodeRows() == driver.model.rows.map { StoredRow($0) })
+    }
+
+    @Test("do not change a snapshot, and raise the format version only while they exist")
+    func layout() throws {
+        let directory = try ScratchDirectory("runs-layout")
+        let driver = try makeStoreWithRuns(directory.path)
+        var (snapshots, versions): ([[UInt8]], [UInt8?]) = ([], [])
+        for name in ["with", "without"] {
+            _ = try driver.store.writeSnapshot(
+                to: directory.file(name), origin: sampleOrigin, fileSystem: RealFileSystem())
+            snapshots.append(try directory.read(name))
+            versions.append(try driver.store.systemRows().first { $0.key == StoreMarker.key }?.value[8])
+            while driver.store.maintenanceNeed != .none { _ = try driver.store.maintain() }
+        }
+        #expect(snapshots[0] == snapshots[1])
+        #expect(versions == [2, 1])
+    }
+
+    @Test("of the golden store are read, and are written again byte for byte")
+    func golden() throws {
+        let path = FilePath(#filePath).removingLastComponent().appending("Golden/store-version-2.mdb")
+        let (directory, other) = (try ScratchDirectory("runs-golden"), try ScratchDirectory("runs-expected"))
+        let expected = try makeStoreWithRuns(other.path).store
+        let isThere = try RealFileSystem().exists(path)
+        if !isThere {
+            let bytes = Array(try other.read("znodes.mdb").prefix(expected.usedByteCount))
+            try RealFileSystem().replaceFile(path, with: bytes.span.bytes)
+            Issue.record("the golden file was missing and was written: look at it before it is committed")
+        }
+        try directory.write(try RealFileSystem().readFile(path, byteCountMax: 1 << 24), to: "znodes.mdb")
+        let driver = try StoreDriver(directory.path)
+        #expect(driver.store.status.runCount == 2)
+        #expect(try driver.data("/dir/z650") == [3])
+        #expect(throws: TreeFailure.self) { try driver.data("/dir/z602") }
+        #expect(try driver.store.verify().findings == [])
+        #expect(try driver.store.systemRows() == expected.systemRows())
+        #expect(try driver.store.runRows() == expected.runRows())
+    }
+
+    enum Corruption: CaseIterable { case key, value, tombstone, lostRow, filter, table }
+
+    @Test("never uncover an older row when they are corrupt", arguments: Corruption.allCases)
+    func corrupt(kind: Corruption) throws {
+        let directory = try ScratchDirectory("runs-corrupt")
+        let name = kind == .tombstone ? "z603" : "z650"
+        do {
+            let store = try makeStoreWithRuns(directory.path).store
+            let newest = try #require(try StoreView(store.file).runs?.databases.first)
+            let isSystem = kind == .filter || kind == .table
+            let database = isSystem ? store.file.databases.system : newest
+            var row = try #require(
+                try store.rows(database).last {
+                    isSystem
+                        ? $0.key[0] == (kind == .filter ? RunFilter.keyPrefix : RunTable.key[0])
+                        : $0.key.dropFirst(8) == Array(name.utf8)[...]
+                })
+            var transaction = try store.file.beginWriting()
+            let key = row.key
+            try transaction.remove(database, key.span.bytes)
+            if kind == .key { row.key[row.key.count - 1] ^= 1 } else { row.value[3] ^= 1 }
+            let (changedKey, changedValue) = (row.key, row.value)
+            if kind != .lostRow { try transaction.put(database, changedKey.span.bytes, changedValue.span.bytes) }
+            try transaction.commit()
+        }
+        if kind == .filter || kind == .table {
+            #expect(#expect(throws: StoreError.self) { try ZnodeStore.open(directory.path) }?.kind == .damaged)
+            return
+        }
+        let driver = try StoreDriver(directory.path, options: .miniature)
+        #expect(try driver.store.verify().findings != [])
+        // Only verification can find a row that vanished without a trace.
+        guard kind != .lostRow else { return }
+        let failure = #expect(throws: TreeFailure.self) { try driver.data("/dir/\(name)") }
+        #expect("\(String(describing: failure))".contains("rebuild"))
+        let error = #expect(throws: StoreError.self) { for _ in 0..<100 { _ = try driver.store.maintain() } }
+        #expect(error?.kind == .damaged)
+    }
+
+    @Test("return the space of deleted znodes, while an old reader and a hard link keep the old file")
+    func space() throws {
+        let directory = try ScratchDirectory("runs-space")
+        var options = ZnodeStoreOptions.miniature
+        options.tuning.toleratedByteCount = 200_000
+        options.tuning.bytesPerCompactionStep = 100_000
+        let driver = try StoreDriver(directory.path, options: options)
+        try driver.open()
+        for number in 0..<200 { try driver.create("/\(number)", data: [UInt8](repeating: 7, count: 40_000)) }
+        try driver.checkpoint()
+        #expect(driver.store.maintenanceNeed == .none)
+        var old: ZnodeStoreReader? = try driver.store.makeStoreReader()
+        for number in 20..<200 { try driver.delete("/\(number)") }
+        try driver.checkpoint()
+        try directory.link("znodes.mdb", as: "backup")
+        let before = try directory.read("backup")
+        var report: CompactionReport?
+        while report == nil, driver.store.maintenanceNeed == .due { report = try driver.store.maintain() }
+        #expect(try #require(report).byteCount < before.count / 8)
+        try driver.tree.renewReader()
+        _ = try driver.store.maintain()
+        let name = Array("199".utf8)
+        #expect(
+            try old?.read(parent: .root, keyName: name.span.bytes, includingLargeData: true, into: ZnodeBuffer())
+                == true)
+        old = nil
+        while driver.store.isReleasing { _ = try driver.store.maintain() }
+        #expect(try directory.read("backup") == before)
+        #expect(try directory.fileSystem.list(directory.path).sorted() == ["backup", "znodes.mdb"])
+        #expect(#expect(throws: StoreError.self) { try ZnodeStore.open(directory.path) }?.kind == .inUse)
+        #expect(try driver.store.verify().findings == [])
+    }
+
+    @Test("a long read hurries when half of its allowance is written, and pauses the writer when all of it is")
+    func allowance() {
+        let (reads, mebibyte) = (LongReads(), 1_048_576)
+        reads.begin(0)
+        reads.noteWritten(byteCount: 7 * mebibyte)
+        #expect(!reads.advance(0, byteCount: 0, passCount: 1))
+        reads.noteWritten(byteCount: 10 * mebibyte)
+        #expect(reads.advance(0, byteCount: 0, passCount: 1) && reads.isExceeded)
+        #expect(!reads.advance(0, byteCount: 50 * mebibyte, passCount: 1) && !reads.isExceeded)
+        reads.noteWritten(byteCount: 100 * mebibyte)
+        reads.end(0)
+        #expect(!reads.isExceeded)
+    }
+}
+
+extension ZnodeStore {
+    fileprivate var isCompacting: Bool { state.withLock { $0.plan.isCompacting } }
+    fileprivate var isReleasing: Bool { state.withLock { $0.plan.releaseTime != nil } }
+
+    fileprivate func runRows() throws -> [[StoredRow]] { try file.runDatabases.map { try rows($0) } }
+}
+
+extension ScratchDirectory {
+    fileprivate func link(_ name: String, as other: String) throws {
+        try FileManager.default.linkItem(atPath: file(name).string, toPath: file(other).string)
+    }
+}
