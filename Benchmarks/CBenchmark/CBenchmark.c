@@ -48,6 +48,8 @@ int benchmark_open_file(const char *path, int isDirect, int isSynchronous) {
     return open(path, flags, 0600);
 }
 
+int benchmark_open_for_direct_reads(const char *path) { return open(path, O_RDONLY | O_DIRECT | O_CLOEXEC); }
+
 int benchmark_wake_create(int isNonblocking) { return eventfd(0, EFD_CLOEXEC | (isNonblocking ? EFD_NONBLOCK : 0)); }
 
 int benchmark_timer_create(void) { return timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK); }

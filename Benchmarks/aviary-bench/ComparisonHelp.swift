@@ -11,6 +11,8 @@ enum ComparisonHelp {
           mixed               nine gets for each set
           zipf                like mixed, but the n-th most popular key is
                               used about 1/n as often as the first
+          zipf-set            only sets, of keys that are chosen like zipf's
+          half                one get for each set
           multi               four sets in one transaction
           list                100 children; list/1x1/100000 lists 100,000
           create, sequential  in one directory per connection; the znodes

@@ -9,12 +9,16 @@ struct ComparisonOptions: ParsableArguments {
     var keys = 16
     @Option(help: "Number of components in each path.")
     var depth = 3
-    @Option(name: .customLong("value-bytes"), help: "Value size in bytes, unless the workload specifies one.")
-    var valueByteCount = 100
+    @Option(
+        name: .customLong("value-bytes"), help: "Value size in bytes, unless the workload specifies one. (default: 100)"
+    )
+    var givenValueByteCount: Int?
     @Option(help: "Number of load generator threads. They share the CPUs with the servers.")
     var threads = 1
     @Option(help: "Random seed for choosing keys.")
     var seed: UInt64 = 1
+
+    var valueByteCount: Int { givenValueByteCount ?? 100 }
 
     func validate() throws {
         try check(threads, in: 1...10_000, "--threads")

@@ -3,14 +3,20 @@ import BenchmarkSupport
 
 /// The number and duration of measurement rounds.
 struct RoundOptions: ParsableArguments {
-    @Option(name: .customLong("rounds"), help: "Number of rounds per server and workload.")
-    var count = 5
-    @Option(help: "Duration of each round, in seconds.")
-    var seconds = 5.0
+    @Option(name: .customLong("rounds"), help: "Number of rounds per server and workload. (default: 5)")
+    var givenCount: Int?
+    @Option(name: .customLong("seconds"), help: "Duration of each round, in seconds. (default: 5.0)")
+    var givenSeconds: Double?
     @Option(name: .customLong("warm-up-seconds"), help: "Maximum time to wait for steady throughput.")
     var warmUpSecondsMax = 60.0
-    @Option(help: "Maximum number of times to repeat a round that other CPU load disturbed.")
-    var repeats = 2
+    @Option(
+        name: .customLong("repeats"),
+        help: "Maximum number of times to repeat a round that other CPU load disturbed. (default: 2)")
+    var givenRepeats: Int?
+
+    var count: Int { givenCount ?? 5 }
+    var seconds: Double { givenSeconds ?? 5 }
+    var repeats: Int { givenRepeats ?? 2 }
 
     func validate() throws {
         try check(count, in: 1...10_000, "--rounds")

@@ -15,6 +15,8 @@ struct ServerChoice: ParsableArguments {
     var tlsVersion = TLSVersion.v13
     @Option(help: "Path of the etcd to start.")
     var etcd = "/usr/bin/etcd"
+    @Option(name: .customLong("zookeeper-class-path"), help: "Class path of ZooKeeper. (default: Debian's package)")
+    var classPath: String?
     @Option(help: "Command prefix that execs each server, such as 'taskset -c 1'.")
     var wrapper: String?
 
@@ -59,6 +61,7 @@ struct ServerChoice: ParsableArguments {
     func recipe(_ text: String) throws -> ServerRecipe {
         var recipe = try bareRecipe(text)
         recipe.wrapper = wrapper?.split(separator: " ").map(String.init) ?? []
+        recipe.classPath = classPath
         return recipe
     }
 

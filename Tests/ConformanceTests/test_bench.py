@@ -40,7 +40,7 @@ def figures(document, name):
 
 
 def test_every_kind_of_workload_is_answered_rightly(bench):
-    workloads = [f"{kind}/2x4" for kind in ["zipf", "exists", "multi", "create", "sequential", "delete"]]
+    workloads = [f"{kind}/2x4" for kind in ["zipf", "zipf-set", "half", "exists", "multi", "create", "sequential", "delete"]]
     workloads += ["list/1x2/100", "list/1x1/100000", "mixed/2x2/1000000", "set/3x8/16@500"]
     document = bench(f"server --servers aviaryd --workloads {','.join(workloads)} {BRIEF}")
     assert [row["workload"] for row in document["workloads"]] == workloads
@@ -82,6 +82,54 @@ def test_scale_has_a_point_for_each_size(bench, growth):
     lines = {chart["y"]["title"]: chart["lines"][0] for chart in document["findings"]["charts"]}
     assert all(line["x"] == [16, 600] for line in lines.values())
     assert all(min(lines[name]["y"]) > 0 for name in ["p99", "memory", "disk"])
+
+
+def bounds(document):
+    """The bound of each goal, all of which must have been measured."""
+    goals = document["findings"]["goals"]
+    assert all("measured" in goal for goal in goals)
+    return [goal["bound"] for goal in goals]
+
+
+def test_a_large_tree_has_every_row_with_its_goal(bench):
+    document = bench(f"scale large-tree --servers aviaryd --replicas 1 --sizes 100,1500 {BRIEF}")
+    rows = ["set/16x8", "zipf-set/16x8", "mixed/16x8", "get/16x8", "half/16x8@20000"]
+    assert list(figures(document, "max")) == [(f"1 server, {row}, {size} znodes", "aviaryd") for row in rows for size in [100, 1500]]
+    assert [goal["bound"] for goal in document["findings"]["goals"]] == [0.6, 0.8, 0.7, 0.6, 7, 2]
+
+
+@pytest.mark.parametrize("servers, replicas, goals", [("aviaryd,zookeeper", 1, [4, 0.25]), ("aviaryd", 3, [])])
+def test_a_large_tree_has_only_the_chosen_rows_and_servers(bench, servers, replicas, goals):
+    document = bench(f"scale large-tree --servers {servers} --replicas {replicas} --rows set --sizes 1500 {BRIEF}")
+    assert [(subject[0], server) for subject, server in figures(document, "rate")] == [(str(replicas), name) for name in servers.split(",")]
+    assert [goal["bound"] for goal in document["findings"]["goals"]] == goals
+
+
+def test_a_cold_store_has_a_hot_client_in_three_phases(bench):
+    document = bench(f"scale cold-store --sizes 1500 {BRIEF}")
+    assert len([subject for subject, _ in figures(document, "p99") if "hot client" in subject]) == 3
+    assert figures(document, "rate")["1500 znodes, direct reads of the store", "aviaryd"] > 0
+    assert bounds(document) == [1, 1, 0.5]
+
+
+def test_a_huge_tree_is_compared_with_a_smaller_one(bench):
+    document = bench(f"scale huge-tree --sizes 100,2500 {BRIEF}")
+    assert min(figures(document, "peak anonymous memory").values()) > 1 << 20
+    assert bounds(document) == [1, 0.8, 2]
+
+
+def test_space_is_compared_with_a_restored_store(bench):
+    document = bench(f"scale space --sizes 5000 --workload set/2x8@500 --quiet-seconds 0.2 {BRIEF}")
+    full, tenth = figures(document, "compacted").values()
+    assert full > 5000 * 100 and tenth < full
+    assert min(figures(document, "snapshots").values()) >= 1
+    assert bounds(document) == [2, 2, 10]
+
+
+def test_a_wiped_server_rejoins_next_to_a_steady_client(bench):
+    document = bench(f"scale rejoin --sizes 1500 {BRIEF}")
+    assert figures(document, "p99")["1500 znodes, steady client during the rejoin", "aviaryd"] > 0
+    assert bounds(document) == [138]
 
 
 def test_a_crowd_goes_into_history_and_report(bench, tmp_path):

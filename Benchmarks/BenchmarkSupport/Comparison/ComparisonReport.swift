@@ -195,7 +195,8 @@ extension ComparisonReport {
     /// Returns the cost table. It covers only the servers that this tool started.
     func costLines(_ outcome: ServerComparison.Outcome) -> [String] {
         let request = outcome.workload.kind.writes ? "write" : "read"
-        let others = [.mixed, .zipf].contains(outcome.workload.kind) ? " and its nine reads" : ""
+        let kind = outcome.workload.kind
+        let others = [.mixed, .zipf].contains(kind) ? " and its nine reads" : kind == .half ? " and its read" : ""
         let costs = RoundResult.Metric.costs
         var table = TextTable(
             ["per \(request)\(others)"] + costs.map { Self.titles[$0] ?? $0.rawValue } + ["\(request)s per log sync"])

@@ -25,6 +25,8 @@ package final class ServerComparison {
         package var seed: UInt64 = 1
         /// Whether to measure the disk and loopback baselines before each workload.
         package var measuresBaselines = false
+        /// Whether to create the keys with `BulkChange`, which needs an empty tree and a server that supports multis.
+        var loadsInBulk = false
 
         package init() {}
 
@@ -102,7 +104,11 @@ package final class ServerComparison {
             let lists: [(Int, Int?)] = Set(options.workloads.compactMap(\.childCount)).sorted().map { (0, $0) }
             for (size, childCount) in options.valueByteCounts.map({ ($0, Int?.none) }) + lists {
                 let keys = try keySpace(on: server, valueByteCount: size, childCount: childCount)
-                try TreePreparation.fill(keys, on: server, valueByteCount: size)
+                if options.loadsInBulk {
+                    try BulkChange.create(keys, valueByteCount: size, on: server)
+                } else {
+                    try TreePreparation.fill(keys, on: server, valueByteCount: size)
+                }
             }
         }
     }

@@ -9,6 +9,10 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
         case mixed
         /// Like `mixed`, but keys follow a Zipf distribution.
         case zipf
+        /// Sets of keys that follow a Zipf distribution.
+        case zipfSet = "zipf-set"
+        /// As many gets as sets.
+        case half
         case exists, list, multi, create, sequential, delete
 
         /// True for kinds that create their own znodes and delete them afterwards.
@@ -90,7 +94,7 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
             }
         }
         guard recipes.contains(where: { $0.program == .floor }) else { return }
-        if getsValues && valueByteCount != nil {
+        if (getsValues || kind == .half) && valueByteCount != nil {
             throw BenchmarkError(
                 """
                 the floor server returns values of one size only; set it with --value-bytes instead of in the \
@@ -125,7 +129,8 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
     func plan(addresses: [ServerAddress], keySpace: KeySpace) throws -> LoadPlan {
         let choice: LoadPlan.Choice =
             switch kind {
-            case .set: .uniform(readShare: 0)
+            case .set, .zipfSet: .uniform(readShare: 0)
+            case .half: .uniform(readShare: 0.5)
             case .get: .uniform(readShare: 1)
             case .mixed, .zipf: .uniform(readShare: 0.9)
             case .exists: .random(.exists)
@@ -142,7 +147,7 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
         }
         var plan = LoadPlan(addresses: addresses, keySpace: space, choice: choice)
         plan.ratePerSecond = ratePerSecond
-        plan.isZipf = kind == .zipf
+        plan.isZipf = kind == .zipf || kind == .zipfSet
         plan.connectionCount = connectionCount
         plan.outstandingCount = outstandingCount
         return plan

@@ -46,15 +46,9 @@ extension Experiment {
 
     /// Runs the load until the last snapshot started within the plan's duration has finished.
     private func duringSnapshots(_ plan: LoadPlan, _ server: MeasuredServer) throws -> LoadResult {
-        var endless = plan
-        endless.durationNanoseconds = 0
-        let stop = StopFlag()
-        let load = try LoadRun.start(endless, stop: stop)
-        let end = monotonicNanoseconds() + plan.durationNanoseconds
-        let taken = Result { repeat { try server.takeSnapshot() } while monotonicNanoseconds() < end }
-        stop.raise()
-        let result = try load.finish()
-        try taken.get()
-        return result
+        try server.sustain(plan) {
+            let end = monotonicNanoseconds() + plan.durationNanoseconds
+            repeat { try server.takeSnapshot() } while monotonicNanoseconds() < end
+        }
     }
 }

@@ -46,6 +46,9 @@ package final class SimpleClient {
         return body
     }
 
+    /// Sends a complete frame without waiting. The caller must collect the replies in order, with `reply(to:)`.
+    func send(_ frame: [UInt8]) throws { try socket.sendAll(frame) }
+
     /// Sends a ping if no reply arrives within a second. ZooKeeper occasionally leaves a single request unanswered
     /// until the next one arrives; with its own clients, that is a ping.
     private func pingIfUnanswered() throws {
@@ -54,10 +57,13 @@ package final class SimpleClient {
         if poll(&wanted, 1, 1000) == 0 { try socket.sendAll(SessionFrames.ping) }
     }
 
-    private func reply(to xid: Int32) throws -> (Int32, [UInt8]) {
+    /// Receives the next reply, and returns its error code and body.
+    func reply(to xid: Int32) throws -> (Int32, [UInt8]) {
         try pingIfUnanswered()
         var reply = try socket.receiveFrame()
-        if reply.count == 16, ReplyLayout.int32(reply, 0) == SessionFrames.pingXid { reply = try socket.receiveFrame() }
+        while reply.count == 16, ReplyLayout.int32(reply, 0) == SessionFrames.pingXid {
+            reply = try socket.receiveFrame()
+        }
         guard reply.count >= 16 else {
             throw BenchmarkError("a reply of \(reply.count) bytes is too short for a header")
         }

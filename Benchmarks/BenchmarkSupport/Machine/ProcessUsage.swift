@@ -9,6 +9,8 @@ package struct ProcessUsage: Sendable {
     package var fileBytes: UInt64 = 0
     /// Bytes that the process made the block layer write.
     package var writtenBytes: UInt64 = 0
+    /// Bytes that the process made the block layer read.
+    var readBytes: UInt64 = 0
     /// The voluntary and involuntary context switches of the live threads.
     package var switchCount: UInt64 = 0
     /// The voluntary context switches only, which other load on the machine affects less.
@@ -43,6 +45,7 @@ package struct ProcessUsage: Sendable {
     /// Parses the contents of /proc/PID/io. Missing values become zero.
     mutating func readTransfers(_ text: String) {
         writtenBytes = TextFile.number("write_bytes", in: text) ?? 0
+        readBytes = TextFile.number("read_bytes", in: text) ?? 0
         readCallCount = TextFile.number("syscr", in: text) ?? 0
         writeCallCount = TextFile.number("syscw", in: text) ?? 0
     }
@@ -62,6 +65,7 @@ package struct ProcessUsage: Sendable {
         anonymousBytes = combine(left.anonymousBytes, right.anonymousBytes)
         fileBytes = combine(left.fileBytes, right.fileBytes)
         writtenBytes = combine(left.writtenBytes, right.writtenBytes)
+        readBytes = combine(left.readBytes, right.readBytes)
         switchCount = combine(left.switchCount, right.switchCount)
         wakeUpCount = combine(left.wakeUpCount, right.wakeUpCount)
         readCallCount = combine(left.readCallCount, right.readCallCount)

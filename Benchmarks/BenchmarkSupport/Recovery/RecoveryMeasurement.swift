@@ -82,7 +82,7 @@ package final class RecoveryMeasurement {
         let result = try run.finish()
         let startedAt = monotonicNanoseconds()
         try server.launch()
-        try readOnce()
+        try Self.readOnce(keySpace.path(options.znodeCount / 2), from: server)
         let firstRead = monotonicNanoseconds() - startedAt
         let memoryAfterRestart = server.usage()
         let verified = try verify()
@@ -96,13 +96,13 @@ package final class RecoveryMeasurement {
     }
 
     /// Retries until it can open a session and get one znode.
-    private func readOnce() throws {
+    static func readOnce(_ path: String, from server: MeasuredServer) throws {
         let end = monotonicNanoseconds() + 600_000_000_000
         var patience = 50
         while true {
             do {
                 let client = try SimpleClient(server.addresses[0], replyMilliseconds: patience)
-                let (code, _) = try client.request(.get, path: keySpace.path(options.znodeCount / 2))
+                let (code, _) = try client.request(.get, path: path)
                 guard code == 0 else { throw LostData("the first get after the restart failed with error \(code)") }
                 try client.close()
                 return

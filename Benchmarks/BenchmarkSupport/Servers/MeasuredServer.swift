@@ -102,9 +102,25 @@ package final class MeasuredServer {
         return result
     }
 
+    /// Runs a load for as long as `body` takes, regardless of the plan's duration.
+    func sustain(_ plan: LoadPlan, during body: () throws -> Void) throws -> LoadResult {
+        var endless = plan
+        endless.durationNanoseconds = 0
+        let stop = StopFlag()
+        let load = try LoadRun.start(endless, stop: stop)
+        let outcome = Result { try body() }
+        stop.raise()
+        let result = try load.finish()
+        try outcome.get()
+        return result
+    }
+
     /// Makes the first replica take a checkpoint and a snapshot, and waits for both. Uses the aviaryctl in aviaryd's
     /// directory.
-    func takeSnapshot() throws {
+    func takeSnapshot() throws { try runControlTool(["snapshot", dataDirectory()]) }
+
+    /// Runs the aviaryctl in aviaryd's directory.
+    func runControlTool(_ arguments: [String]) throws {
         guard case .aviaryd(let path, _) = recipe.program else {
             throw BenchmarkError("cannot take a snapshot: \(name) is not an aviaryd")
         }
@@ -112,7 +128,25 @@ package final class MeasuredServer {
         guard access(tool, X_OK) == 0 else {
             throw BenchmarkError("aviaryctl not found at \(tool); run swift build -c release --product aviaryctl")
         }
-        try ChildProcess.run(tool, ["snapshot", "\(directory)/1/data"], logPath: "\(directory)/aviaryctl.log")
+        try ChildProcess.run(tool, arguments, logPath: "\(directory)/aviaryctl.log")
+    }
+
+    /// The data directory of the replica at an index of `addresses`.
+    func dataDirectory(_ index: Int = 0) -> String { "\(directory)/\(index + 1)/data" }
+
+    /// Kills the replica at an index of `addresses`, and deletes all of its data except `myid`.
+    func wipe(_ index: Int) {
+        children[index].kill()
+        for entry in ScratchDirectory.names(in: dataDirectory(index)) where entry != "myid" {
+            ScratchDirectory.remove("\(dataDirectory(index))/\(entry)")
+        }
+    }
+
+    /// Starts one replica again, without waiting for it.
+    func relaunch(_ index: Int) throws {
+        let command = commands[index]
+        children[index] = try ChildProcess(
+            name: name, path: command.path, arguments: command.arguments, logPath: command.log)
     }
 
     /// Runs `body`, and prefixes any error with this server's name.

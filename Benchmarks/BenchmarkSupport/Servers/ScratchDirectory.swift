@@ -12,7 +12,7 @@ package enum ScratchDirectory {
     }
 
     /// Returns the entries of a directory, or an empty array for a file or a symbolic link.
-    private static func names(in path: String) -> [String] {
+    static func names(in path: String) -> [String] {
         var information = stat()
         guard lstat(path, &information) == 0, information.st_mode & S_IFMT == S_IFDIR, let directory = opendir(path)
         else { return [] }
@@ -38,6 +38,19 @@ package enum ScratchDirectory {
         var information = stat()
         guard lstat(path, &information) == 0 else { return 0 }
         return names(in: path).reduce(information.st_blocks * 512) { $0 + byteCount("\(path)/\($1)") }
+    }
+
+    /// Syncs every file of a directory tree and evicts it from the page cache. Pages that a process has mapped stay.
+    static func evict(_ path: String) throws {
+        for name in names(in: path) { try evict("\(path)/\(name)") }
+        var information = stat()
+        guard lstat(path, &information) == 0, information.st_mode & S_IFMT == S_IFREG else { return }
+        let file = open(path, O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { throw BenchmarkError.system("open", path) }
+        defer { close(file) }
+        guard fsync(file) == 0 else { throw BenchmarkError.system("fsync", path) }
+        let code = posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED)
+        guard code == 0 else { throw BenchmarkError.system("posix_fadvise", path, code: code) }
     }
 
     /// The absolute path of a directory that exists.

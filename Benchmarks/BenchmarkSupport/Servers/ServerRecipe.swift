@@ -31,6 +31,10 @@ package struct ServerRecipe: Sendable {
     package var wrapper: [String] = []
     /// The number of znodes for this server, or nil to use the run's default.
     package var keyCount: Int?
+    /// ZooKeeper's class path, or nil to use Debian's package.
+    package var classPath: String?
+    /// ZooKeeper's maximum heap size, or nil to keep the default.
+    var heapMebibytes: Int?
 
     package init(name: String, program: Program) {
         self.name = name
@@ -93,7 +97,7 @@ extension ServerRecipe {
     func command(directory: String, port: UInt16, tool: String) throws -> (String, [String]) {
         switch program {
         case .zooKeeper(let isTuned):
-            guard access(Self.java, X_OK) == 0, access(Self.jar, R_OK) == 0 else {
+            guard access(Self.java, X_OK) == 0, classPath != nil || access(Self.jar, R_OK) == 0 else {
                 throw BenchmarkError(
                     """
                     Apache ZooKeeper is not installed (\(Self.jar)); run apt-get install zookeeper, or remove \
@@ -101,10 +105,11 @@ extension ServerRecipe {
                     """
                         + " --servers")
             }
-            let tuning = isTuned ? Self.tunedOptions(replicaCount: replicaCount) : []
+            let heap = heapMebibytes.map { ["-Xmx\($0)m"] } ?? []
+            let tuning = (isTuned ? Self.tunedOptions(replicaCount: replicaCount) : []) + heap
             let main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
             let netty = tls == nil ? [] : ["-Dzookeeper.serverCnxnFactory=\(Self.nettyFactory)"]
-            let jars = [Self.jar] + (tls == nil ? [] : Self.nettyJars)
+            let jars = [classPath ?? Self.jar] + (tls == nil ? [] : Self.nettyJars)
             return (Self.java, tuning + netty + ["-cp", jars.joined(separator: ":"), main, "\(directory)/zoo.cfg"])
         case .aviaryd(let path, let arguments):
             guard access(path, X_OK) == 0 else {

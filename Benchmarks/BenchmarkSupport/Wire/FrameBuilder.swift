@@ -21,6 +21,9 @@ struct FrameBuilder {
         bytes.append(contentsOf: buffer)
     }
 
+    /// Appends bytes that are already encoded.
+    mutating func append(raw: [UInt8]) { bytes.append(contentsOf: raw) }
+
     /// Appends the open ACL, `world:anyone` with all permissions.
     mutating func appendOpenACL() {
         append(1 as Int32)

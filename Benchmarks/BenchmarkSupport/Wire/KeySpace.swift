@@ -5,7 +5,7 @@
 /// `depth` is the number of path components.
 package struct KeySpace: Sendable {
     package static let directoryKeyCount = 1000
-    package static let keyCountMax = 99_999_000
+    package static let keyCountMax = 100_000_000
     package static let depthMax = 32
 
     /// The first component, without its slash.

@@ -33,6 +33,9 @@ int benchmark_poll_wait(int poll, struct benchmark_poll_event *events, int count
 /// Opens or creates a file for writing, optionally with O_DIRECT and O_DSYNC.
 int benchmark_open_file(const char *path, int isDirect, int isSynchronous);
 
+/// Opens an existing file for reading with O_DIRECT.
+int benchmark_open_for_direct_reads(const char *path);
+
 /// Creates an eventfd. Writes add to its counter, and a read resets it to zero.
 int benchmark_wake_create(int isNonblocking);
 

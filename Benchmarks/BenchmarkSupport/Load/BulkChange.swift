@@ -1,0 +1,72 @@
+import ToolOutput
+
+/// Creates or deletes many znodes in key order, with multis on one connection.
+enum BulkChange {
+    /// Well below the default of `jute.maxbuffer`.
+    private static let multiByteCountMax = 256 << 10
+
+    /// Creates the keys, their directories and their ancestors, and waits until every replica has them.
+    ///
+    /// - Returns: the creates per second in each tenth of the keys, omitting tenths without a key.
+    @discardableResult
+    static func create(_ keys: KeySpace, valueByteCount: Int, on server: MeasuredServer) throws -> [Double] {
+        try TreePreparation.makeDirectories(keys, count: 0, on: server)
+        let multis = MultiFrames(.create, of: keys, value: LoadPlan.value(byteCount: valueByteCount))
+        let batchCount = min(1000, max(1, multiByteCountMax / multis.partByteCount))
+        let client = try SimpleClient(server.addresses[0], replyMilliseconds: 300_000)
+        var progress = ProgressReporter()
+        var rates: [Double] = []
+        for tenth in 0..<10 {
+            let range = keys.keyCount * tenth / 10..<keys.keyCount * (tenth + 1) / 10
+            guard !range.isEmpty else { continue }
+            let startedAt = monotonicNanoseconds()
+            try send(range, batchCount: batchCount, outstandingCount: 4, with: client) { batch, xid in
+                progress.note(
+                    "creating on \(server.name)", UInt64(batch.lowerBound), of: UInt64(keys.keyCount), "znodes")
+                return multis.frame(Array(batch), xid: xid)
+            }
+            rates.append(Double(range.count) * 1e9 / Double(monotonicNanoseconds() - startedAt))
+        }
+        try client.close()
+        for address in server.addresses.dropFirst() {
+            let other = try SimpleClient(address, replyMilliseconds: 300_000)
+            try other.sync()
+            try other.close()
+        }
+        return rates
+    }
+
+    /// Deletes nine of every ten keys, so that no page of the store becomes empty by itself. The multis are small and
+    /// are sent one at a time, so that other clients do not queue behind them.
+    static func deleteNineTenths(_ keys: KeySpace, on server: MeasuredServer) throws {
+        let multis = MultiFrames(.delete, of: keys, value: [])
+        let client = try SimpleClient(server.addresses[0], replyMilliseconds: 300_000)
+        var progress = ProgressReporter()
+        try send(0..<keys.keyCount, batchCount: 100, outstandingCount: 1, with: client) { batch, xid in
+            progress.note("deleting on \(server.name)", UInt64(batch.lowerBound), of: UInt64(keys.keyCount), "znodes")
+            return multis.frame(batch.filter { $0 % 10 != 9 }, xid: xid)
+        }
+        try client.close()
+    }
+
+    /// Sends one multi for each batch of `range`, and checks that all of them succeed.
+    private static func send(
+        _ range: Range<Int>, batchCount: Int, outstandingCount: Int, with client: SimpleClient,
+        frame: (Range<Int>, Int32) -> [UInt8]
+    ) throws {
+        let count = (range.count + batchCount - 1) / batchCount
+        func batch(_ number: Int) -> Range<Int> { range.dropFirst(number * batchCount).prefix(batchCount) }
+        var sentCount = 0
+        for number in 0..<count {
+            while sentCount < min(count, number + outstandingCount) {
+                try client.send(frame(batch(sentCount), Int32(sentCount + 1)))
+                sentCount += 1
+            }
+            let (code, body) = try client.reply(to: Int32(number + 1))
+            // In a failed multi, every result has the type -1.
+            guard code == 0, body.count >= ReplyLayout.multiHeaderByteCount, ReplyLayout.int32(body, 0) != -1 else {
+                throw BenchmarkError("the multi for the keys \(batch(number)) failed; check the server log")
+            }
+        }
+    }
+}

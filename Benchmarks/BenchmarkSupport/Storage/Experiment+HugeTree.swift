@@ -1,0 +1,74 @@
+import Glibc
+import ToolOutput
+
+extension Experiment {
+    /// Loads, serves and restarts a tree of each size, and compares the restarts with those of the smallest tree.
+    package func hugeTree(_ recipe: ServerRecipe, sizes: [Int]) throws -> Findings {
+        var findings = Findings()
+        var recipe = recipe
+        recipe.settings.append(("autopurge.snapRetainCount", "1"))
+        let (sizes, name) = (sizes.sorted(), recipe.name)
+        for size in sizes {
+            try LoadedTree.with(recipe, znodeCount: size, of: self) { try loadAndRestart($0, &findings) }
+        }
+        for size in sizes.dropFirst(sizes.count > 1 ? 1 : 0) {
+            let subject = "\(size) znodes"
+            findings.evaluate(
+                "\(subject), \(name): peak anonymous memory in GiB",
+                of: findings.rounds(subject, name, "peak anonymous memory"), in: 0x1p30, .atMost(1))
+            findings.evaluate(
+                "\(subject), \(name): inserts in the last tenth / first tenth",
+                of: findings.rounds(subject, name, "inserts, last tenth"),
+                to: findings.rounds(subject, name, "inserts, first tenth"), .atLeast(0.8))
+            guard size > sizes[0] else { continue }
+            findings.evaluate(
+                "\(subject), \(name): first read / \(sizes[0]) znodes",
+                of: findings.rounds(subject, name, "first read"),
+                to: findings.rounds("\(sizes[0]) znodes", name, "first read"), .atMost(2))
+        }
+        return findings
+    }
+
+    private func loadAndRestart(_ tree: LoadedTree, _ findings: inout Findings) throws {
+        let (server, subject) = (tree.server, tree.subject)
+        let (memory, disk) = (Peak(), Peak())
+        func watched<Value>(_ body: () throws -> Value) throws -> Value {
+            let (processes, directory) = (server.processes, server.directory)
+            return try memory.watch({ Int(ProcessUsage(processes: processes).anonymousBytes) }) {
+                try disk.watch({ ScratchDirectory.byteCount(directory) }, during: body)
+            }
+        }
+        let rates = try watched { try tree.fill() }
+        ProgressReporter.step("inserts in each tenth: \(rates.map { Format.rate($0) }.joined(separator: ", "))")
+        findings.add(subject, server.name, "inserts, first tenth", .perSecond, Array(rates.prefix(1)))
+        findings.add(subject, server.name, "inserts, last tenth", .perSecond, Array(rates.suffix(1)))
+        let workload = Workload(.mixed, 16, 8)
+        let served = try watched { try server.run(try tree.plan(workload, on: tree.keys)) }
+        findings.add("\(subject), \(workload)", server.name, client: served)
+        for round in 0..<options.roundCount {
+            var sets = try tree.plan(Workload(.set, 16, 8), on: tree.keys, round: round + 1)
+            sets.toleratesDisconnection = true
+            sets.durationNanoseconds = 0
+            try watched {
+                let load = try LoadRun.start(sets)
+                usleep(UInt32(clamping: options.roundNanoseconds / 1000))
+                let hadSurvived = server.isRunning
+                server.kill()
+                _ = try load.finish()
+                guard hadSurvived else {
+                    throw BenchmarkError("the server exited under load; last output:\n\(server.outputTail)")
+                }
+            }
+            let startedAt = monotonicNanoseconds()
+            try server.launch()
+            let firstRead = try watched { () -> Double in
+                try RecoveryMeasurement.readOnce(tree.keys.path(tree.keys.keyCount / 2), from: server)
+                return Double(monotonicNanoseconds() - startedAt)
+            }
+            ProgressReporter.step("\(subject): first read \(Format.time(firstRead)) after kill -9")
+            findings.add(subject, server.name, "first read", .nanoseconds, [firstRead])
+        }
+        findings.add(subject, server.name, "peak anonymous memory", .bytes, [Double(memory.value)])
+        findings.add(subject, server.name, "peak disk", .bytes, [Double(disk.value)])
+    }
+}
