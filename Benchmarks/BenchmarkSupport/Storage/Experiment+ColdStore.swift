@@ -46,9 +46,13 @@ extension Experiment {
             let cold = try server.sustain(try tree.plan(workload, on: tree.keys, round: round)) {
                 findings.add("\(subject), hot client next to \(others)", server.name, client: try server.run(hot))
             }
-            let readBytes = Double(server.usage().since(before).readBytes) / Double(max(1, cold.completedCount))
+            let readBytes = Double(server.usage().since(before).readBytes)
+            let storeBytes = Double(ScratchDirectory.byteCount(LoadedTree.storeFile(in: server.dataDirectory())))
             findings.add("\(subject), \(others)", server.name, client: cold)
-            findings.add("\(subject), \(others)", server.name, "read from disk each", .bytes, [readBytes])
+            findings.add(
+                "\(subject), \(others)", server.name, "read each", .bytes,
+                [readBytes / Double(max(1, cold.completedCount))])
+            findings.add("\(subject), \(others)", server.name, "store read", .share, [readBytes / max(1, storeBytes)])
         }
     }
 

@@ -12,6 +12,11 @@ extension Experiment {
         recipe.replicaCount = 3
         try LoadedTree.with(recipe, znodeCount: znodeCount, of: self) { tree in
             try tree.fill()
+            // Without a snapshot, the peers would still have their whole log, unlike those of a long-running cluster.
+            for index in tree.server.addresses.indices {
+                ProgressReporter.step("taking a snapshot on server \(index + 1) of \(recipe.name)")
+                try tree.server.runControlTool(["snapshot", tree.server.dataDirectory(index)])
+            }
             for round in 0..<options.roundCount { try rejoinRound(tree, round, &findings) }
             let subject = "\(tree.subject), rejoin"
             findings.evaluate(
