@@ -1,0 +1,40 @@
+"""Runs and compaction of the store, in a running server."""
+
+import json
+import random
+
+from support.clients import kazoo
+from support.control import aviaryctl
+from support.server import wait_until
+
+COUNT = 20_000
+
+
+def in_batches(client, numbers, add):
+    for start in range(0, len(numbers), 500):
+        transaction = client.transaction()
+        for number in numbers[start : start + 500]:
+            add(transaction, f"/n{number}")
+        assert not any(isinstance(result, Exception) for result in transaction.commit())
+
+
+def test_runs_survive_a_kill_and_compaction_returns_the_space(server):
+    server.settings["snapCount"] = 2
+    changed = random.Random(1).sample(range(COUNT), 500)
+    with kazoo(server.start()) as client:
+        in_batches(client, range(COUNT), lambda batch, path: batch.create(path, bytes(300)))
+        aviaryctl("compact", server.data)
+        in_batches(client, changed, lambda batch, path: batch.set_data(path, b"changed"))
+        wait_until(lambda: client.set("/", b"") and server.figure("store_runs") > 0, 20, "a run is written")
+    server.kill()
+    store = server.data / "store/znodes.mdb"
+    with kazoo(server.start()) as client:
+        in_batches(client, sorted(set(range(COUNT)) - set(changed)), lambda batch, path: batch.delete(path))
+        before = store.stat().st_size
+        report = json.loads(aviaryctl("compact", server.data, "--json"))
+        assert report["after_bytes"] < report["before_bytes"] / 10
+        assert store.stat().st_size < before / 4
+        assert len(client.get_children("/")) == len(changed) + 1
+        assert {client.get(f"/n{number}")[0] for number in changed} == {b"changed"}
+    assert server.stop() == 0
+    aviaryctl("verify", server.data)
