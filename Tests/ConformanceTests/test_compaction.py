@@ -1,10 +1,9 @@
 """Runs and compaction of the store, in a running server."""
 
-import json
 import random
 
 from support.clients import kazoo
-from support.control import aviaryctl
+from support.control import aviaryctl, aviaryctl_json
 from support.server import wait_until
 
 COUNT = 20_000
@@ -31,7 +30,7 @@ def test_runs_survive_a_kill_and_compaction_returns_the_space(server):
     with kazoo(server.start()) as client:
         in_batches(client, sorted(set(range(COUNT)) - set(changed)), lambda batch, path: batch.delete(path))
         before = store.stat().st_size
-        report = json.loads(aviaryctl("compact", server.data, "--json"))
+        report = aviaryctl_json("compact", server.data)
         assert report["after_bytes"] < report["before_bytes"] / 10
         assert store.stat().st_size < before / 4
         assert len(client.get_children("/")) == len(changed) + 1
