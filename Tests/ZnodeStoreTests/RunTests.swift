@@ -187,6 +187,20 @@ struct RunTests {
         #expect(try driver.store.runRows() == expected.runRows())
     }
 
+    @Test("have filters that pass all of their keys and few others")
+    func filter() {
+        var random = SplitMix64(seed: 0xF117E4)
+        let hashes = (0..<10_000).map { _ in random.next() }
+        let filter = RunFilter(hashes: hashes)
+        withExtendedLifetime(filter) {
+            let passes = { filter.blocks.mayContain(RunFilter.Probe(hash: $0)) }
+            let (isComplete, falseCount) = (
+                hashes.allSatisfy(passes), (0..<20_000).count { _ in passes(random.next()) }
+            )
+            #expect(isComplete && falseCount < 60, "\(falseCount) false positives")
+        }
+    }
+
     enum Corruption: CaseIterable { case key, value, tombstone, lostRow, filter, table }
 
     @Test("never uncover an older row when they are corrupt", arguments: Corruption.allCases)

@@ -34,7 +34,7 @@ internal import ZnodeTree
         }
 
         @inline(__always)
-        func block(of count: Int) -> Int { Int((hash >> 32) &* UInt64(truncatingIfNeeded: count) >> 32) }
+        func block(of count: Int) -> Int { Int(((hash >> 32) &* UInt64(truncatingIfNeeded: count)) >> 32) }
     }
 
     let blocks: Blocks
