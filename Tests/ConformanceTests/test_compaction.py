@@ -37,3 +37,18 @@ def test_runs_survive_a_kill_and_compaction_returns_the_space(server):
         assert {client.get(f"/n{number}")[0] for number in changed} == {b"changed"}
     assert server.stop() == 0
     aviaryctl("verify", server.data)
+
+
+def test_checkpoints_leave_no_read_transaction_open(server):
+    """A leaked transaction blocks the reuse of pages, and 510 of them use up LMDB's reader slots."""
+    server.settings["snapCount"] = 2
+    with kazoo(server.start()) as client:
+
+        def write():
+            for _ in range(50):
+                client.set("/", b"")
+            assert server.figure("checkpoint_failures") == 0
+            return server.figure("checkpoint_count") > 600
+
+        wait_until(write, 120, "600 checkpoints", pause=0)
+    assert server.figure("store_used_bytes") < 1_000_000

@@ -57,7 +57,9 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     }
 
     package func renew() throws(StorageFault) {
-        unsafe view = try store.makeView()
+        // An optimized build (Swift 6.3) does not run the transaction's `deinit` when the view is simply assigned.
+        var other = try store.makeView()
+        unsafe swap(&view, &other)
         store.readers.renewed(number)
     }
 
