@@ -99,7 +99,7 @@ struct RequestTemplateTests {
             #expect(try KeySpace(keyCount: 1, depth: depth).path(0).split(separator: "/").count == depth)
         }
         #expect(throws: BenchmarkError.self) { try KeySpace(keyCount: 0) }
-        #expect(throws: BenchmarkError.self) { try KeySpace(keyCount: 100_000_000) }
+        #expect(throws: BenchmarkError.self) { try KeySpace(keyCount: 100_000_001) }
         #expect(throws: BenchmarkError.self) { try KeySpace(keyCount: 1, depth: 0) }
     }
 

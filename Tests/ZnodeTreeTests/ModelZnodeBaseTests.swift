@@ -19,7 +19,7 @@ struct ModelZnodeBaseTests {
                 longName: longName.span.bytes, flags: [])
         }
         table[index].node = whole.node
-        table[index].flags = []
+        table[index].flags = [.changed]
         let data = whole.data ?? []
         table.setACL(index, whole.acl.span.bytes)
         if isDataBelow {
@@ -36,7 +36,7 @@ struct ModelZnodeBaseTests {
         put(whole, into: &table)
         let key = bytes { ZnodeKey.appendKeyName(of: whole.name.span.bytes, to: $0) }
         let index = table.find(parent: whole.parent, keyName: key.span.bytes, nameHash: hash64(key.span.bytes))
-        table[index].flags = [.removed]
+        table[index].flags = [.removed, .changed]
     }
 
     private func read(_ reader: any ZnodeBaseReader, _ whole: FullZnode, largeData: Bool = true) throws -> ZnodeBuffer?
