@@ -109,6 +109,25 @@ struct FrameTests {
         try await endpoint.stop()
     }
 
+    @Test("a large body that does not fit is dropped, and the one in transit keeps its connection")
+    func repeatedLargeBody() async throws {
+        var options = PeerTransportOptions.patient
+        options.queueByteCountMax = 1_000_000
+        let endpoint = try await RunningEndpoint(1, peers: [2: 1, 3: 1], options: options)
+        let raw = try await RawPeer(port: endpoint.port)
+        try await raw.shakeHands(as: 3, with: 1)
+        try await endpoint.wait("the peer") { $0.isConnected(to: 3) }
+        let counters = try await endpoint.run { endpoint in
+            for _ in 0..<2 { endpoint.send([UInt8](repeating: 64, count: 700_000), to: number(3)) }
+            endpoint.flush()
+            return endpoint.counters
+        }
+        try #require(counters.overflowed == 0 && counters.droppedFrames == 1)
+        #expect(try await raw.receive(700_000).count == 700_000)
+        try await raw.close()
+        try await endpoint.stop()
+    }
+
     @Test("a peer that resumes reading receives all queued bodies in order")
     func pausedReader() async throws {
         try await withPeer { endpoint, raw in

@@ -94,8 +94,8 @@ package enum Limits {
     /// Maximum size of a peer message, which is enough for the largest proposal. A larger message closes the
     /// connection.
     package static let peerBodyByteCountMax = proposalByteCountMax + 4_096
-    /// Maximum size of the send queue for one peer. Above it, the connection is closed, and the peer later requests the
-    /// data that it missed.
+    /// Maximum size of the send queue for one peer. Above it, a large message is dropped and a small one closes the
+    /// connection. The peer later requests the data that it missed.
     package static let peerQueueByteCountMax = 96 * 1_048_576
     /// Maximum size of the peer messages that wait for an embedded replica's thread, or for the event loop that sends
     /// them. Above it, the connection is closed, and the peer later requests the data that it missed.

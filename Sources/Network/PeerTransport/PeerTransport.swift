@@ -198,8 +198,8 @@ package final class PeerTransport {
 
     /// Queues a message for the next `flush`. Drops it if the replica is not connected.
     ///
-    /// If the queue would exceed `Limits.peerQueueByteCountMax` bytes, the transport closes the connection, drops the
-    /// queue, and notifies the delegate after this call returns.
+    /// If the queue would exceed `Limits.peerQueueByteCountMax` bytes, a large message is dropped. For a small one, the
+    /// transport closes the connection, drops the queue, and notifies the delegate after this call returns.
     ///
     /// - Parameter body: is copied. It must not be empty or exceed `Limits.peerBodyByteCountMax` bytes.
     package func send(_ body: RawSpan, to replica: ReplicaID) {

@@ -13,7 +13,13 @@ final class ConsensusSender {
     /// Indexed by replica number: the approximate slot of the last batch that the replica forwarded, for which its
     /// clients are waiting. Reset once the replica is told that the slot is chosen.
     @safe @exclusivity(unchecked) private var awaited = [Slot](repeating: .none, count: 256)
+    /// For each replica, the last fetch that was answered with a large value, and until when it may be in transit.
+    private var largeResponses: [ReplicaID: (slot: Slot, until: Tick)] = [:]
 
+    /// A response of this size is not repeated before a link of `bytesPerMillisecond` could have carried it. The peer
+    /// repeats its fetch while this replica is still reading the value, and each copy would delay the next request.
+    private static let largeByteCountMin = 4 * 1_048_576
+    private static let bytesPerMillisecond = 32 * 1_024
     /// Bytes of values in one response to a fetch. The first value is always sent.
     private static let serveByteCountMax = 1_048_576
     /// The CPU time limit for building one response to a fetch. It is short because clients wait meanwhile, and several
@@ -122,6 +128,7 @@ final class ConsensusSender {
         let receiver = request.receiver
         var slot = request.slots.first
         guard !engine.withholds(slot, from: receiver) else { return }
+        if let last = largeResponses[receiver], last.slot == slot, engine.now < last.until { return }
         var byteCount = 0
         let deadline = engine.options.applyClock() + Self.serveNanosecondsMax
         var next = engine.chosenValue(in: slot)
@@ -139,6 +146,10 @@ final class ConsensusSender {
             engine.links.send(.consensus(.learn(learn)), payload: bytes.bytes, to: receiver)
             slot = slot.next
         }
+        guard byteCount >= Self.largeByteCountMin else { return }
+        let until = max(engine.now, engine.options.clock()).adding(
+            milliseconds: UInt64(byteCount / Self.bytesPerMillisecond))
+        largeResponses[receiver] = (request.slots.first, until)
     }
 }
 

@@ -48,7 +48,7 @@ final class Forwarder {
                 batch.isTaken = true
             }
         } else if leader != .none, engine.links.outbox != nil {
-            // Limit the forwarded bytes in flight, because the connection is closed if its send queue grows too large.
+            // Limit the forwarded bytes in flight, because a full send queue drops them.
             while let batch = outstanding.nextUnsent(byteCountMax: Limits.windowByteCountMax) { send(batch, engine) }
         }
     }

@@ -71,12 +71,14 @@ extension PeerConnection {
 
     /// Queues a body for the next flush.
     ///
-    /// - Returns: false if the queue was full, in which case the connection is closed.
+    /// - Returns: false if the body does not fit and is dropped. If even a small body does not fit, the peer is not
+    ///   reading, and the connection is closed. Closing it for a large one would discard the large message in transit,
+    ///   which a retry could then never complete.
     func append(_ body: RawSpan) -> Bool {
         invariant(body.byteCount <= Limits.peerBodyByteCountMax, "a message of \(body.byteCount) bytes")
         let waiting = output.byteCount + (isBlocked ? handedByteCount : 0)
         guard waiting + FrameHeader.byteCount + body.byteCount <= transport.options.queueByteCountMax else {
-            end(.queueFull(byteCount: waiting))
+            if body.byteCount <= PeerOutput.batchByteCount { end(.queueFull(byteCount: waiting)) }
             return false
         }
         output.append(body)
