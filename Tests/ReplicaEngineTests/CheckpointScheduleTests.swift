@@ -122,6 +122,18 @@ struct CheckpointScheduleTests {
         #expect(counts == [15, 5, 5, 5, 70])
     }
 
+    @Test("a store that grows faster than its log gets a snapshot, and so does a log from earlier process runs")
+    func boundsLog() {
+        var schedule = CheckpointSchedule()
+        schedule.checkpointSlot = Slot(rawValue: 9)
+        schedule.formerStoreByteCount = 2 << 30
+        schedule.noteRetained(byteCount: 1 << 30)
+        schedule.noteWritten(byteCount: 1 << 29)
+        #expect(!schedule.isSnapshotDue(now: tick(1), storeByteCount: 4 << 30, options: options))
+        schedule.noteWritten(byteCount: 1 << 29)
+        #expect(schedule.isSnapshotDue(now: tick(2), storeByteCount: 5 << 30, options: options))
+    }
+
     @Test("exported snapshots do not postpone scheduled ones, and a failed snapshot is retried")
     func snapshots() {
         var schedule = CheckpointSchedule()

@@ -266,6 +266,14 @@ package final class DurableLog: @unchecked Sendable {
         shared.archiverWake.signal()
     }
 
+    /// The size of the full segments that began after `slot` was written.
+    package func byteCount(after slot: Slot) -> Int {
+        shared.locked { () throws(Never) -> Int in
+            shared.catalog.live.dropLast().filter { $0.highestSlotBefore >= slot }
+                .reduce(0) { $0 + Int($1.header.segmentByteCount) }
+        }
+    }
+
     /// Queues a job for the archiver thread. Does nothing if archiving is off.
     ///
     /// - Parameter job: must poll `isOpen` often, and return once the log is closed.

@@ -36,6 +36,8 @@ package struct CheckpointSchedule {
     var snapshotSlot = Slot.none
     var snapshotTick = Tick(rawValue: 0)
     private(set) var logByteCountSinceSnapshot = 0
+    /// The size of the store when the last snapshot began, or at startup.
+    var formerStoreByteCount = Int.max
     /// When to retry after a snapshot in the data directory has failed.
     private var snapshotRetryTick: Tick?
 
@@ -47,6 +49,10 @@ package struct CheckpointSchedule {
     private static let writtenByteCountPerSnapshotMin = 256 * 1_048_576
     private var writtenSinceCheckpoint = 0
     private var writtenSinceSnapshot = 0
+
+    /// Counts the log that earlier process runs wrote after the newest snapshot, so that restarts do not postpone the
+    /// next one.
+    mutating func noteRetained(byteCount: Int) { writtenSinceSnapshot += byteCount }
 
     /// Records that the log has written `byteCount` more bytes to disk.
     mutating func noteWritten(byteCount: Int) {
@@ -186,9 +192,10 @@ package struct CheckpointSchedule {
         guard !isSnapshotRunning, checkpointSlot > snapshotSlot else { return false }
         let logByteCountSinceSnapshot = isSendingSnapshot ? logByteCountSinceSnapshot / 2 : logByteCountSinceSnapshot
         // A snapshot of a large store costs more than the log it frees, so wait until the log is as large as the store.
+        // During a bulk load the log never catches up with the store, so the store's former size also sets a limit.
         let isLogLong =
             logByteCountSinceSnapshot >= options.logByteCountPerSnapshot
-            && logByteCountSinceSnapshot >= storeByteCount()
+            && logByteCountSinceSnapshot >= min(storeByteCount(), formerStoreByteCount)
         if let snapshotRetryTick { return now >= snapshotRetryTick }
         return isLogLong || now >= snapshotTick.adding(milliseconds: options.snapshotIntervalMilliseconds)
     }

@@ -49,6 +49,8 @@ final class Checkpointer {
         scrubbing = ScrubSchedule(tick: parts.now.adding(milliseconds: scrubDelay ?? 0))
         (schedule.checkpointSlot, schedule.snapshotSlot) = (replay.checkpointSlot, parts.snapshotSlot)
         (schedule.checkpointTick, schedule.snapshotTick) = (parts.now, parts.now)
+        schedule.formerStoreByteCount = parts.store.byteCount
+        schedule.noteRetained(byteCount: parts.log.byteCount(after: parts.snapshotSlot))
         let (byteCount, isCut) = parts.shared.withLock { ($0.deltaByteCount, $0.frozenDelta != nil) }
         schedule.noteReplayed(
             commands: replay.activeCommandCount, nanoseconds: replay.replayNanoseconds, deltaByteCount: byteCount,
@@ -202,6 +204,7 @@ final class Checkpointer {
         invariant(!schedule.isSnapshotRunning, "two snapshots at a time")
         let (path, isOwn, done) = (request.path, request.isOwn, request.done)
         schedule.snapshotBegan(now: engine.now, isOwn: isOwn)
+        if isOwn { schedule.formerStoreByteCount = engine.store.byteCount }
         let (store, log, snapshots) = (engine.store, engine.log, engine.directory.snapshots)
         let (identity, countKept, time) = (engine.identity, engine.options.snapshotCountKept, engine.wallClock())
         if isOwn { engine.directory.archiveIdentity(with: log) }
