@@ -107,9 +107,9 @@ package struct ReplicationOptions: Sendable {
     /// piece of the default size in about 0.1 ms.
     package var snapshotPieceByteCount = 256 * 1_024
     /// The rate limit for reading snapshots for peers, which protects this replica's clients. A snapshot is read twice,
-    /// to verify it and to send it, so a gigabyte takes a minute.
+    /// to verify it and to send it, so a gigabyte takes 20 seconds.
     package var snapshotBytesPerSecond = defaultSnapshotBytesPerSecond
-    static let defaultSnapshotBytesPerSecond: UInt64 = 32 * 1_048_576
+    static let defaultSnapshotBytesPerSecond: UInt64 = 96 * 1_048_576
 
     package init(founding: BootstrapResult) { self.founding = founding }
 
