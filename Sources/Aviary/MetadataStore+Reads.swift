@@ -13,7 +13,7 @@ extension MetadataStore {
     public func get(_ path: String) throws(AviaryError) -> AviaryCommon.Znode { try get(path, as: Identities.owner) }
 
     func get(_ path: String, as identities: [UInt8]) throws(AviaryError) -> AviaryCommon.Znode {
-        let (data, stat) = try reading(path) { tree, bytes throws(TreeFailure) in
+        let (data, stat) = try reading(path, .data) { tree, bytes throws(TreeFailure) in
             try tree.node(bytes, identities: identities.span.bytes)
         }
         return Znode(data: data, stat: NodeStat(stat))
@@ -88,7 +88,7 @@ extension MetadataStore {
         while true {
             let count = min(limit - (page?.children.count ?? 0), partCountMax)
             var found = FoundChildren(limit: count, includesData: includesData)
-            let parent = try reading(path) { tree, bytes throws(TreeFailure) in
+            let parent = try reading(path, start.isEmpty ? .children : .row) { tree, bytes throws(TreeFailure) in
                 let stat = try tree.forEachChild(of: bytes, identities: identities.span.bytes, after: start) {
                     found.add($0)
                 }
@@ -149,10 +149,11 @@ extension MetadataStore {
     }
 
     private func reading<Value>(
-        _ path: String, _ body: (inout ZnodeTree, RawSpan) throws(TreeFailure) -> Value
+        _ path: String, _ need: LookupList.Need = .row, _ body: (inout ZnodeTree, RawSpan) throws(TreeFailure) -> Value
     ) throws(AviaryError) -> Value {
         if isClosed.load(ordering: .acquiring) { throw .closed }
         let bytes = Array(path.utf8)
+        tree.load(bytes.span.bytes, need)
         do throws(TreeFailure) {
             return try tree.withLock { tree throws(TreeFailure) in try body(&tree, bytes.span.bytes) }
         } catch {

@@ -9,6 +9,7 @@ extension ReplicaEngine {
     package func processCompletions() {
         processMaintenance()
         guard stopReason == nil else { return }
+        reads.runCompletions()
         if !records.isTaken { appendRecords() }
         membership.record(self)
         takeDurable()
@@ -70,6 +71,7 @@ extension ReplicaEngine {
         guard appliedSlot < chosenSlot, stopReason == nil else { return }
         let before = appliedSlot
         notifyPeersFirst()
+        reads.loadPending(self)
         while appliedSlot < chosenSlot, stopReason == nil, mayApply {
             let slot = appliedSlot.next
             if let held = pending[slot], held.batch != nil || held.value.kind == .noOp {
@@ -281,6 +283,7 @@ extension ReplicaEngine {
         for gateway in gateways.all { gateway.commandsDropped() }
         noteCongestion()
         checkpointer.schedule.installed(slot: slot, now: now)
+        checkpointer.schedule.formerStoreByteCount = store.byteCount
         checkpointer.upkeep.failRequests(
             MaintenanceFailure("the store was replaced by a peer's snapshot, and is compact"))
         checkpointer.upkeep.poll(self)

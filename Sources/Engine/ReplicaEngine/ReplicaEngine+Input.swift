@@ -153,6 +153,7 @@ extension ReplicaEngine {
         if stopReason == nil { flushToPeers() }
         guard writesLog else {
             log.submit()
+            reads.loadPending(self)
             return false
         }
         return prefetching {

@@ -92,6 +92,8 @@ extension ReplicaEngine {
     package func close() throws(EngineError) {
         finishInFlight()
         prefetcher.stop()
+        reads.stop()
+        shared.endLoads()
         checkpointer.failRequests("cancelled because the store was closed")
         checkpointer.cancelScrub()
         receiver.cancel()

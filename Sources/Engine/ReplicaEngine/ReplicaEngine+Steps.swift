@@ -25,5 +25,6 @@ extension ReplicaEngine {
     package func abandon() {
         maintenance.stop()
         prefetcher.stop()
+        reads.stop()
     }
 }

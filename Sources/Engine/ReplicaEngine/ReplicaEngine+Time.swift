@@ -35,6 +35,7 @@ extension ReplicaEngine {
         }
         if isClustered { clusterTick() }
         checkpointer.tick(self)
+        if stopReason == nil { reads.noteStoreSize(self) }
     }
 
     private func prepareElections(elapsed: UInt64) {

@@ -37,6 +37,7 @@ package final class ReplicaEngine {
     let maintenance: Maintenance
     /// Looks up the znodes of commands while they are being synced, to speed up the apply.
     let prefetcher: Prefetcher
+    package let reads: BackgroundReads
     /// Signalled whenever the log or a maintenance thread makes progress. The driver waits on it during startup and
     /// shutdown.
     let progress: WakeSignal
@@ -146,6 +147,7 @@ package final class ReplicaEngine {
         store = parts.store
         log = parts.log
         maintenance = parts.maintenance
+        reads = parts.reads
         prefetcher = Prefetcher(parts.shared)
         isClustered = parts.options.cluster != nil
         sessions = Sessions(

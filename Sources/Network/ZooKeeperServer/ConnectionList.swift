@@ -22,6 +22,30 @@ struct ConnectionList {
         return found
     }
 
+    /// The limit that one more connection would exceed, or nil.
+    func refusal(of channel: any Channel, _ configuration: ServerConfiguration) -> String? {
+        // Use the socket's descriptor number as the count of open descriptors. The kernel assigns the lowest free
+        // number, so all lower ones are in use.
+        let descriptorCount = channel.socketNumber
+        let descriptorCountMax = DescriptorLimit.countMax
+        if count >= configuration.connectionCountMax {
+            return "the server has \(count) connections, the limit set by maxCnxns"
+        } else if descriptorCount >= descriptorCountMax - min(Self.descriptorCountReserved, descriptorCountMax / 4) {
+            return """
+                too few file descriptors: \(descriptorCount) are open, and the limit is \(descriptorCountMax); \
+                raise LimitNOFILE or ulimit -n
+                """
+        } else if let bytes = channel.remoteAddress?.addressBytes, configuration.connectionsPerAddressMax > 0,
+            count(of: bytes) >= configuration.connectionsPerAddressMax
+        {
+            return "the client's address has \(count(of: bytes)) connections, the limit set by maxClientCnxns"
+        }
+        return nil
+    }
+
+    /// File descriptors reserved for the transaction log, the store, snapshots and peers.
+    private static let descriptorCountReserved = 128
+
     mutating func add(_ connection: ClientConnection) {
         connection.listIndex = all.count
         all.append(connection)

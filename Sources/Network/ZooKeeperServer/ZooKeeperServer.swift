@@ -68,6 +68,7 @@ package final class ZooKeeperServer {
         didSet { engine.isSlotEndAwaited = !resuming.isEmpty }
     }
     let directReads = DirectReads()
+    let heavyClients = HeavyClients()
     private let wideWrite = WideWrite<ClientConnection>()
     @exclusivity(unchecked) private var isTurnEndScheduled = false
     /// When the connections are next checked for timeouts.
@@ -115,6 +116,7 @@ package final class ZooKeeperServer {
         admissionControl = AdmissionControl(configuration.security, protection, eventLoop: eventLoop)
         admissionControl.start(self)
         engine.register(self)
+        engine.reads.areLocalCommandsLoaded = true
         if configuration.security.closesRoot {
             rootClosing = RootClosing(engine, configuration.security.digest, logger: logger)
         }
@@ -303,6 +305,11 @@ package final class ZooKeeperServer {
         disconnectClientsIfRemoved()
         let unconfirmed = engine.unconfirmedMilliseconds ?? 0
         let refusal = sessionRefusal
+        // The server does not read the pings of a connection that it delays.
+        for connection in connections.all where connection.isDelayed {
+            heard(from: connection.machine.session, connection.attachment)
+            connection.lastContactAt = now
+        }
         for connection in connections.all where !connection.machine.isReadOnly {
             if connection.machine.session == .none {
                 if let refusal, connection.machine.phase == .connecting {
@@ -405,26 +412,8 @@ package final class ZooKeeperServer {
     func admits(_ channel: any Channel) -> Bool {
         noteTime()
         let address = channel.remoteAddress
-        // Use the socket's descriptor number as the count of open descriptors. The kernel assigns the lowest free
-        // number, so all lower ones are in use.
-        let descriptorCount = channel.socketNumber
-        let descriptorCountMax = DescriptorLimit.countMax
-        let reason: String
-        if isStopping || stopReason != nil {
-            reason = "the server is stopping"
-        } else if connections.count >= configuration.connectionCountMax {
-            reason = "the server has \(connections.count) connections, the limit set by maxCnxns"
-        } else if descriptorCount >= descriptorCountMax - min(Self.descriptorCountReserved, descriptorCountMax / 4) {
-            reason = """
-                too few file descriptors: \(descriptorCount) are open, and the limit is \(descriptorCountMax); \
-                raise LimitNOFILE or ulimit -n
-                """
-        } else if let bytes = address?.addressBytes, configuration.connectionsPerAddressMax > 0,
-            connections.count(of: bytes) >= configuration.connectionsPerAddressMax
-        {
-            reason =
-                "the client's address has \(connections.count(of: bytes)) connections, the limit set by maxClientCnxns"
-        } else {
+        let isClosing = isStopping || stopReason != nil
+        guard let reason = isClosing ? "the server is stopping" : connections.refusal(of: channel, configuration) else {
             return true
         }
         statistics.rejectedConnections += 1
@@ -437,9 +426,6 @@ package final class ZooKeeperServer {
         }
         return false
     }
-
-    /// File descriptors reserved for the transaction log, the store, snapshots and peers.
-    private static let descriptorCountReserved = 128
 
     func connectionOpened(_ connection: ClientConnection) { connections.add(connection) }
 

@@ -13,8 +13,8 @@ struct StoreDatabases: Sendable {
     /// and the store's format version (`StoreMarker`).
     var system: Database
 
-    private static let nodesName = "nodes"
-    private static let chunksName = "chunks"
+    static let nodesName = "nodes"
+    static let chunksName = "chunks"
     private static let systemName = "system"
 
     /// Opens the databases of an existing file. Returns nil if one is missing.

@@ -10,6 +10,7 @@ package import ZnodeTree
 package final class ZnodeStoreReader: ZnodeBaseReader {
     // Only one thread uses a reader at a time, so run-time exclusivity checks (4% of a read) are unnecessary.
     @exclusivity(unchecked) var view: StoreView
+    @safe @exclusivity(unchecked) private var rows = RowProbe()
     private let store: ZnodeStore
     /// The reader's number in the store's `ReaderRegistry`.
     private let number: Int
@@ -33,6 +34,11 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     ) throws(StorageFault) -> Bool {
         unsafe readsLeft -= 1
         if unsafe readsLeft == 0 { look() }
+        if unsafe rows.read(parent: parent, keyName: keyName, in: view, into: buffer),
+            !(includingLargeData && buffer.isDataLeftOut)
+        {
+            return true
+        }
         return unsafe try view.read(
             parent: parent, keyName: keyName, includingLargeData: includingLargeData, into: buffer)
     }
@@ -56,9 +62,14 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         }
     }
 
+    package func probe(_ list: inout LookupList) { unsafe rows.probe(&list, in: view) }
+
+    package func loadPages(of list: LookupList) { unsafe RowProbe.load(list, in: view) }
+
     package func renew() throws(StorageFault) {
         // An optimized build (Swift 6.3) does not run the transaction's `deinit` when the view is simply assigned.
         var other = try store.makeView()
+        rows.viewChanged(isSameFile: unsafe view.file === other.file)
         unsafe swap(&view, &other)
         store.readers.renewed(number)
     }

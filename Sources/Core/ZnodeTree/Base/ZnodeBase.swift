@@ -46,6 +46,18 @@ package protocol ZnodeBaseReader: AnyObject {
 
     /// Moves this reader to the newest committed state.
     func renew() throws(StorageFault)
+
+    /// Sets `coldPage` of the lookups that would wait for the disk. Does not wait itself.
+    func probe(_ list: inout LookupList)
+
+    /// Reads the missing pages of all lookups in parallel, and waits for them.
+    func loadPages(of list: LookupList)
+}
+
+/// A store in memory never waits for the disk.
+extension ZnodeBaseReader {
+    package func probe(_ list: inout LookupList) {}
+    package func loadPages(of list: LookupList) {}
 }
 
 /// The reader of a closed tree. Every operation throws a fault.

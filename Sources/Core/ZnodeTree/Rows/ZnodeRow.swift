@@ -196,6 +196,11 @@ extension ZnodeRow {
         return (node.id, LargeData(byteCount: count, hash: try reader.fixed()))
     }
 
+    /// Whether an unverified row refers to data that is stored outside it.
+    package static func hasLargeData(value: RawSpan) -> Bool {
+        value.byteCount > 9 && Flags(rawValue: value.byte(at: 9)).contains(.largeData)
+    }
+
     /// Reads the row's layout byte, flags and numeric fields into `node`: everything between the checksum and the long
     /// name, ACL and data.
     @_lifetime(reader: copy reader)

@@ -42,6 +42,13 @@ extension RawSpan {
         return nil
     }
 
+    /// The offset of the first slash at or after `start`, or the end of the path.
+    func endOfComponent(at start: Int) -> Int {
+        var end = start
+        while end < byteCount, byte(at: end) != UInt8(ascii: "/") { end += 1 }
+        return end
+    }
+
     /// Whether the span is "/".
     var isRootPath: Bool {
         byteCount == 1 && (unsafe unsafeLoad(fromUncheckedByteOffset: 0, as: UInt8.self)) == UInt8(ascii: "/")

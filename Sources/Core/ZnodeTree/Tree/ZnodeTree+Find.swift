@@ -39,12 +39,7 @@ extension ZnodeTree {
         var parent = NodeID.root
         var start = 1
         while start <= path.byteCount {
-            var end = start
-            while end < path.byteCount,
-                unsafe path.unsafeLoad(fromUncheckedByteOffset: end, as: UInt8.self) != UInt8(ascii: "/")
-            {
-                end += 1
-            }
+            let end = path.endOfComponent(at: start)
             guard let found = try look(parent, path.extracting(start..<end), wantsData: false) else { return nil }
             parent = found.node.id
             start = end + 1
@@ -55,7 +50,7 @@ extension ZnodeTree {
 
     /// Looks up a child by its full name.
     @inline(__always)
-    private func look(_ parent: NodeID, _ name: RawSpan, wantsData: Bool) throws(StorageFault) -> FoundNode? {
+    func look(_ parent: NodeID, _ name: RawSpan, wantsData: Bool) throws(StorageFault) -> FoundNode? {
         if !ZnodeKey.isHashed(nameByteCount: name.byteCount) {
             return try look(parent, keyName: name, nameHash: hash64(name), wantsData)
         }
@@ -271,12 +266,7 @@ extension ZnodeTree {
         var parent = NodeID.root
         var start = 1
         while true {
-            var end = start
-            while end < path.byteCount,
-                unsafe path.unsafeLoad(fromUncheckedByteOffset: end, as: UInt8.self) != UInt8(ascii: "/")
-            {
-                end += 1
-            }
+            let end = path.endOfComponent(at: start)
             let index = try child(path.extracting(start..<end), of: parent)
             if index.isNone { return nil }
             if end == path.byteCount { return index }

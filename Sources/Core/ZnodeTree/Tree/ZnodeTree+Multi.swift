@@ -45,19 +45,25 @@ extension ZnodeTree {
                 if header.isDone { return count }
                 count += 1
                 guard count <= Limits.multiOperationCountMax else { throw JuteError(.unreasonableCount(0), offset: 0) }
-                switch header.operation {
-                case .create, .create2, .createContainer: _ = try CreateRequest(from: &reader, hasTTL: false)
-                case .createTTL: _ = try CreateRequest(from: &reader, hasTTL: true)
-                case .delete: _ = try DeleteRequest(from: &reader)
-                case .setData: _ = try SetDataRequest(from: &reader)
-                case .check: _ = try PathNumberRequest(from: &reader)
-                case _ where hasKeeperOperations && header.operation.isKeeperWrite:
-                    try Self.skipKeeper(header.operation, &reader)
-                default: throw JuteError(.unreasonableCount(header.operation.rawValue), offset: reader.offset)
-                }
+                try skip(header.operation, &reader)
             }
         } catch {
             throw .refused(.marshallingError)
+        }
+    }
+
+    /// Skips the request of one operation of a multi.
+    @_lifetime(reader: copy reader)
+    func skip(_ operation: OpCode, _ reader: inout JuteReader) throws(JuteError) {
+        switch operation {
+        case .create, .create2, .createContainer: _ = try CreateRequest(from: &reader, hasTTL: false)
+        case .createTTL: _ = try CreateRequest(from: &reader, hasTTL: true)
+        case .delete: _ = try DeleteRequest(from: &reader)
+        case .setData: _ = try SetDataRequest(from: &reader)
+        case .check: _ = try PathNumberRequest(from: &reader)
+        case _ where hasKeeperOperations && operation.isKeeperWrite:
+            try Self.skipKeeper(operation, &reader)
+        default: throw JuteError(.unreasonableCount(operation.rawValue), offset: reader.offset)
         }
     }
 

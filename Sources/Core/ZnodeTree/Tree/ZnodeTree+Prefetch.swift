@@ -44,7 +44,7 @@ extension OpCode {
         }
     }
 
-    fileprivate var changesParent: Bool {
+    var changesParent: Bool {
         switch self {
         case .create, .create2, .createContainer, .createTTL, .delete, .createIfNotExists, .tryRemove:
             true

@@ -109,7 +109,10 @@ extension ZnodeTree {
     package mutating func getChildren(
         _ path: RawSpan, identities: RawSpan, withStat: Bool, into bytes: ByteBuilder
     ) throws(TreeFailure) {
-        let node = try readable(path, identities, wantsData: false).node
+        try appendChildren(of: try readable(path, identities, wantsData: false).node, withStat: withStat, to: bytes)
+    }
+
+    func appendChildren(of node: Znode, withStat: Bool, to bytes: ByteBuilder) throws(TreeFailure) {
         bytes.append(juteVectorCount: Int(node.childCount))
         try forEveryChild(of: node) { bytes.append(juteString: $0.name) }
         if withStat { node.stat.encode(into: bytes) }
@@ -128,12 +131,16 @@ extension ZnodeTree {
     ///
     /// - Complexity: O(znodes below).
     package mutating func countBelow(_ path: RawSpan, identities: RawSpan) throws(TreeFailure) -> Int {
-        let node = try readable(path, identities, wantsData: false).node
+        try countBelow(try readable(path, identities, wantsData: false).node, limit: .max)
+    }
+
+    /// Stops as soon as the count exceeds `limit`, and visits at most that many znodes.
+    func countBelow(_ node: Znode, limit: Int) throws(TreeFailure) -> Int {
         var waiting = [node.id]
-        var count = 0
-        while let next = waiting.popLast() {
+        var count = Int(node.childCount)
+        while count <= limit, let next = waiting.popLast() {
             try forEachChild(of: next) { child in
-                count += 1
+                count += Int(child.node.childCount)
                 if child.node.childCount > 0 { waiting.append(child.node.id) }
             }
         }
@@ -153,7 +160,7 @@ extension ZnodeTree {
     // MARK: Parts
 
     @inline(__always)
-    private mutating func readable(_ path: RawSpan, _ identities: RawSpan, wantsData: Bool) throws(TreeFailure)
+    mutating func readable(_ path: RawSpan, _ identities: RawSpan, wantsData: Bool) throws(TreeFailure)
         -> FoundNode
     {
         guard let found = try find(path, wantsData: wantsData) else { throw .refused(.noNode) }

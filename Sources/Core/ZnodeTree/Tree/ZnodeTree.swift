@@ -89,6 +89,20 @@ package struct ZnodeTree: ~Copyable {
         firstNodeNotInBase = meta.nextNodeID
     }
 
+    /// A tree that can only list names, for `SubtreeView`.
+    init(
+        names: consuming DeltaTable, _ frozen: Delta?, _ reader: any ZnodeBaseReader, firstNodeNotInBase: NodeID,
+        base: any ZnodeBase
+    ) {
+        self.init(base, reader, MetaRow())
+        swap(&active, &names)
+        self.frozen = frozen
+        self.firstNodeNotInBase = firstNodeNotInBase
+    }
+
+    /// A reader of the store's newest state, for another thread.
+    package func makeReader() throws(StorageFault) -> any ZnodeBaseReader { try base.makeReader() }
+
     // MARK: Tree-wide state
 
     /// The last applied slot.

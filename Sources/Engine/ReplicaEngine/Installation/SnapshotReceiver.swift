@@ -220,7 +220,7 @@ final class SnapshotReceiver {
     /// thread uses the old store.
     func switchIfRecorded(_ engine: ReplicaEngine) {
         guard let installation, case .recording(let prepared, let sequence) = installation.phase,
-            engine.log.durableSequence >= sequence, engine.checkpointer.isIdle
+            engine.log.durableSequence >= sequence, engine.checkpointer.isIdle, engine.reads.isIdle
         else { return }
         do {
             try engine.shared.replace { old in

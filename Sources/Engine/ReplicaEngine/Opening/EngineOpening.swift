@@ -388,7 +388,8 @@ struct EngineOpening {
         let nextSessionNumber = firstSessionNumber(tree, time)
         var parts = EngineParts(
             options: options, directory: directory, identity: identity, shared: SharedTree(tree), store: store,
-            log: log, maintenance: maintenance, consensus: consensus, progress: progress, wallClock: wallClock,
+            log: log, maintenance: maintenance, reads: BackgroundReads(onProgress: onOutcome), consensus: consensus,
+            progress: progress, wallClock: wallClock,
             now: now, runNumber: runNumber, appliedSlot: appliedSlot, chosenSlot: state.chosenThrough,
             appliedZxid: appliedZxid, lastStamp: options.cluster == nil ? time : treeTime,
             snapshotSlot: newestSnapshot(directory, through: appliedSlot),
@@ -400,6 +401,7 @@ struct EngineOpening {
         engine.checkpointer.replaceMissingSnapshot(logBase: recovered.baseSlot)
         directory.archiveIdentity(with: log)
         if options.cluster == nil { try engine.lead() } else { engine.follow() }
+        engine.reads.noteStoreSize(engine)
         if options.runsMaintenanceThreads { maintenance.start() }
         return engine
     }

@@ -12,6 +12,7 @@ struct EngineParts {
     var store: any EngineStore
     var log: DurableLog
     var maintenance: Maintenance
+    var reads: BackgroundReads
     var consensus: ConsensusReplica
     var progress: WakeSignal
     var wallClock: @Sendable () -> WallClockTime

@@ -69,6 +69,8 @@ extension EngineStatus {
             ("checkpoint_failures", "\(counters.failedCheckpoints)"),
             ("checkpoint_last_ms", "\(counters.lastCheckpointMilliseconds)"),
             ("checkpoints_hurried", "0"),
+            ("store_cold_lookups", "\(counters.coldLookups)"),
+            ("large_reads", "\(counters.largeReads)"),
             ("checkpoints_held", "\(counters.heldCheckpoints)"),
             ("snap_count", "\(counters.snapshots)"),
             ("snapshot_error_count", "\(counters.failedSnapshots)"),

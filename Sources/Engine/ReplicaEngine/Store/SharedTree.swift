@@ -1,17 +1,22 @@
 package import CoreTypes
+internal import PosixIO
 internal import Synchronization
 package import ZnodeTree
 
 /// The tree and the lock that guards it. The engine applies slots under the lock, and readers on other threads read
 /// under it.
-///
-/// A reader holds the lock only while it searches the deltas. On a miss, it releases the lock, and then reads the store
-/// through the view that it obtained under the lock.
 package final class SharedTree: @unchecked Sendable {
-    // Sendable because `tree` is touched only while `lock` is held.
+    // Sendable because the variables are accessed only while `lock` is held.
     private let lock = Mutex<Void>(())
     // Swift's runtime exclusivity checks are disabled, because the lock already prevents overlapping accesses.
     @safe @exclusivity(unchecked) private var tree: ZnodeTree
+    @safe @exclusivity(unchecked) private var lookahead = Lookahead()
+    private let looksAhead = Atomic(false)
+    /// The number of threads that are reading the store in `load`. It rises only under the lock.
+    private let loaderCount = Atomic(0)
+
+    /// Further threads read under the lock, which leaves readers of the store for the engine.
+    private static let loaderCountMax = 128
 
     package init(_ tree: consuming ZnodeTree) { self.tree = tree }
 
@@ -30,8 +35,42 @@ package final class SharedTree: @unchecked Sendable {
         try lock.withLock { _ throws(TreeFailure) in try tree.getData(path, identities: identities, into: bytes) }
     }
 
+    /// Runs one round of the lookahead under the lock, and returns the lookups that would wait for the disk.
+    package func lookAhead(_ body: (inout Lookahead, inout ZnodeTree) -> Void) -> LookupList? {
+        lock.withLock { _ in
+            body(&lookahead, &tree)
+            return lookahead.finish(tree)
+        }
+    }
+
+    func setLooksAhead(_ value: Bool) { looksAhead.store(value, ordering: .relaxed) }
+
+    /// Brings a znode into the page cache. The calling thread waits for the disk without holding the lock.
+    package func load(_ path: RawSpan, _ need: LookupList.Need) {
+        guard looksAhead.load(ordering: .relaxed), let cold = lookAhead({ $0.add(path: path, need, &$1) }) else {
+            return
+        }
+        var reader: (any ZnodeBaseReader)? = withLock { tree in
+            guard looksAhead.load(ordering: .relaxed), loaderCount.load(ordering: .relaxed) < Self.loaderCountMax,
+                let reader = try? tree.makeReader()
+            else { return nil }
+            loaderCount.add(1, ordering: .relaxed)
+            return reader
+        }
+        guard reader.map({ cold.load(with: $0) }) != nil else { return }
+        reader = nil
+        loaderCount.subtract(1, ordering: .releasing)
+    }
+
+    /// Waits until no thread uses the store in `load`, and lets none begin before the next `setLooksAhead`.
+    func endLoads() {
+        withLock { _ in setLooksAhead(false) }
+        while loaderCount.load(ordering: .acquiring) > 0 { DedicatedThread.yield() }
+    }
+
     /// Replaces the tree, while readers wait. If `body` throws, the old tree stays.
     package func replace<Failure: Error>(with body: (inout ZnodeTree) throws(Failure) -> ZnodeTree) throws(Failure) {
+        endLoads()
         try lock.withLock { _ throws(Failure) in tree = try body(&tree) }
     }
 }

@@ -19,8 +19,14 @@ extension ClientConnection {
         let outstanding = inPlace(&machine) { $0.outstandingCount }
         if outstanding == 0 { return isBehindInReading }
         return outstanding >= server.configuration.outstandingRequestsPerConnectionMax || server.isCongested
-            || isBehindInReading
+            || submittedByteCount >= Self.submittedByteCountPause || isBehindInReading
     }
+
+    /// One connection's share of the write queue. Other clients' writes wait behind at most this much, plus one request.
+    private static let submittedByteCountPause = 4 << 20
+
+    /// Whether the connection's input waits for the server's own work.
+    var isDelayed: Bool { cold.isLoading || isQueued || !largeReads.isEmpty }
 
     /// Whether the client has left so many replies unread that the server must stop taking its requests.
     private var isBehindInReading: Bool {
@@ -62,8 +68,12 @@ extension ClientConnection {
             }
             unread = bytes
         }
+        if !largeReads.isEmpty { lifecycle.handle(.inputPaused) }
         guard !lifecycle.isPaused else { return }
-        if lifecycle.state == .halfClosed, machine.phase == .served { context?.close(promise: nil) }
+        if lifecycle.state == .halfClosed, machine.phase == .served {
+            flush()
+            context?.close(promise: nil)
+        }
         resumeReading()
     }
 
@@ -71,6 +81,7 @@ extension ClientConnection {
     func consume(_ buffer: inout ByteBuffer) {
         let consumed = buffer.withUnsafeReadableBytes { bytes in takeFrames(RawSpan(_unsafeBytes: bytes)) }
         buffer.moveReaderIndex(forwardBy: consumed)
+        cold.examinedByteCount = max(cold.examinedByteCount - consumed, 0)
         if isFinished { server.mark(self) }
     }
 
@@ -92,13 +103,14 @@ extension ClientConnection {
         // While this replica holds a lease, its local reads are linearizable without a barrier. One check of the lease
         // covers all requests in the buffer, because they all arrived before the check.
         if readsAreLinearizable { machine.readsAreLinearizable = !engine.isFreshByLease() }
+        let mayBeSlow = engine.reads.looksAhead || server.heavyClients.isScanQueued(before: self)
         while bytes.byteCount - offset >= FrameLength.byteCount {
             switch machine.phase {
             case .awaitingConnect: break
             case .served:
                 let hasMuchToSend = isBehind || output.count >= Self.outputByteCountPause
                 let hasManyWaiting = kept.count >= Self.keptCountPause || kept.byteCount >= Self.keptByteCountPause
-                guard hasMuchToSend || hasManyWaiting || login.isBeingChecked else { break }
+                guard hasMuchToSend || hasManyWaiting || login.isBeingChecked || isDelayed else { break }
                 lifecycle.handle(.inputPaused)
                 return offset
             case .ahead, .connecting: return offset
@@ -120,9 +132,14 @@ extension ClientConnection {
                 if !expect(frameOf: count) { return bytes.byteCount }
                 break
             }
-            expectNothing()
             hasTaken = true
-            let answeredByteCount = answerGets(in: bytes.extracting(droppingFirst: offset))
+            if mayBeSlow, postpones(frameAt: offset..<start + count, in: bytes) {
+                lifecycle.handle(.inputPaused)
+                break
+            }
+            expectNothing()
+            let end = cold.examinedByteCount > offset ? min(cold.examinedByteCount, bytes.byteCount) : bytes.byteCount
+            let answeredByteCount = answerGets(in: bytes.extracting(offset..<end))
             offset += answeredByteCount
             guard answeredByteCount == 0 else { continue }
             offset = start + count
@@ -133,6 +150,30 @@ extension ClientConnection {
             lastContactAt = server.now
         }
         return offset
+    }
+
+    /// Whether a request must wait, for its pages to be read or for the large reads of other clients. If so, this
+    /// arranges for the connection to resume.
+    private func postpones(frameAt frame: Range<Int>, in bytes: RawSpan) -> Bool {
+        let bodyStart = frame.lowerBound + FrameLength.byteCount + RequestHeader.byteCount
+        guard machine.phase == .served, !login.isRequired, lifecycle.state != .closed, bodyStart <= frame.upperBound
+        else { return false }
+        if frame.lowerBound >= cold.examinedByteCount, engine.reads.looksAhead,
+            let lookups = cold.examine(bytes, from: frame.lowerBound, in: tree)
+        {
+            cold.isLoading = true
+            engine.reads.load(lookups, engine) { [self] in
+                cold.isLoading = false
+                server.noteInput(of: self)
+            }
+            return true
+        }
+        let operation = OpCode(rawValue: bytes.integer(bigEndianAt: bodyStart - 4, Int32.self))
+        guard LargeRead.mayBeLarge(operation), server.heavyClients.isScanQueued(before: self),
+            LargeRead.isLarge(operation, body: bytes.extracting(bodyStart..<frame.upperBound), in: tree)
+        else { return false }
+        server.heavyClients.awaitScan(self)
+        return true
     }
 
     /// The frame size limit. It is small until the client has a session and has authenticated, if that is required.
@@ -265,6 +306,8 @@ extension ClientConnection {
         case .accepted:
             server.outstandingCount += 1
             server.takenByteCount += body.byteCount
+            submittedCount += 1
+            submittedByteCount += body.byteCount
         case .diskFull:
             if case .fail(let error) = machine.submitRefused(with: .systemError) {
                 fail(header.operation, xid: header.xid, error: error, receivedAt: server.now)

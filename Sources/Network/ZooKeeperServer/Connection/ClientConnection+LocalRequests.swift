@@ -9,6 +9,7 @@ extension ClientConnection {
     /// Executes a request that no longer has to wait, and appends its reply to the output.
     func execute(_ operation: OpCode, xid: Int32, body: RawSpan, receivedAt: Int64) {
         if operation == .getData { return getData(xid: xid, body: body, receivedAt: receivedAt) }
+        if LargeRead.start(operation, xid: xid, body: body, receivedAt: receivedAt, on: self) { return }
         let scratch = server.scratch
         scratch.removeAll()
         let answer = answer(operation, body: body, into: scratch)

@@ -69,6 +69,8 @@ extension ClientConnection {
         reply(
             request.operation, xid: request.xid, zxid: result.zxid.wireValue, error: result.error, body: body,
             receivedAt: request.receivedAt)
+        submittedByteCount -= submittedByteCount / max(submittedCount, 1)
+        submittedCount -= 1
         if request.operation == .reconfig, result.error == .ok { server.holdAnswers(of: self) }
         // Reads that waited for this reply run after the whole slot is delivered. Running them now would show changes
         // whose watch events have not been sent.
@@ -124,6 +126,7 @@ extension ClientConnection {
         // Flushing a finished connection would close it before this reply is appended.
         guard output.count >= Self.outputByteCountPause, !isFinished else { return true }
         flush()
+        let unreadByteCount = largeReads.reduce(unreadByteCount + output.count) { $0 + $1.byteCount }
         if unreadByteCount > Self.unreadAnswerByteCountMax {
             cutOff("too much output: \(unreadByteCount) bytes of replies were requested at once")
         }
@@ -186,7 +189,7 @@ extension ClientConnection {
 
     /// Writes the pending output, and closes the channel if the connection is finished.
     func flush() {
-        guard let context, !isOutputHeld else { return }
+        guard let context, !isOutputHeld, largeReads.isEmpty || flushLargeReads(context) else { return }
         if output.count > 0 {
             server.statistics.sentByteCount += UInt64(output.count)
             let isChannelEmpty = isChannelEmpty()
@@ -201,6 +204,22 @@ extension ClientConnection {
             }
         }
         if isFinished { endChannel(context) }
+    }
+
+    /// Writes the output up to the first large read that is still in progress. Returns whether there is none.
+    private func flushLargeReads(_ context: ChannelHandlerContext) -> Bool {
+        while let read = largeReads.first {
+            if read.reply != nil { largeReads.removeFirst() }
+            for bytes in [exchange(&read.earlierOutput, with: ByteBuffer()), read.reply ?? ByteBuffer()]
+            where bytes.readableBytes > 0 {
+                mayChannelHoldOutput = true
+                server.statistics.sentByteCount += UInt64(bytes.readableBytes)
+                context.writeAndFlush(wrapOutboundOut(bytes), promise: nil)
+            }
+            if read.reply == nil { return false }
+        }
+        server.heavyClients.add(self, server)
+        return self.context != nil
     }
 
     private func writeToChannel(_ context: ChannelHandlerContext, from start: Int, isChannelEmpty: Bool) {
@@ -245,7 +264,7 @@ extension ClientConnection {
         let output = output
         let byteCount = output.count
         guard byteCount > 0, byteCount <= WideWrite<ClientConnection>.outputByteCountMax, machine.phase == .served,
-            context != nil, !isOutputHeld, let descriptor, isChannelEmpty()
+            context != nil, !isOutputHeld, largeReads.isEmpty, let descriptor, isChannelEmpty()
         else { return false }
         wide.add(output.bytes, of: self, to: descriptor)
         server.statistics.sentByteCount += UInt64(byteCount)

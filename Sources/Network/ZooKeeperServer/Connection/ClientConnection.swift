@@ -63,6 +63,14 @@ final class ClientConnection: ChannelDuplexHandler {
     let output = ByteBuilder(capacity: 0)
     /// The bodies of requests that wait for earlier ones.
     @exclusivity(unchecked) var kept = KeptRequests()
+    @exclusivity(unchecked) var cold = ColdRequests()
+    /// The replies that another thread encodes, oldest first. They precede `output`.
+    @exclusivity(unchecked) var largeReads: [LargeRead] = []
+    /// Whether the connection is queued in `HeavyClients`, which maintains this.
+    @exclusivity(unchecked) var isQueued = false
+    /// The number and the approximate size of the submitted commands that have no result yet.
+    @exclusivity(unchecked) var submittedCount = 0
+    @exclusivity(unchecked) var submittedByteCount = 0
     /// `sync` requests that have not been answered yet.
     var pendingSyncCount = 0
     /// The number of the engine's batch of commands to which this connection's last command or barrier was added.
@@ -156,9 +164,8 @@ final class ClientConnection: ChannelDuplexHandler {
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         guard context.channel.isWritable else { return }
         answerByteCount = output.count
-        // Process the paused input at the end of the event-loop iteration instead of now, because this callback can run
-        // during a write whose bytes are still in use.
-        if lifecycle.isPaused { server.noteInput(of: self) }
+        // Process the paused input later, because this callback can run during a write whose bytes are still in use.
+        if lifecycle.isPaused { server.heavyClients.add(self, server) }
         // A client that reads its replies is alive, even if its pings are waiting unread.
         server.heard(from: machine.session, attachment)
         lastContactAt = server.now
@@ -249,8 +256,10 @@ final class ClientConnection: ChannelDuplexHandler {
     private func end() {
         endTimer?.cancel()
         // Process requests that arrived together with the close: one of them may be `closeSession`.
-        if hasInput { consumeUnread() }
+        let hasRequests = hasInput || isDelayed
+        (cold, largeReads, isQueued) = (ColdRequests(), [], false)
         lifecycle.handle(.channelClosed)
+        if hasRequests { consumeUnread() }
         machine.closed()
         kept.removeAll()
         unread = ByteBuffer()

@@ -1,0 +1,85 @@
+internal import CoreTypes
+internal import Synchronization
+package import ZnodeTree
+
+/// Keeps slow reads off the driver: pages that are not in the page cache, and lists of many znodes. See the
+/// articles *ColdReads* and *ZooKeeperServer*.
+package final class BackgroundReads {
+    private let loaders: ReadPool
+    /// Has one thread, so scans finish in order and use at most one CPU.
+    private let scanner: ReadPool
+    /// Whether requests should pass through a `Lookahead`. A small store is assumed to be in the page cache.
+    @safe @exclusivity(unchecked) package private(set) var looksAhead = false
+    /// Set by a gateway that looks ahead at its commands before it submits them.
+    package var areLocalCommandsLoaded = false
+    /// The last pending slot whose pages were requested.
+    private var requestedSlot = Slot.none
+
+    private static let loaderCount = 16
+    /// With this many jobs in progress, the pages of pending slots are no longer requested in advance.
+    private static let loadCountMax = 1_024
+    /// Each scan holds a reader of the store and a copy of the active delta's names.
+    private static let scanCountMax = 64
+
+    init(onProgress: @escaping @Sendable () -> Void) {
+        loaders = ReadPool(name: "aviary-load", threadCountMax: Self.loaderCount, onProgress: onProgress)
+        scanner = ReadPool(name: "aviary-scan", threadCountMax: 1, onProgress: onProgress)
+    }
+
+    /// Whether no thread uses the store.
+    var isIdle: Bool { loaders.count == 0 && scanner.count == 0 }
+    package var isScanning: Bool { scanner.count > 0 }
+    package var hasScanCapacity: Bool { scanner.count < Self.scanCountMax }
+
+    func noteStoreSize(_ engine: ReplicaEngine) {
+        looksAhead = engine.options.runsMaintenanceThreads && engine.store.byteCount > Limits.auditedAtOpenByteCountMax
+        engine.shared.setLooksAhead(looksAhead)
+    }
+
+    /// Reads the pages of `lookups` on another thread, and then calls `completion` on the driver.
+    package func load(_ lookups: LookupList, _ engine: ReplicaEngine, completion: @escaping () -> Void) {
+        engine.counters.coldLookups += UInt64(lookups.lookups.count)
+        let job: @Sendable () -> Void = { [store = engine.store] in
+            if let reader = try? store.makeReader() { lookups.load(with: reader) }
+        }
+        loaders.perform(job, completion: completion)
+    }
+
+    /// Runs a long read of a view on another thread, and passes its result to `completion` on the driver.
+    package func scan<Result: Sendable>(
+        _ engine: ReplicaEngine, _ job: @escaping @Sendable () -> Result, completion: @escaping (Result) -> Void
+    ) {
+        engine.counters.largeReads += 1
+        let box = ResultBox<Result>()
+        let run: @Sendable () -> Void = { box.result.withLock { $0 = job() } }
+        scanner.perform(run) { if let result = box.result.withLock({ $0 }) { completion(result) } }
+    }
+
+    /// Requests the pages of newly accepted slots, so that the disk reads them in parallel, during the log's sync. A
+    /// chosen slot is applied even if its pages have not arrived, because reads would be stale meanwhile.
+    func loadPending(_ engine: ReplicaEngine) {
+        guard looksAhead, !engine.isInstalling else { return }
+        requestedSlot = max(requestedSlot, engine.appliedSlot)
+        while requestedSlot < engine.pending.lastSlot, loaders.count < Self.loadCountMax {
+            guard let value = engine.pending[requestedSlot.next] else { return }
+            requestedSlot = requestedSlot.next
+            guard let batch = value.batch, batch.number == 0 || !areLocalCommandsLoaded else { continue }
+            let bytes = batch.bytes
+            if let cold = engine.shared.lookAhead({ $0.add(proposal: bytes.bytes, &$1) }) { load(cold, engine) {} }
+        }
+    }
+
+    func runCompletions() {
+        loaders.runCompletions()
+        scanner.runCompletions()
+    }
+
+    func stop() {
+        loaders.stop()
+        scanner.stop()
+    }
+}
+
+private final class ResultBox<Result: Sendable>: Sendable {
+    let result = Mutex<Result?>(nil)
+}

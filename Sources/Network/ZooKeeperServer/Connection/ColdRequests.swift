@@ -1,0 +1,31 @@
+import CoreTypes
+import ReplicaEngine
+import ZnodeTree
+import ZooKeeperWire
+
+/// Holds back a connection's input while another thread reads the store pages that it needs. The requests stay in the
+/// input buffer meanwhile, as if they had arrived later, so no ordering rule is affected.
+struct ColdRequests {
+    /// Whether pages are being read for this connection.
+    var isLoading = false
+    /// The number of leading bytes of the input that have been examined. A request is examined once, so it proceeds
+    /// even if its pages are evicted again.
+    var examinedByteCount = 0
+
+    /// Examines the complete frames from `offset` on, and returns their lookups that would wait for the disk.
+    mutating func examine(_ bytes: RawSpan, from offset: Int, in tree: SharedTree) -> LookupList? {
+        var offset = offset
+        defer { examinedByteCount = offset }
+        return tree.lookAhead { lookahead, tree in
+            while !lookahead.isFull, bytes.byteCount - offset >= FrameLength.byteCount {
+                let start = offset + FrameLength.byteCount
+                let count = Int(bytes.integer(bigEndianAt: offset, Int32.self))
+                guard count >= RequestHeader.byteCount, count <= bytes.byteCount - start else { return }
+                offset = start + count
+                lookahead.add(
+                    OpCode(rawValue: bytes.integer(bigEndianAt: start + 4, Int32.self)),
+                    body: bytes.extracting(start + RequestHeader.byteCount..<offset), &tree)
+            }
+        }
+    }
+}

@@ -1,0 +1,149 @@
+internal import CoreTypes
+internal import LMDB
+internal import PosixIO
+internal import ZnodeTree
+
+/// Finds the rows of upcoming requests together, and marks the lookups that would wait for the disk. It remembers where
+/// the rows are, so that the reads that follow need no search. The article *ColdReads* has the design.
+struct RowProbe: ~Copyable {
+    /// The next search of one lookup.
+    private struct Step {
+        var lookup: Int
+        /// In `keys`.
+        var key: Range<Int>
+        var target: Target
+    }
+
+    private enum Target {
+        /// A znode's row, in the newest of these runs, or in `nodes` if there is none. `hash` is that of the key, and is
+        /// set only for the first search: a row below a run's miss needs the checks of `StoreView.runValue`.
+        case row(runs: UInt64, hash: UInt64?)
+        case chunk
+        case firstChild
+    }
+
+    private var pages: PageProbe
+    private let remembers: Bool
+    private let keys = ByteBuilder(capacity: 0)
+    private var steps: [Step] = []
+    /// The root pages of `nodes`, `chunks` and each run in the current view. Empty before its first probe.
+    private var roots: [Int] = []
+    /// The rows found in the current view, indexed by the low bits of their key's hash.
+    private var found: [(hash: UInt64, value: PageProbe.Value?)] = []
+    private var missCount = 0
+    private var expiry: UInt64 = 0
+
+    private static let foundCount = 2_048
+    /// A page counts as cached until this much time has passed, or until this many other pages have been read from the
+    /// disk. The kernel is unlikely to evict a page that was used more recently.
+    private static let cachedNanoseconds: UInt64 = 30_000_000_000
+    private static let missCountMax = 8_192
+
+    /// The maximum number of consecutive disk reads for one lookup, in case its pages are evicted meanwhile.
+    private static let roundCountMax = 16
+
+    init(remembers: Bool = true) {
+        pages = PageProbe(remembers: remembers)
+        self.remembers = remembers
+    }
+
+    /// Reads the missing pages of all lookups, one level of the B-trees at a time.
+    static func load(_ list: LookupList, in view: borrowing StoreView) {
+        var probe = RowProbe(remembers: false)
+        var list = list
+        for _ in 0..<roundCountMax where !list.lookups.isEmpty {
+            for index in list.lookups.indices { list.lookups[index].coldPage = nil }
+            probe.probe(&list, in: view)
+            list.lookups.removeAll { $0.coldPage == nil }
+            view.transaction.load(pages: list.lookups.compactMap(\.coldPage))
+        }
+    }
+
+    /// Must be called when the reader leaves its view.
+    mutating func viewChanged(isSameFile: Bool) {
+        roots.removeAll(keepingCapacity: true)
+        found.removeAll(keepingCapacity: true)
+        if !isSameFile { pages.forgetCachedPages() }
+    }
+
+    /// Reads a row that the last probes have found. Returns false if the caller must search for it.
+    func read(parent: NodeID, keyName: RawSpan, in view: borrowing StoreView, into buffer: ZnodeBuffer) -> Bool {
+        guard !found.isEmpty else { return false }
+        let key = keys
+        key.removeAll()
+        ZnodeKey.append(parent: parent, keyName: keyName, to: key)
+        let hash = hash64(key.bytes)
+        let entry = found[Int(hash % UInt64(Self.foundCount))]
+        guard entry.hash == hash, let value = entry.value else { return false }
+        // The row's checksum covers its key, so decoding also rejects another key with the same hash.
+        return (try? ZnodeRow.decode(key: key.bytes, value: value.bytes(in: view.transaction), into: buffer)) != nil
+    }
+
+    mutating func probe(_ list: inout LookupList, in view: borrowing StoreView) {
+        prepare(for: view)
+        let (keys, runs) = (keys, view.runs)
+        keys.removeAll()
+        keys.append(list.bytes.bytes)
+        for (index, lookup) in list.lookups.enumerated() {
+            let key = keys.bytes.extracting(lookup.key)
+            let target = Target.row(runs: runs?.candidates(for: key) ?? 0, hash: hash64(key))
+            steps.append(Step(lookup: index, key: lookup.key, target: target))
+        }
+        while !steps.isEmpty {
+            let count = steps.count
+            pages.removeAll()
+            for step in steps { unsafe pages.add(keys.bytes.extracting(step.key), root: root(of: step.target)) }
+            pages.run(in: view.transaction)
+            for index in 0..<count { follow(steps[index], pages.outcome(of: index), &list, view) }
+            steps.removeFirst(count)
+        }
+    }
+
+    private mutating func prepare(for view: borrowing StoreView) {
+        let now = MonotonicClock.nanoseconds
+        if now >= expiry || missCount >= Self.missCountMax {
+            (expiry, missCount) = (now + Self.cachedNanoseconds, 0)
+            pages.forgetCachedPages()
+        }
+        guard roots.isEmpty else { return }
+        let runNames = view.runs?.table.runs.map { StoreDatabases.runNames[$0.slot] } ?? []
+        for name in [StoreDatabases.nodesName, StoreDatabases.chunksName] + runNames {
+            roots.append(view.transaction.rootPage(ofDatabaseNamed: name))
+        }
+        if remembers { found += repeatElement((hash: 0, value: nil), count: Self.foundCount) }
+    }
+
+    private func root(of target: Target) -> Int {
+        switch target {
+        case .row(runs: 0, _), .firstChild: roots[0]
+        case .chunk: roots[1]
+        case .row(let runs, _): roots[2 + runs.trailingZeroBitCount]
+        }
+    }
+
+    /// Records the outcome of a search, and adds the searches that follow from it.
+    private mutating func follow(
+        _ step: Step, _ outcome: PageProbe.Outcome, _ list: inout LookupList, _ view: borrowing StoreView
+    ) {
+        switch (outcome, step.target) {
+        case (.cold(let page), _):
+            missCount += 1
+            list.lookups[step.lookup].coldPage = page
+        case (.notFound, .row(let runs, _)) where runs != 0:
+            steps.append(Step(lookup: step.lookup, key: step.key, target: .row(runs: runs & (runs - 1), hash: nil)))
+        case (.found(let value), .row(_, let hash)):
+            if remembers, let hash { found[Int(hash % UInt64(Self.foundCount))] = (hash, value) }
+            let (need, row) = (list.lookups[step.lookup].need, value.bytes(in: view.transaction))
+            guard need == .children || need == .data && ZnodeRow.hasLargeData(value: row),
+                let (node, _) = try? ZnodeRow.peek(value: row)
+            else { return }
+            // Node IDs begin the keys of both children and chunks. Chunk 0 follows the ID with two zeros.
+            let start = keys.count
+            keys.append(bigEndian: node.rawValue)
+            keys.append(zeros: 2)
+            steps.append(
+                Step(lookup: step.lookup, key: start..<keys.count, target: need == .data ? .chunk : .firstChild))
+        default: break
+        }
+    }
+}

@@ -1,0 +1,137 @@
+"""Reads that leave the event loop: pages that are not in the page cache, and lists of many znodes."""
+
+import os
+import pathlib
+import random
+import socket
+
+from support.cluster import Cluster
+from support.jute import Writer
+from support.wire import Event, Op, Wire, multi_body, multi_create, multi_get, multi_set
+
+# The store must exceed 64 MiB, or the server reads all of it at startup.
+COLD_COUNT = 90_000
+WIDE_COUNT = 20_000
+LIST = multi_get("/wide", op=Op.GET_CHILDREN_2)
+
+
+def connect(server):
+    wire = Wire(server.port, seconds=60)
+    wire.connect(timeout=40_000)
+    return wire
+
+
+def create_all(wire, creates):
+    for start in range(0, len(creates), 500):
+        assert wire.multi(*creates[start : start + 500]).body[0][0] == Op.CREATE
+
+
+def path(number):
+    return f"/d{number // 1000}/n{number}"
+
+
+def value(number):
+    return b"%08d" % number * (500 if number % 10 == 0 else 100)
+
+
+def fill(server):
+    with connect(server) as wire:
+        create_all(wire, [multi_create(f"/d{number}") for number in range(COLD_COUNT // 1000)])
+        create_all(wire, [multi_create(path(number), value(number)) for number in range(COLD_COUNT)])
+
+
+def restart_cold(server):
+    """Needs a temporary directory on a disk: tmpfs evicts nothing."""
+    assert server.stop() == 0
+    with open(server.data / "store/znodes.mdb") as store:
+        os.posix_fadvise(store.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    server.start()
+
+
+def major_faults(server, thread_name):
+    stats = [file.read_text() for file in pathlib.Path(f"/proc/{server.process.pid}/task").glob("*/stat")]
+    counts = [int(stat.rsplit(")", 1)[1].split()[9]) for stat in stats if f"({thread_name}" in stat]
+    assert counts, f"no thread is named {thread_name}"
+    return sum(counts)
+
+
+def test_the_event_loop_does_not_wait_for_a_cold_store(server):
+    fill(server.start())
+    restart_cold(server)
+    with connect(server) as wire:
+        before = major_faults(server, "NIO")
+        for number in random.Random(1).sample(range(COLD_COUNT), 300):
+            get, put = multi_get(path(number)), multi_set(path(number), b"new")
+            if number % 2:
+                assert wire.call(Op.MULTI, multi_body(put)).body[0][2].version == 1
+                continue
+            wire.submit_together(get, put, get)
+            old, _, new = (wire.receive() for _ in range(3))
+            assert (old.body[0], new.body[0]) == (value(number), b"new")
+        on_loop = major_faults(server, "NIO") - before
+    # The event loop also faults on pages of the executable.
+    assert on_loop < server.figure("store_cold_lookups") // 2
+
+    restart_cold(server)
+    with connect(server) as wire:
+        wire.submit_together(*(multi_get(path(number), op=Op.EXISTS) for number in range(0, COLD_COUNT, 3000)))
+        wire.socket.shutdown(socket.SHUT_WR)
+        assert [wire.receive().error for _ in range(30)] == [0] * 30
+
+
+def test_a_follower_loads_the_pages_of_accepted_slots(tmp_path):
+    with Cluster(tmp_path, 3) as cluster:
+        cluster.start()
+        fill(cluster.leader())
+        cluster.wait_until_equal(60)
+        follower = cluster.followers()[0]
+        restart_cold(follower)
+        with connect(cluster.leader()) as wire:
+            wire.multi(*(multi_set(path(number), b"new") for number in range(0, COLD_COUNT, 900)))
+        cluster.wait_until_equal()
+        assert follower.figure("store_cold_lookups") > 0
+        with connect(follower) as wire:
+            assert wire.get(path(900)).body[0] == b"new"
+
+
+def make_wide(wire):
+    create_all(wire, [multi_create("/wide")] + [multi_create(f"/wide/{number}") for number in range(WIDE_COUNT)])
+
+
+def test_a_large_read_keeps_its_place_among_writes_and_events(server):
+    with connect(server.start()) as wire:
+        make_wide(wire)
+        count = Op.GET_ALL_CHILDREN_NUMBER, Writer().string("/wide").bytes
+        watch = multi_get("/wide", watch=True, op=Op.GET_CHILDREN_2)
+        wire.submit_together(
+            multi_create("/wide/a"), watch, multi_create("/wide/b"), count, LIST, (Op.CLOSE_SESSION, b"")
+        )
+        first, listed, event, second, counted, again, closed = (wire.receive() for _ in range(7))
+        assert listed.body[0] == sorted(["a", *map(str, range(WIDE_COUNT))])
+        assert listed.zxid == listed.body[1].pzxid == first.zxid
+        assert isinstance(event, Event) and event.zxid == second.zxid
+        assert counted.body == len(again.body[0]) == WIDE_COUNT + 2
+        assert closed.error == 0 and wire.is_closed()
+    assert server.figure("large_reads") == 3
+
+
+def test_large_reads_check_the_acl(server):
+    with connect(server.start()) as wire:
+        make_wide(wire)
+        wire.set_acl("/wide", [(30, "world", "anyone")])
+        assert wire.call(*LIST).error == -102
+
+
+def test_clients_queue_for_large_reads_and_may_leave(server):
+    wires = [connect(server.start())] + [connect(server) for _ in range(19)]
+    make_wide(wires[0])
+    for wire in wires:
+        wire.submit_together(LIST, LIST)
+    for wire in wires[::2]:
+        wire.close()
+    for wire in wires[1::2]:
+        assert [len(wire.receive().body[0]) for _ in range(2)] == [WIDE_COUNT] * 2
+        wire.submit_together(LIST, LIST)
+    assert server.stop() == 0
+    for wire in wires:
+        wire.close()

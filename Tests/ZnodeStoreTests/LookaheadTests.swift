@@ -1,0 +1,138 @@
+import CoreTypes
+import Foundation
+import LMDB
+import TestSupport
+import Testing
+import ZnodeTree
+import ZooKeeperWire
+
+@testable import ZnodeStore
+
+extension StoreDriver {
+    /// The lookups of these paths that would wait for the disk.
+    @discardableResult
+    func lookAhead(_ paths: [String]) -> LookupList? {
+        var lookahead = Lookahead()
+        for path in paths.map({ Array($0.utf8) }) { lookahead.add(path: path.span.bytes, .data, &tree) }
+        return lookahead.finish(tree)
+    }
+}
+
+@Suite("Lookahead and views")
+struct LookaheadTests {
+    @Test("a probe finds exactly the rows that LMDB finds, for keys of any length")
+    func agreesWithLMDB() throws {
+        var random = SplitMix64(seed: 11)
+        let directory = try ScratchDirectory("probe")
+        let driver = try StoreDriver(directory.path)
+        try driver.open()
+        for _ in 0..<3_000 {
+            let name = (0..<Int.random(in: 1...40, using: &random)).map { _ in random.next() % 8 == 0 ? "é" : "a" }
+            try driver.create("/" + name.joined(), data: [UInt8](repeating: 7, count: 300))
+        }
+        try driver.checkpoint()
+        let (file, bytes) = (driver.store.file, ByteBuilder())
+        let keys = try driver.store.nodeRows().flatMap { row -> [[UInt8]] in
+            [row.key, row.key + [0], [UInt8](row.key.prefix(row.key.count - 1))]
+        }
+        for key in keys { bytes.append(key.span.bytes) }
+        let transaction = try file.beginReading()
+        var probe = PageProbe()
+        var offset = 0
+        for key in keys {
+            probe.add(
+                bytes.bytes.extracting(offset..<offset + key.count),
+                root: transaction.rootPage(ofDatabaseNamed: "nodes"))
+            offset += key.count
+        }
+        withExtendedLifetime(bytes) { probe.run(in: transaction) }
+        for (index, key) in keys.enumerated() {
+            var found: [UInt8]?
+            if case .found(let value) = probe.outcome(of: index) { found = value.bytes(in: transaction).copied }
+            let expected = try transaction.value(file.databases.nodes, key.span.bytes)?.copied
+            #expect(found == expected, "\(key)")
+        }
+    }
+
+    @Test("reads after a lookahead see the newest run, deletions and later checkpoints")
+    func isNeverStale() throws {
+        let directory = try ScratchDirectory("lookahead-runs")
+        let driver = try makeStoreWithRuns(directory.path)
+        let paths = (100..<700).map { "/dir/z\($0)" }
+        var expected = paths.map { try? driver.data($0) }
+        #expect(expected[0] == [3] && expected[502] == nil)
+        for round in 1...6 {
+            driver.lookAhead(paths)
+            #expect(paths.map { try? driver.data($0) } == expected)
+            for index in [0, 70 * round] {
+                expected[index] = [UInt8](repeating: UInt8(round), count: 400 * round)
+                try driver.set(paths[index], expected[index] ?? [])
+            }
+            try driver.delete(paths[round])
+            expected[round] = nil
+            try driver.checkpoint(allowsRuns: true)
+            _ = try driver.store.maintain(compacts: true)
+            #expect(paths.map { try? driver.data($0) } == expected)
+        }
+    }
+
+    @Test("a probe of corrupt pages returns only values within a page")
+    func corruptPages() throws {
+        var random = SplitMix64(seed: 12)
+        let directory = try ScratchDirectory("probe-corrupt")
+        let driver = try makeStoreWithRuns(directory.path)
+        let (file, keys) = (driver.store.file, try driver.store.nodeRows().map(\.key))
+        let transaction = try file.beginReading()
+        let (root, pageSize) = (transaction.rootPage(ofDatabaseNamed: "nodes"), file.environment.pageByteCount)
+        let handle = try #require(FileHandle(forUpdatingAtPath: file.path))
+        var probe = PageProbe()
+        var foundCount = 0
+        for _ in 0..<20_000 {
+            let page = Int.random(in: 2..<file.usedByteCount / pageSize, using: &random)
+            let offset = Int.random(in: 0..<(Bool.random(using: &random) ? 64 : pageSize), using: &random)
+            try handle.seek(toOffset: UInt64(page * pageSize + offset))
+            try handle.write(contentsOf: [UInt8.random(in: 0...255, using: &random)])
+            let key = keys[Int.random(in: keys.indices, using: &random)]
+            probe.removeAll()
+            for start in [root, page] { probe.add(key.span.bytes, root: start) }
+            probe.run(in: transaction)
+            for index in 0...1 {
+                guard case .found(let value) = probe.outcome(of: index) else { continue }
+                let bytes = value.bytes(in: transaction).copied
+                #expect(bytes.count < pageSize)
+                foundCount += 1
+            }
+        }
+        #expect(foundCount > 0 && foundCount < 20_000)
+    }
+
+    @Test(
+        "a view gives the reply of its own zxid, whichever layers hold the znodes",
+        arguments: [OpCode.getChildren2, .getAllChildrenNumber], [false, true])
+    func view(operation: OpCode, isFrozenStored: Bool) throws {
+        let directory = try ScratchDirectory("view")
+        let driver = try makeStoreWithRuns(directory.path)
+        try driver.delete("/dir/z101")
+        for name in ["z102/a", "z103/a", "frozen", "gone"] { try driver.create("/dir/" + name) }
+        let delta = driver.tree.freeze()
+        if isFrozenStored { try driver.store.writeCheckpoint(delta, allowsRuns: true) }
+        for name in ["gone", "z104", "z103/a", "z103"] { try driver.delete("/dir/" + name) }
+        for name in ["z101", "z103", "z102/a/b", String(repeating: "n", count: 600)] {
+            try driver.create("/dir/" + name)
+        }
+        let (path, expected, found) = (Array("/dir".utf8), ByteBuilder(), ByteBuilder())
+        if operation == .getChildren2 {
+            try driver.tree.getChildren(path.span.bytes, identities: RawSpan(), withStat: true, into: expected)
+        } else {
+            expected.append(bigEndian: Int32(601))
+        }
+        let view = try SubtreeView(for: operation, path: path.span.bytes, identities: RawSpan(), &driver.tree)
+        if !isFrozenStored { try driver.store.writeCheckpoint(delta, allowsRuns: true) }
+        try driver.tree.dropFrozen()
+        for name in ["frozen", "z101", "z500", "z102/a/b"] { try driver.delete("/dir/" + name) }
+        try driver.store.writeCheckpoint(driver.tree.freeze(), allowsRuns: true)
+        try view.answer(into: found)
+        let (left, right) = (found.bytes.copied, expected.bytes.copied)
+        #expect(left == right)
+    }
+}
