@@ -24,6 +24,29 @@ struct LoginTests {
                 == SASLStep(token: Array("rspauth=ea40f60335c427b5527b84dbabcdfffd".utf8), name: "chris"))
     }
 
+    @Test("the DIGEST-MD5 client matches the example in RFC 2831, and verifies the server")
+    func digestClient() throws {
+        var client = DigestMD5Client(
+            user: "chris", password: "secret", uri: "imap/elwood.innosoft.com", nonce: "OA6MHXh6VqTrRk")
+        #expect(try client.respond(to: []) == [])
+        let challenge = #"realm="elwood.innosoft.com",nonce="OA6MG9tEQGm2hh",qop="auth",algorithm=md5-sess"#
+        #expect(try client.respond(to: Array(challenge.utf8)) == Array(Self.response.utf8))
+        for proof in ["", "rspauth=d388dad90d4bbd760a152321f2143af7"] {
+            var copy = client
+            #expect(throws: LoginError.self) { try copy.respond(to: Array(proof.utf8)) }
+        }
+        #expect(try client.respond(to: Array("rspauth=ea40f60335c427b5527b84dbabcdfffd".utf8)) == nil)
+    }
+
+    @Test("the DIGEST-MD5 client quotes the user name")
+    func quotedName() throws {
+        let name = #"a",b\ü"#
+        var (client, server) = (DigestMD5Client(user: name, password: "密"), DigestMD5(passwords: [name: "密"]))
+        var step = SASLStep()
+        while let token = try client.respond(to: step.token ?? []) { step = try server.step(token) }
+        #expect(step.name == name)
+    }
+
     @Test("a missing, changed or repeated field is refused")
     func fields() {
         let fields = Self.response.split(separator: ",").map(String.init)

@@ -12,7 +12,7 @@ typedef struct { uint32_t length; const void *elements; } oid;
 typedef struct { size_t count; const oid *elements; } oid_set;
 typedef struct { const char *key, *value; } store_entry;
 typedef struct { uint32_t count; const store_entry *elements; } store;
-enum { usage_accept = 2, flag_anonymous = 64, major_code = 1, minor_code = 2 };
+enum { usage_accept = 2, continue_needed = 1, flag_mutual = 2, flag_integrity = 32, flag_anonymous = 64, major_code = 1, minor_code = 2 };
 static const oid kerberos = {9, "\x2a\x86\x48\x86\xf7\x12\x01\x02\x02"};
 static const oid principal_name = {10, "\x2a\x86\x48\x86\xf7\x12\x01\x02\x02\x01"};
 
@@ -21,6 +21,8 @@ static struct {
     status (*acquire_cred_from)(status *, void *, uint32_t, const oid_set *, int, const store *, void **, void *, void *);
     status (*inquire_cred)(status *, void *, void **, void *, void *, void *);
     status (*accept_sec_context)(status *, void **, void *, buffer *, void *, void **, void *, buffer *, uint32_t *, void *, void *);
+    status (*init_sec_context)(
+        status *, void *, void **, void *, const oid *, uint32_t, uint32_t, void *, buffer *, void *, buffer *, uint32_t *, void *);
     status (*display_name)(status *, void *, buffer *, void *);
     status (*display_status)(status *, status, int, const oid *, uint32_t *, buffer *);
     status (*wrap)(status *, void *, int, uint32_t, buffer *, int *, buffer *);
@@ -37,7 +39,7 @@ static void load(void) {
 #define FIND(name) (*(void **)&gss.name = dlsym(library, "gss_" #name))
     gss.is_loaded = library && FIND(import_name) && FIND(acquire_cred_from) && FIND(inquire_cred) && FIND(accept_sec_context)
         && FIND(display_name) && FIND(display_status) && FIND(wrap) && FIND(unwrap) && FIND(release_buffer) && FIND(release_name)
-        && FIND(release_cred) && FIND(delete_sec_context);
+        && FIND(release_cred) && FIND(delete_sec_context) && FIND(init_sec_context);
 }
 
 struct aviary_kerberos {
@@ -83,13 +85,29 @@ const uint8_t *aviary_kerberos_output(const aviary_kerberos *login, size_t *coun
     return login->failure ? (const uint8_t *)login->failure : login->output.value;
 }
 
-bool aviary_kerberos_begin(aviary_kerberos *login, const char *keytab, const char *principal) {
+static bool has_library(aviary_kerberos *login) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, load);
-    if (!gss.is_loaded) {
-        login->failure = "libgssapi_krb5.so.2 is missing: install the package libgssapi-krb5-2";
-        return false;
-    }
+    if (!gss.is_loaded) login->failure = "libgssapi_krb5.so.2 is missing: install the package libgssapi-krb5-2";
+    return gss.is_loaded;
+}
+
+bool aviary_kerberos_initiate(aviary_kerberos *login, const char *server, const uint8_t *token, size_t count) {
+    if (!has_library(login)) return false;
+    buffer text = {strlen(server), (void *)server}, input = {count, (void *)token};
+    void *name = NULL;
+    if (!succeeded(login, gss.import_name(&login->minor, &text, &principal_name, &name))) return false;
+    bool is_first = !login->context;
+    status major = gss.init_sec_context(
+        &login->minor, NULL, &login->context, name, &kerberos, flag_mutual | flag_integrity, 0, NULL, &input, NULL, emptied(login),
+        NULL, NULL);
+    bool result = (is_first && major == continue_needed) || succeeded(login, major);
+    gss.release_name(&login->minor, &name);
+    return result;
+}
+
+bool aviary_kerberos_begin(aviary_kerberos *login, const char *keytab, const char *principal) {
+    if (!has_library(login)) return false;
     buffer text = {strlen(principal), (void *)principal};
     oid_set mechanisms = {1, &kerberos};
     store_entry entry = {"keytab", keytab};

@@ -26,7 +26,7 @@ package struct DigestMD5: SASLExchange {
             hasChallenged = true
             return SASLStep(token: Array("realm=\"\(realm)\",nonce=\"\(nonce)\",charset=utf-8,algorithm=md5-sess".utf8))
         }
-        let fields = try Self.fields(of: token)
+        let fields = try Self.fields(of: token, name: "the client's response")
         guard let name = fields["username"], let clientNonce = fields["cnonce"], let response = fields["response"],
             fields["nonce"] == nonce, fields["nc"] == "00000001", fields["qop", default: "auth"] == "auth",
             fields["realm"] == realm, fields["digest-uri"] == "\(service)/\(realm)"
@@ -38,31 +38,45 @@ package struct DigestMD5: SASLExchange {
         // out which users exist.
         let user = passwords.index(forKey: name).map { passwords[$0] }
         let parts = [name, realm, user?.value ?? nonce]
-        let tail = ":\(nonce):\(clientNonce)" + (fields["authzid"].map { ":\($0)" } ?? "")
         // Try both encodings of the credentials: the RFC and Java clients hash text as ISO 8859-1 where possible, but
         // Python clients hash UTF-8.
         for secret in [parts.map(Self.latinIfPossible), parts.map { Array($0.utf8) }] {
-            let key = Self.hash(Self.hash(secret.joined(separator: ":".utf8)) + tail.utf8).hexadecimal
-            func proof(_ method: String) -> String {
-                let request = Self.hash("\(method):\(service)/\(realm)".utf8).hexadecimal
-                return Self.hash("\(key):\(nonce):00000001:\(clientNonce):auth:\(request)".utf8).hexadecimal
-            }
-            let isRight = areEqualInConstantTime(Array(proof("AUTHENTICATE").utf8), Array(response.utf8))
-            if isRight, let user { return SASLStep(token: Array("rspauth=\(proof(""))".utf8), name: user.key) }
+            let proofs = Self.proofs(
+                secret: secret, nonce: nonce, clientNonce: clientNonce, authorizationID: fields["authzid"],
+                uri: "\(service)/\(realm)")
+            let isRight = areEqualInConstantTime(Array(proofs.client.utf8), Array(response.utf8))
+            if isRight, let user { return SASLStep(token: Array("rspauth=\(proofs.server)".utf8), name: user.key) }
         }
         throw LoginError(user == nil ? "no such user" : "wrong password", name: user?.key)
     }
 
+    /// The values with which the client (`response`) and the server (`rspauth`) prove that they know the password.
+    ///
+    /// - Parameter secret: the encoded user name, realm and password.
+    static func proofs(
+        secret: [[UInt8]], nonce: String, clientNonce: String, authorizationID: String?, uri: String
+    ) -> (client: String, server: String) {
+        let tail = ":\(nonce):\(clientNonce)" + (authorizationID.map { ":\($0)" } ?? "")
+        let key = hash(hash(secret.joined(separator: ":".utf8)) + tail.utf8).hexadecimal
+        func proof(_ method: String) -> String {
+            let request = hash("\(method):\(uri)".utf8).hexadecimal
+            return hash("\(key):\(nonce):00000001:\(clientNonce):auth:\(request)".utf8).hexadecimal
+        }
+        return (proof("AUTHENTICATE"), proof(""))
+    }
+
     private static func hash(_ bytes: some Sequence<UInt8>) -> [UInt8] { Digest.md5.hash(bytes) }
 
-    private static func latinIfPossible(_ text: String) -> [UInt8] {
+    static func latinIfPossible(_ text: String) -> [UInt8] {
         let bytes = text.unicodeScalars.compactMap { UInt8(exactly: $0.value) }
         return bytes.count == text.unicodeScalars.count ? bytes : Array(text.utf8)
     }
 
     /// Parses `key=value,key="value"`. A repeated key is an error.
-    private static func fields(of token: [UInt8]) throws(LoginError) -> [String: String] {
-        let malformed = LoginError("the client's response is malformed")
+    ///
+    /// - Parameter name: how an error refers to the token.
+    static func fields(of token: [UInt8], name: String) throws(LoginError) -> [String: String] {
+        let malformed = LoginError("\(name) is malformed")
         guard token.count <= tokenByteCountMax, let text = String(validating: token, as: UTF8.self) else {
             throw malformed
         }

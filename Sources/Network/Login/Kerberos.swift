@@ -31,7 +31,7 @@ package final class Kerberos: SASLExchange, @unchecked Sendable {
 
     private enum Awaited { case ticket, acknowledgement, choiceOfLayer }
 
-    private static let noSecurityLayer: UInt8 = 1
+    static let noSecurityLayer: UInt8 = 1
 
     private let login = aviary_kerberos_new()
     private let service: Service
@@ -73,7 +73,10 @@ package final class Kerberos: SASLExchange, @unchecked Sendable {
         }
     }
 
-    private func output(_ hasSucceeded: Bool) throws(LoginError) -> [UInt8] {
+    private func output(_ hasSucceeded: Bool) throws(LoginError) -> [UInt8] { try Self.output(of: login, hasSucceeded) }
+
+    /// Returns the output of the last call to `CKerberos`, or throws its error message.
+    static func output(of login: OpaquePointer, _ hasSucceeded: Bool) throws(LoginError) -> [UInt8] {
         var count = 0
         let start = aviary_kerberos_output(login, &count)
         let bytes = Array(UnsafeBufferPointer(start: start, count: count))

@@ -4,6 +4,14 @@ package protocol SASLExchange: Sendable {
     mutating func step(_ token: [UInt8]) throws(LoginError) -> SASLStep
 }
 
+/// The client's side of one SASL authentication. It must not be used after it has failed or returned nil.
+package protocol SASLClient: Sendable {
+    /// Processes the server's next token, which is empty in the first call. It may block on files and on the KDC.
+    ///
+    /// - Returns: the token for the server, or nil if the authentication has succeeded.
+    mutating func respond(to challenge: [UInt8]) throws(LoginError) -> [UInt8]?
+}
+
 package struct SASLStep: Equatable, Sendable {
     /// The token for the client. ZooKeeper's clients distinguish nil from an empty token.
     package var token: [UInt8]?
