@@ -163,7 +163,9 @@ let facade: [Target] = [
         path: "Sources/Aviary", swiftSettings: standard),
     .target(
         name: "AviaryClient",
-        dependencies: ["AviaryCommon", "CoreTypes", "ZooKeeperWire", "TLS", nioCore, nioPosix, logging, deque],
+        dependencies: [
+            "AviaryCommon", "CoreTypes", "ZooKeeperWire", "TLS", "Login", nioCore, nioPosix, logging, deque,
+        ],
         path: "Sources/AviaryClient", swiftSettings: standard),
     .target(
         name: "AviaryService", dependencies: ["Aviary", serviceLifecycle], path: "Sources/AviaryService",
@@ -278,7 +280,7 @@ let verification: [Target] = [
     // Checks the client against a server that a test has started.
     .executableTarget(
         name: "client-check", dependencies: ["AviaryClient"], path: "Tests/ClientCheck", swiftSettings: standard),
-    tests("AviaryClient"),
+    tests("AviaryClient", "CoreTypes"),
     tests("AviaryService", "Aviary", logging, metrics, serviceLifecycle),
     tests("BenchmarkSupport", "CoreTypes", "ZooKeeperWire"),
     tests("lint"),

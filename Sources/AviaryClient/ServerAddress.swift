@@ -16,8 +16,8 @@ public struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
     /// The address in the format of a connect string.
     public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
-    /// Parses a ZooKeeper connect string, which is a comma-separated list of `host:port`. An IPv6 address with a port
-    /// must be in brackets.
+    /// Parses a ZooKeeper connect string without a chroot: a comma-separated list of `host:port`. An IPv6 address with
+    /// a port must be in brackets.
     ///
     /// - Throws: `AviaryError`: `badArguments`, quoting the invalid entry.
     public static func parse(_ text: String) throws(AviaryError) -> [ServerAddress] {

@@ -20,7 +20,8 @@ internal import ZooKeeperWire
 /// `withTimeout` allows.
 ///
 /// If the client reaches no server within the session timeout, the session expires and its ephemeral znodes are
-/// deleted. Waiting writes then throw `sessionExpired`, and the client opens a new session.
+/// deleted. Waiting writes then throw `sessionExpired`, and the client opens a new session. The same happens if the
+/// servers were wiped, or lost writes that the client has seen.
 public final class ZooKeeperClient: Sendable {
     /// The connection options. The defaults suit most programs.
     public struct Options: Sendable {
@@ -32,6 +33,8 @@ public final class ZooKeeperClient: Sendable {
         public var requestByteCountMax = 1_048_575
         /// The credentials with which the client authenticates. For the `digest` scheme, the secret is `user:password`.
         public var credentials: [(scheme: String, secret: String)] = []
+        /// The SASL mechanism with which the client authenticates each connection, or nil for none.
+        public var sasl: SASLCredentials?
         /// The files for connecting with TLS. Each server's certificate must match its host in the connect string.
         public var tls: TLSFiles?
         /// The logger for lost connections and expired sessions, or nil for no logging.
@@ -43,11 +46,13 @@ public final class ZooKeeperClient: Sendable {
 
     private let session: ClientSession
     private let servers: [ServerAddress]
+    private let chroot: Chroot
     private let options: Options
 
-    private init(_ session: ClientSession, _ servers: [ServerAddress], _ options: Options) {
+    private init(_ session: ClientSession, _ servers: [ServerAddress], _ chroot: Chroot, _ options: Options) {
         self.session = session
         self.servers = servers
+        self.chroot = chroot
         self.options = options
     }
 
@@ -55,20 +60,21 @@ public final class ZooKeeperClient: Sendable {
 
     /// Opens a session. The client tries the servers until one responds or `withTimeout` ends the call.
     ///
-    /// - Parameter servers: a comma-separated list of `host:port`.
+    /// - Parameter servers: a comma-separated list of `host:port`, optionally followed by a chroot such as `/app`. All
+    ///   paths of the client are then relative to that znode.
     /// - Throws: `AviaryError`: `badArguments`, `timedOut`, `cancelled`; `notAuthorized` if the server rejects the
     ///   credentials.
     public static func connect(_ servers: String, options: Options = Options()) async throws(AviaryError)
         -> ZooKeeperClient
     {
-        try await connect(try ServerAddress.parse(servers), options: options, isRenewed: true)
+        let (addresses, chroot) = try Chroot.split(servers)
+        return try await connect(addresses, chroot, options: options, isRenewed: true)
     }
 
     private static func connect(
-        _ servers: [ServerAddress], options: Options, isRenewed: Bool
+        _ servers: [ServerAddress], _ chroot: Chroot, options: Options, isRenewed: Bool
     ) async throws(AviaryError) -> ZooKeeperClient {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let logger = options.logger ?? Logger(label: "aviary", factory: { _ in SwiftLogNoOpLogHandler() })
         let keys: WatchedFiles<TLSKeys>?
         do {
             keys = try options.tls.map {
@@ -80,10 +86,9 @@ public final class ZooKeeperClient: Sendable {
             throw AviaryError(.badArguments, "\(error)")
         }
         let session = ClientSession(
-            servers, timeoutMilliseconds: options.sessionTimeoutMilliseconds, isRenewed: isRenewed,
-            credentials: options.credentials, keys: keys, loop: loop, logger: logger)
+            servers, chroot: chroot, options: options, isRenewed: isRenewed, keys: keys, loop: loop)
         session.start()
-        let client = ZooKeeperClient(session, servers, options)
+        let client = ZooKeeperClient(session, servers, chroot, options)
         // Wait for the session to open by sending a read. The server answers it only after the session is open.
         let outcome = await session.call(.exists, isRead: true, ClientCall.body("/", watch: false))
         if case .reply(let error, _, _) = outcome, error != .authFailed, error != .sessionClosedRequireSASLAuth {
@@ -102,20 +107,20 @@ public final class ZooKeeperClient: Sendable {
     public func openSession(timeoutMilliseconds: Int = 10_000) async throws(AviaryError) -> ZooKeeperSession {
         var options = options
         options.sessionTimeoutMilliseconds = timeoutMilliseconds
-        return ZooKeeperSession(try await Self.connect(servers, options: options, isRenewed: false))
+        return ZooKeeperSession(try await Self.connect(servers, chroot, options: options, isRenewed: false))
     }
 
     /// Whether the session and its ephemeral znodes are known to exist.
     ///
     /// This is false after the session expires, or when no server has responded for two thirds of the session timeout.
     /// It becomes true again when the client has reconnected.
-    public var isOpen: Bool { session.isOpen }
+    public var isOpen: Bool { session.liveness.isOpen }
 
     /// The highest zxid that the client has seen.
     public var lastZxid: Int64 { session.knownZxid.load(ordering: .relaxed) }
 
     /// Waits until `isOpen` becomes false or the task is cancelled.
-    public func waitForEnd() async { await session.ending.wait() }
+    public func waitForEnd() async { await session.liveness.ending.wait() }
 
     /// Closes the session and deletes its ephemeral znodes.
     ///
@@ -132,7 +137,7 @@ public final class ZooKeeperClient: Sendable {
     ///
     /// - Throws: `AviaryError`: `noNode`, `notAuthorized`, `timedOut`, `cancelled`, `closed`.
     public func get(_ path: String) async throws(AviaryError) -> Znode {
-        let body = try await read(.getData, path, ClientCall.body(path, watch: false))
+        let body = try await read(.getData, path, watch: false)
         return try body.decode(path) { reader throws(JuteError) in
             var data: [UInt8]?
             if let bytes = try reader.buffer() { data = [UInt8](copying: bytes) }
@@ -145,7 +150,7 @@ public final class ZooKeeperClient: Sendable {
     /// - Throws: the errors of `get`, except `noNode`.
     public func exists(_ path: String) async throws(AviaryError) -> NodeStat? {
         do throws(AviaryError) {
-            let body = try await read(.exists, path, ClientCall.body(path, watch: false))
+            let body = try await read(.exists, path, watch: false)
             return try body.decode(path) { reader throws(JuteError) in NodeStat(try Stat(from: &reader)) }
         } catch {
             if error.code == .noNode { return nil }
@@ -157,7 +162,7 @@ public final class ZooKeeperClient: Sendable {
     ///
     /// - Throws: the same errors as `get`.
     public func children(of path: String) async throws(AviaryError) -> [String] {
-        let body = try await read(.getChildren, path, ClientCall.body(path, watch: false))
+        let body = try await read(.getChildren, path, watch: false)
         return try body.decode(path) { reader throws(JuteError) in
             var names: [String] = []
             for _ in 0..<(try reader.vectorCount(elementByteCountMin: 4) ?? 0) {
@@ -171,7 +176,7 @@ public final class ZooKeeperClient: Sendable {
     ///
     /// - Throws: the same errors as `get`.
     public func access(of path: String) async throws(AviaryError) -> [AccessRule] {
-        let body = try await read(.getACL, path, ClientCall.body(path, watch: nil))
+        let body = try await read(.getACL, path, watch: nil)
         return try body.decode(path) { reader throws(JuteError) in
             try ACL(from: &reader).entries.map { AccessRule($0) }
         }
@@ -181,7 +186,7 @@ public final class ZooKeeperClient: Sendable {
     /// see those writes.
     ///
     /// - Throws: `AviaryError`: `timedOut`, `cancelled`, `closed`.
-    public func sync() async throws(AviaryError) { _ = try await read(.sync, "/", ClientCall.body("/", watch: nil)) }
+    public func sync() async throws(AviaryError) { _ = try await read(.sync, "/", watch: nil) }
 
     /// Watches a znode, which does not have to exist. See `MetadataStore.watch`.
     ///
@@ -195,7 +200,8 @@ public final class ZooKeeperClient: Sendable {
         if CallLimit.isOver { throw CallLimit.error(path.short) }
         let events = ZnodeEvents(owner: self)
         let firesOnce = scope == .nextChange || scope == .nextChildrenChange
-        let (number, outcome) = await session.watch(path, scope, WatchStream(events, firesOnce: firesOnce))
+        let serverPath = try chroot.serverPath(path)
+        let (number, outcome) = await session.watch(serverPath, scope, WatchStream(events, firesOnce: firesOnce))
         do throws(AviaryError) {
             _ = try outcome.body(path)
         } catch {
@@ -217,21 +223,21 @@ public final class ZooKeeperClient: Sendable {
     public func create(
         _ path: String, _ data: [UInt8]? = [], mode: NodeMode = .persistent, access: [AccessRule] = [.open]
     ) async throws(AviaryError) -> (path: String, stat: NodeStat) {
-        let body = try await write(mode.operation, path, mode: mode) { bytes in
+        let body = try await write(mode.operation, path, mode: mode) { bytes, path in
             bytes.append(
                 createRequest: path, data: data, acl: ACL(access), mode: mode.createMode,
                 ttlMilliseconds: mode.timeToLiveMilliseconds)
         }
         return try body.decode(path) { reader throws(JuteError) in
             let created = String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self)
-            return (created, NodeStat(try Stat(from: &reader)))
+            return (chroot.clientPath(created), NodeStat(try Stat(from: &reader)))
         }
     }
 
     /// Sets the data of a znode if its version matches. A nil `version` matches any version. See `MetadataStore.set`.
     @discardableResult
     public func set(_ path: String, _ data: [UInt8]?, version: Int32? = nil) async throws(AviaryError) -> NodeStat {
-        let body = try await write(.setData, path) { bytes in
+        let body = try await write(.setData, path) { bytes, path in
             bytes.append(setDataRequest: path, data: data, version: version ?? -1)
         }
         return try body.decode(path) { reader throws(JuteError) in NodeStat(try Stat(from: &reader)) }
@@ -240,7 +246,7 @@ public final class ZooKeeperClient: Sendable {
     /// Deletes a childless znode if its version matches. A nil `version` matches any version. See
     /// `MetadataStore.delete`.
     public func delete(_ path: String, version: Int32? = nil) async throws(AviaryError) {
-        _ = try await write(.delete, path) { $0.append(deleteRequest: path, version: version ?? -1) }
+        _ = try await write(.delete, path) { $0.append(deleteRequest: $1, version: version ?? -1) }
     }
 
     /// Sets the ACL of a znode if its ACL version matches. A nil `version` matches any version.
@@ -248,7 +254,7 @@ public final class ZooKeeperClient: Sendable {
     public func setAccess(
         _ path: String, _ access: [AccessRule], version: Int32? = nil
     ) async throws(AviaryError) -> NodeStat {
-        let body = try await write(.setACL, path) { bytes in
+        let body = try await write(.setACL, path) { bytes, path in
             bytes.append(setACLRequest: path, acl: ACL(access), version: version ?? -1)
         }
         return try body.decode(path) { reader throws(JuteError) in NodeStat(try Stat(from: &reader)) }
@@ -271,7 +277,7 @@ public final class ZooKeeperClient: Sendable {
     public func commit(_ transaction: Transaction) async throws(AviaryError) -> [Transaction.Outcome] {
         if CallLimit.isOver { throw CallLimit.error("transaction") }
         let bytes = ByteBuilder()
-        transaction.encode(into: bytes)
+        try chroot.serverTransaction(transaction).encode(into: bytes)
         try checkSize(bytes, "transaction")
         let outcome = await session.call(.multi, isRead: false, [UInt8](copying: bytes.bytes))
         // The reply to a failed multi has an error code, and also per-operation results. Prefer the results, because
@@ -282,22 +288,25 @@ public final class ZooKeeperClient: Sendable {
         return await complete(try transaction.outcomes(body))
     }
 
-    /// Fills in the Stats of the znodes that a transaction created, because ZooKeeper 3.8 omits them from the reply. A
-    /// znode that the same transaction also deleted cannot be read, so its Stat stays empty.
+    /// Removes the chroot from the paths that a transaction created. Also fills in their Stats, which ZooKeeper 3.8
+    /// omits from the reply. A znode that the same transaction also deleted cannot be read, so its Stat stays empty.
     private func complete(_ outcomes: [Transaction.Outcome]) async -> [Transaction.Outcome] {
         var outcomes = outcomes
         for (index, outcome) in outcomes.enumerated() {
-            guard case .created(let path, let stat) = outcome, stat.createdZxid == 0 else { continue }
+            guard case .created(let serverPath, var stat) = outcome else { continue }
+            let path = chroot.clientPath(serverPath)
             // Errors are ignored, because the transaction has already committed.
-            if let found = try? await exists(path) { outcomes[index] = .created(path: path, stat: found) }
+            if stat.createdZxid == 0, let found = try? await exists(path) { stat = found }
+            outcomes[index] = .created(path: path, stat: stat)
         }
         return outcomes
     }
 
-    // MARK: Inside
+    // MARK: Sending requests
 
-    private func read(_ operation: OpCode, _ path: String, _ body: [UInt8]) async throws(AviaryError) -> ResultBody {
+    private func read(_ operation: OpCode, _ path: String, watch: Bool?) async throws(AviaryError) -> ResultBody {
         if CallLimit.isOver { throw CallLimit.error(path.short) }
+        let body = ClientCall.body(try chroot.serverPath(path), watch: watch)
         return try await session.call(operation, isRead: true, body).body(path)
     }
 
@@ -309,11 +318,11 @@ public final class ZooKeeperClient: Sendable {
     }
 
     private func write(
-        _ operation: OpCode, _ path: String, mode: NodeMode? = nil, _ fill: (ByteBuilder) -> Void
+        _ operation: OpCode, _ path: String, mode: NodeMode? = nil, _ fill: (ByteBuilder, _ serverPath: String) -> Void
     ) async throws(AviaryError) -> ResultBody {
         if CallLimit.isOver { throw CallLimit.error(path.short) }
         let bytes = ByteBuilder()
-        fill(bytes)
+        fill(bytes, try chroot.serverPath(path, mode: mode))
         try checkSize(bytes, path)
         return try await session.call(operation, isRead: false, [UInt8](copying: bytes.bytes)).body(path, mode: mode)
     }
@@ -345,6 +354,7 @@ extension CallOutcome {
                 """)
         case .sessionOver:
             throw AviaryError(.sessionExpired, "\(path.short): not applied, because the session has ended")
+        case .unauthenticated(let reason): throw AviaryError(.notAuthorized, "SASL authentication failed: \(reason)")
         case .closed: throw AviaryError(.closed, "the client is closed")
         }
     }

@@ -60,6 +60,7 @@ struct Calls {
             transaction.delete("\(root)/t")
         }
         try check(outcomes.count == 4 && outcomes[3] == .deleted, "\(outcomes)")
+        guard case .created("\(root)/t", _) = outcomes[0] else { throw Wrong(description: "\(outcomes)") }
         do {
             try await client.transaction { transaction in
                 transaction.create("\(root)/t")

@@ -4,10 +4,14 @@
 //   client-check SERVERS nobody         no server is listening
 //   client-check SERVERS watches        the server is restarted during the check
 //   client-check SERVERS sessions       this process is suspended for longer than the session timeout
+//   client-check SERVERS identity       the server is restarted under an authenticated client
+//   client-check SERVERS history        the server is wiped or restored from an old copy
+//   client-check SERVERS outage         the server is down for longer than the session timeout
 //   client-check SERVERS speed CONNECTIONS TASKS SECONDS
 //   client-check SERVERS through COUNT  writes until standard input is closed and COUNT writes are acknowledged,
 //                                       while servers fail
 //
+// The variables SESSION_TIMEOUT, SASL_PASSWORD (of the user "app") and SASL_KERBEROS set the client's options.
 // The last line of output is "done", or a description of the failure.
 
 import AviaryClient
@@ -53,8 +57,12 @@ if arguments[2] == "speed" {
     ).run()
     exit(0)
 }
-let client = try await ZooKeeperClient.connect(arguments[1])
 do {
+    var options = ZooKeeperClient.Options()
+    if let text = getenv("SESSION_TIMEOUT") { options.sessionTimeoutMilliseconds = atol(text) }
+    if let text = getenv("SASL_PASSWORD") { options.sasl = .digestMD5(user: "app", password: String(cString: text)) }
+    if getenv("SASL_KERBEROS") != nil { options.sasl = .kerberos() }
+    let client = try await ZooKeeperClient.connect(arguments[1], options: options)
     switch arguments[2] {
     case "calls":
         try await Calls(client: client).run()
@@ -63,6 +71,9 @@ do {
         try await client.deleteTree("/locks")
     case "watches": try await Interruptions(client: client).watches()
     case "sessions": try await Interruptions(client: client).sessions()
+    case "identity": try await Reconnection(client: client).identity()
+    case "history": try await Reconnection(client: client).lostHistory()
+    case "outage": try await Reconnection(client: client).outage()
     default: try await Through(client: client, count: Int(arguments[3]) ?? 1_000).run()
     }
     try await client.close()

@@ -91,6 +91,8 @@ struct ImportZooKeeperCommand: AsyncParsableCommand {
             try new.refuseContents()
             let mirror = try MirroredTree(
                 in: try ScratchDirectory(FilePath(scratch.path).appending("aviaryctl-import")))
+            // Reject a chroot, because the import copies the whole tree.
+            _ = try ServerAddress.parse(source)
             var options = ZooKeeperClient.Options()
             options.credentials = try credentials()
             let types = try typeSource.map {

@@ -37,6 +37,8 @@ enum CallOutcome: Sendable {
     case failed(connectionCount: Int)
     /// The request was not applied, because the session has ended.
     case sessionOver
+    /// The request was not sent, because SASL authentication failed for the given reason.
+    case unauthenticated(String)
     /// The client was closed.
     case closed
 }

@@ -15,57 +15,55 @@ internal import ZooKeeperWire
 /// - A write is sent only once. If the connection is lost before the reply, its outcome is unknown.
 /// - A watch event is delivered before any reply that reflects the same change, in the order that the server sends
 ///   them.
-/// - `isOpen` becomes false before a server can expire the session. A server expires a session after receiving nothing
-///   for the timeout. Only a reply proves that a request was received, so the client measures from the time at which it
-///   *sent* the last answered request.
+/// - A session never reads a state older than one that it has seen. If the cluster has lost that state, the session
+///   ends.
 // Sendable because only the event loop accesses the properties after `submissions`. The others synchronize themselves.
 final class ClientSession: @unchecked Sendable {
     private let loop: any EventLoop
-    private let servers: [ServerAddress]
     private let logger: Logger
     private let askedTimeoutMilliseconds: Int32
     /// Whether to open a new session when this one expires.
     private let isRenewed: Bool
     private let credentials: [(scheme: String, secret: String)]
+    private let sasl: SASLCredentials?
     private let keys: WatchedFiles<TLSKeys>?
     /// The reason why the last connection failed or was lost.
     let lastFailure = Mutex<String?>(nil)
     private let callCount = Atomic<UInt64>(0)
-    private let endings = Mutex(SessionEnding())
-    /// The time, in `NIODeadline` nanoseconds, until which no server can have expired the session.
-    private let safeUntil = Atomic<Int64>(.max)
+    let liveness = SessionLiveness()
     let knownZxid = Atomic<Int64>(0)
     private let submissions = Mutex<[ClientCall]>([])
 
     private enum Phase: Equatable {
-        case waiting, connecting, attaching, attached, closed
+        case waiting, connecting
+        /// The connect request awaits its response.
+        case attaching
+        /// The program's requests wait for SASL and for the check of the server's history.
+        case preparing
+        case attached, closed
     }
 
     private var phase = Phase.waiting
     private var isClosing = false
     private var endOutcome = CallOutcome.closed
-    private var channel: (any Channel)?
+    private var connection: ServerConnection?
     private var id = SessionID.none
     private var password = SessionPassword.zero
     private var timeoutMilliseconds: Int64
-    private var lastZxid: Int64 = 0
-    private var nextXid: Int32 = 1
-    private var nextServer: Int
-    private var failureCount = 0
-    /// The requests that await a reply, in the order sent.
-    private var pending: Deque<(xid: Int32, sentAt: NIODeadline, call: ClientCall)> = []
+    private var lastZxid: Int64 = 0 { didSet { knownZxid.store(lastZxid, ordering: .relaxed) } }
+    /// Whether the connect request omitted `lastZxid`, so that the client must compare it with the server's itself.
+    private var checksHistory = false
+    private var hasAttached = false
+    private var servers: ServerRotation
+    private var generator = SystemRandomNumberGenerator()
+    /// The time by which the current server must have responded to the connect request.
+    private var attemptDeadline = NIODeadline.distantFuture
+    private var timer: Scheduled<Void>?
     /// The requests that have not been sent yet.
     private var waiting: Deque<ClientCall> = []
-    /// The time at which data was last received on this connection.
-    private var lastReceivedAt = NIODeadline.now()
-    private var sentAt = NIODeadline.now()
-    /// The send times of the unanswered pings.
-    private var pings: Deque<NIODeadline> = []
-    private var watches = ClientWatches()
-    private let frames = ByteBuilder(capacity: 4_096)
+    private var watches: ClientWatches
 
-    private static let connectSecondsMax: Int64 = 5
-    private static let pauseMillisecondsMax: Int64 = 1_000
+    private static let connectMillisecondsMax: Int64 = 5_000
     /// The maximum number of unsent requests. Further requests are rejected.
     private static let waitingCountMax = 65_536
     private static let sentCountMax = 4
@@ -73,40 +71,24 @@ final class ClientSession: @unchecked Sendable {
     private static let waitMax = Duration.seconds(365 * 86_400)
 
     init(
-        _ servers: [ServerAddress], timeoutMilliseconds: Int, isRenewed: Bool,
-        credentials: [(scheme: String, secret: String)] = [], keys: WatchedFiles<TLSKeys>? = nil, loop: any EventLoop,
-        logger: Logger
+        _ servers: [ServerAddress], chroot: Chroot, options: ZooKeeperClient.Options, isRenewed: Bool,
+        keys: WatchedFiles<TLSKeys>?, loop: any EventLoop
     ) {
-        self.credentials = credentials
+        (credentials, sasl) = (options.credentials, options.sasl)
+        logger = options.logger ?? Logger(label: "aviary", factory: { _ in SwiftLogNoOpLogHandler() })
+        askedTimeoutMilliseconds = Int32(clamping: max(options.sessionTimeoutMilliseconds, 1))
+        timeoutMilliseconds = Int64(askedTimeoutMilliseconds)
+        watches = ClientWatches(chroot: chroot)
         self.keys = keys
-        self.servers = servers
+        self.servers = ServerRotation(servers, using: &generator)
         self.loop = loop
-        self.logger = logger
         self.isRenewed = isRenewed
-        askedTimeoutMilliseconds = Int32(clamping: max(timeoutMilliseconds, 1))
-        self.timeoutMilliseconds = Int64(askedTimeoutMilliseconds)
-        var generator = SystemRandomNumberGenerator()
-        nextServer = Int.random(in: 0..<max(servers.count, 1), using: &generator)
     }
 
     // MARK: From any thread
 
-    var ending: SessionEnding { endings.withLock { $0 } }
-
-    /// Whether the session is known to be alive. This compares the clock with `safeUntil` instead of relying on
-    /// `ending` alone, because a program that was suspended may call this before the timer that signals `ending` has
-    /// fired.
-    var isOpen: Bool {
-        !ending.isOver && Int64(NIODeadline.now().uptimeNanoseconds) < safeUntil.load(ordering: .relaxed)
-    }
-
     /// Connects, and keeps reconnecting until the session is closed.
-    func start() {
-        loop.execute { [self] in
-            connect()
-            passTime()
-        }
-    }
+    func start() { loop.execute { self.connect() } }
 
     /// Sends a request and waits for its outcome, subject to the task's deadline and cancellation.
     func call(_ operation: OpCode, isRead: Bool, _ body: [UInt8]) async -> CallOutcome {
@@ -166,7 +148,7 @@ final class ClientSession: @unchecked Sendable {
     func beginClosing(_ done: @escaping @Sendable (CallOutcome) -> Void) {
         loop.execute { [self] in
             takeSubmissions()
-            ending.signal()
+            liveness.ending.signal()
             if isClosing || phase == .closed { return done(endOutcome) }
             isClosing = true
             guard id != .none else {
@@ -219,7 +201,7 @@ final class ClientSession: @unchecked Sendable {
     }
 
     private func submit(_ calls: [ClientCall]) {
-        if phase == .attached, waiting.isEmpty { return send(calls) }
+        if phase == .attached, waiting.isEmpty, let connection { return connection.send(calls) }
         for call in calls {
             if phase == .closed {
                 call.completion?(endOutcome)
@@ -231,41 +213,15 @@ final class ClientSession: @unchecked Sendable {
         }
     }
 
-    private func send(_ calls: some Collection<ClientCall>) {
-        guard let channel, !calls.isEmpty else { return }
-        let now = NIODeadline.now()
-        frames.removeAll()
-        for var call in calls {
-            call.sentCount += 1
-            frames.append(bigEndian: Int32(truncatingIfNeeded: RequestHeader.byteCount + call.body.count))
-            frames.append(bigEndian: nextXid)
-            frames.append(bigEndian: call.operation.rawValue)
-            frames.append(call.body.span.bytes)
-            // Only reads are resent, so a write's body can be freed.
-            if !call.isRead { call.body = [] }
-            pending.append((nextXid, now, call))
-            nextXid = nextXid == .max ? 1 : nextXid + 1
-        }
-        write(to: channel)
-    }
-
-    private func write(to channel: any Channel) {
-        sentAt = .now()
-        var buffer = channel.allocator.buffer(capacity: frames.count)
-        let frames = frames
-        _ = frames.bytes.withUnsafeBytes { buffer.writeBytes($0) }
-        channel.writeAndFlush(buffer, promise: nil)
-    }
-
     /// Completes a request whose caller has timed out or was cancelled.
     private func giveUp(_ number: UInt64) {
         takeSubmissions()
         if let index = waiting.firstIndex(where: { $0.number == number }) {
             waiting.remove(at: index).completion?(.givenUp)
-        } else if let index = pending.firstIndex(where: { $0.call.number == number }) {
-            let completion = pending[index].call.completion
-            pending[index].call.completion = nil
-            completion?(pending[index].call.isRead ? .givenUp : .unknown)
+        } else if let connection, let index = connection.pending.firstIndex(where: { $0.call.number == number }) {
+            let completion = connection.pending[index].call.completion
+            connection.pending[index].call.completion = nil
+            completion?(connection.pending[index].call.isRead ? .givenUp : .unknown)
         }
     }
 
@@ -284,11 +240,12 @@ final class ClientSession: @unchecked Sendable {
     private func connect() {
         guard phase == .waiting else { return }
         phase = .connecting
-        let server = servers[nextServer]
-        nextServer = (nextServer + 1) % servers.count
+        let server = servers.current
+        let limit = servers.attemptMilliseconds(sessionTimeout: timeoutMilliseconds)
+        attemptDeadline = .now() + .milliseconds(limit)
         ClientBootstrap(group: loop)
             .channelOption(ChannelOptions.socketOption(.tcp_nodelay), value: 1)
-            .connectTimeout(.seconds(min(Self.connectSecondsMax, max(timeoutMilliseconds / 3_000, 1))))
+            .connectTimeout(.milliseconds(min(limit, Self.connectMillisecondsMax)))
             .channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     if let keys = self.keys { try channel.pipeline.syncOperations.dialTLS(keys, host: server.host) }
@@ -299,50 +256,41 @@ final class ClientSession: @unchecked Sendable {
             .whenFailure { [self] error in
                 guard phase == .connecting else { return }
                 phase = .waiting
-                tryAgain(server, connectionFailureReason(error))
+                tryAgain(connectionFailureReason(error))
             }
     }
 
-    private func tryAgain(_ server: ServerAddress?, _ reason: String) {
+    private func tryAgain(_ reason: String) {
         guard phase == .waiting else { return }
-        failureCount += 1
         lastFailure.withLock { $0 = reason }
         keys?.scheduleReload(logger: logger)
-        let name = server.map { "\($0)" } ?? "a server"
-        if failureCount == 1 || failureCount % 64 == 0 { logger.warning("connection to \(name) failed: \(reason)") }
-        // Try each server once without delay, then back off exponentially with jitter.
-        var pause: Int64 = 0
-        if failureCount % servers.count == 0 {
-            var generator = SystemRandomNumberGenerator()
-            let longest = min(Self.pauseMillisecondsMax, 20 << Int64(min(failureCount / servers.count, 8)))
-            pause = Int64.random(in: longest / 2...longest, using: &generator)
-        }
+        if servers.failureCount % 64 == 0 { logger.warning("connection to \(servers.current) failed: \(reason)") }
+        let pause = servers.failed(isTimeout: .now() >= attemptDeadline, using: &generator)
         loop.scheduleTask(in: .milliseconds(pause)) { self.connect() }
     }
 
     func opened(_ channel: any Channel) {
         guard phase == .connecting else { return channel.close(promise: nil) }
-        self.channel = channel
+        connection = ServerConnection(channel)
         phase = .attaching
-        lastReceivedAt = .now()
-        let request = ConnectRequest(
-            lastZxidSeen: lastZxid, timeoutMilliseconds: askedTimeoutMilliseconds, session: id, password: password)
-        frames.removeAll()
-        frames.append(bigEndian: Int32(0))
-        request.encode(into: frames)
-        frames.overwrite(at: 0, bigEndian: Int32(truncatingIfNeeded: frames.count - FrameLength.byteCount))
-        write(to: channel)
+        // A server that is behind `lastZxid` hangs up without a reason, and a wiped one does so forever. After a whole
+        // session timeout, omit the zxid, so that the server says whether the session still exists.
+        checksHistory = liveness.overdue >= .milliseconds(timeoutMilliseconds / 3)
+        connection?.send(
+            ConnectRequest(
+                lastZxidSeen: checksHistory ? 0 : lastZxid, timeoutMilliseconds: askedTimeoutMilliseconds, session: id,
+                password: password))
+        loop.scheduleTask(deadline: attemptDeadline) { [self] in
+            if phase == .attaching { lost(channel, "the server did not respond to the connect request") }
+        }
     }
 
+    /// Closes the connection, and tries the next server.
     func lost(_ channel: any Channel, _ reason: String) {
-        guard self.channel === channel else { return }
-        self.channel = nil
-        pings.removeAll()
-        guard phase != .closed else { return }
+        guard connection?.channel === channel, let sent = connection.take()?.pending else { return }
         phase = .waiting
+        channel.close(promise: nil)
         // Reads are resent to the next server, ahead of the unsent requests. The outcome of writes is unknown.
-        let sent = pending
-        pending.removeAll()
         for (_, _, call) in sent.reversed() where call.isRead && call.completion != nil {
             if call.sentCount < Self.sentCountMax { waiting.prepend(call) }
         }
@@ -353,62 +301,46 @@ final class ClientSession: @unchecked Sendable {
                 call.completion?(.failed(connectionCount: call.sentCount))
             }
         }
-        tryAgain(nil, reason)
+        tryAgain(reason)
     }
 
     /// Sends pings and detects timeouts. Runs twelve times per negotiated session timeout.
     private func passTime() {
         guard phase != .closed else { return }
-        loop.scheduleTask(in: .milliseconds(max(timeoutMilliseconds / 12, 1))) { self.passTime() }
+        timer?.cancel()
+        timer = loop.scheduleTask(in: .milliseconds(max(timeoutMilliseconds / 12, 1))) { self.passTime() }
+        if liveness.overdue >= .zero { liveness.ending.signal() }
+        guard let connection, phase != .attaching else { return }
         let now = NIODeadline.now()
-        if Int64(now.uptimeNanoseconds) >= safeUntil.load(ordering: .relaxed) { ending.signal() }
-        guard let channel else { return }
-        func isOver(_ start: NIODeadline, twelfths: Int64) -> Bool {
-            (now - start).nanoseconds / 1_000 * 12 >= timeoutMilliseconds * 1_000 * twelfths
+        if now - connection.lastReceivedAt >= .microseconds(timeoutMilliseconds * 2_000 / 3) {
+            return lost(connection.channel, "the server stopped responding")
         }
-        if isOver(lastReceivedAt, twelfths: 8) { return channel.close(promise: nil) }
-        guard phase == .attached, isOver(sentAt, twelfths: 3) || isOver(lastReceivedAt, twelfths: 3) else { return }
-        pings.append(now)
-        frames.removeAll()
-        frames.append(bigEndian: Int32(truncatingIfNeeded: RequestHeader.byteCount))
-        frames.append(bigEndian: SpecialXid.ping)
-        frames.append(bigEndian: OpCode.ping.rawValue)
-        write(to: channel)
+        let idle = now - min(connection.lastSentAt, connection.lastReceivedAt)
+        if phase == .attached, idle >= .microseconds(timeoutMilliseconds * 1_000 / 4) { connection.ping() }
     }
 
     /// Records that a server answered the request that was sent at `sentAt`. The session was alive at that time, so
     /// `isOpen` may stay true until two thirds of the session timeout after it.
     private func confirm(_ sentAt: NIODeadline) {
-        let until = sentAt + .milliseconds(timeoutMilliseconds * 2 / 3)
-        let nanoseconds = Int64(until.uptimeNanoseconds)
-        let known = safeUntil.load(ordering: .relaxed)
-        if known == .max || nanoseconds > known { safeUntil.store(nanoseconds, ordering: .relaxed) }
-        // If the session was reported as possibly ended but has now proved to be alive, make `isOpen` true again. A
-        // `SessionEnding` fires only once, so replace it. Tasks that were waiting on the old one still see that it
-        // fired.
-        guard isRenewed, !isClosing, until > .now() else { return }
-        endings.withLock { if $0.isOver { $0 = SessionEnding() } }
+        liveness.confirm(until: sentAt + .milliseconds(timeoutMilliseconds * 2 / 3), reopens: isRenewed && !isClosing)
     }
 
-    // MARK: What the server sends
+    // MARK: Responses
 
     /// Processes one frame from the server.
     ///
     /// - Returns: false if the frame is malformed or unexpected.
     func take(frame: RawSpan, on channel: any Channel) -> Bool {
-        guard self.channel === channel else { return true }
-        lastReceivedAt = .now()
+        guard let connection, connection.channel === channel else { return true }
+        connection.lastReceivedAt = .now()
         var reader = JuteReader(frame)
         do throws(JuteError) {
             if phase == .attaching {
-                attached(try ConnectResponse(from: &reader))
+                accepted(try ConnectResponse(from: &reader), on: channel)
                 return true
             }
             let header = try ReplyHeader(from: &reader)
-            if header.zxid > lastZxid {
-                lastZxid = header.zxid
-                knownZxid.store(lastZxid, ordering: .relaxed)
-            }
+            if header.zxid > lastZxid { lastZxid = header.zxid }
             let body = frame.extracting(ReplyHeader.byteCount..<frame.byteCount)
             switch header.xid {
             case SpecialXid.notification:
@@ -421,10 +353,11 @@ final class ClientSession: @unchecked Sendable {
                 logger.error("authentication failed: the server rejected the credentials")
                 end(.reply(.authFailed, ResultBody(copying: RawSpan()), zxid: 0))
             case SpecialXid.auth: break
-            case SpecialXid.ping: if let sentAt = pings.popFirst() { confirm(sentAt) }
+            case SpecialXid.ping: if let sentAt = connection.pings.popFirst() { confirm(sentAt) }
             default:
-                guard pending.first?.xid == header.xid, let (_, sentAt, call) = pending.popFirst() else { return false }
-                confirm(sentAt)
+                guard connection.pending.first?.xid == header.xid, let (_, sentAt, call) = connection.pending.popFirst()
+                else { return false }
+                if phase == .attached { confirm(sentAt) }
                 call.completion?(.reply(header.error, ResultBody(copying: body), zxid: header.zxid))
             }
             return true
@@ -433,17 +366,59 @@ final class ClientSession: @unchecked Sendable {
         }
     }
 
-    private func attached(_ response: ConnectResponse) {
+    // MARK: Attaching the session
+
+    private func accepted(_ response: ConnectResponse, on channel: any Channel) {
         guard response.timeoutMilliseconds > 0, response.session != .none else { return expired() }
-        failureCount = 0
         let isNew = id != response.session
         (id, password) = (response.session, response.password)
         timeoutMilliseconds = Int64(response.timeoutMilliseconds)
-        phase = .attached
+        (phase, attemptDeadline) = (.preparing, .distantFuture)
+        // Restart the timer, because the granted timeout may be much shorter than the requested one.
+        passTime()
+        // Authentication is per connection, so it is repeated after every reconnect.
+        connection?.send(credentials: credentials)
+        guard let sasl else { return checkHistory(isNew: isNew, on: channel) }
+        let login = SASLLogin(loop: loop) { [self] step in
+            guard connection?.channel === channel else { return }
+            switch step {
+            case .send(let call): connection?.send([call])
+            case .authenticated: checkHistory(isNew: isNew, on: channel)
+            case .failed(let reason) where hasAttached: lost(channel, "SASL authentication failed: \(reason)")
+            case .failed(let reason), .rejected(let reason):
+                logger.error("SASL authentication failed", metadata: ["reason": "\(reason)"])
+                end(.unauthenticated(reason))
+            }
+        }
+        login.run(sasl.makeClient(servers.current.host))
+    }
+
+    /// Attaches the session unless the cluster has lost writes that it has seen. A server that merely lags has caught
+    /// up when it responds to `sync`.
+    private func checkHistory(isNew: Bool, on channel: any Channel) {
+        guard checksHistory else { return attached(isNew: isNew) }
+        let sync = ClientCall(operation: .sync, body: ClientCall.body("/", watch: nil)) { [self] outcome in
+            guard case .reply(.ok, _, let zxid) = outcome else { return lost(channel, "the server refused a sync") }
+            guard zxid < lastZxid else { return attached(isNew: isNew) }
+            logger.warning(
+                "the cluster has lost writes that this client has seen; it was wiped or restored",
+                metadata: ["seen": "\(lastZxid)", "zxid": "\(zxid)"])
+            lastZxid = zxid
+            watches.forgetHistory()
+            if isNew { return attached(isNew: true) }
+            // An old copy of the data still has this session. Close it, so that its ephemeral znodes are deleted.
+            connection?.send([ClientCall(operation: .closeSession, body: []) { _ in self.expired() }])
+        }
+        connection?.send([sync])
+    }
+
+    private func attached(isNew: Bool) {
+        guard let connection else { return }
+        servers.succeeded()
+        (phase, hasAttached) = (.attached, true)
         logger.debug("session \(isNew ? "opened" : "reattached") session=\(String(id.rawValue, radix: 16))")
-        if isNew { safeUntil.store(.max, ordering: .relaxed) }
-        confirm(sentAt)
-        sendCredentials()
+        if isNew { liveness.reset() }
+        confirm(connection.openedAt)
         let calls = waiting
         waiting.removeAll()
         var first: [ClientCall] = []
@@ -454,47 +429,31 @@ final class ClientSession: @unchecked Sendable {
                     watches.reconcile(at: path, outcome)
                 })
         }
-        send(first + calls)
-    }
-
-    /// Sends the credentials. Authentication is per connection, so this runs after every reconnect.
-    private func sendCredentials() {
-        guard let channel, !credentials.isEmpty else { return }
-        frames.removeAll()
-        for (scheme, secret) in credentials {
-            let start = frames.count
-            frames.append(bigEndian: Int32(0))
-            frames.append(bigEndian: SpecialXid.auth)
-            frames.append(bigEndian: OpCode.auth.rawValue)
-            frames.append(authPacket: scheme, credentials: secret)
-            frames.overwrite(
-                at: start, bigEndian: Int32(truncatingIfNeeded: frames.count - start - FrameLength.byteCount))
-        }
-        write(to: channel)
+        connection.send(first + calls)
     }
 
     private func expired() {
         logger.warning("session expired session=\(String(id.rawValue, radix: 16))")
-        ending.signal()
+        liveness.ending.signal()
         guard isRenewed else { return end(.sessionOver) }
         (id, password) = (.none, .zero)
         let calls = waiting
         waiting = calls.filter(\.isRead)
         for call in calls where !call.isRead { call.completion?(.sessionOver) }
-        channel?.close(promise: nil)
+        if let connection { lost(connection.channel, "the session has expired") }
     }
 
     private func end(_ outcome: CallOutcome) {
         guard phase != .closed else { return }
         phase = .closed
         endOutcome = outcome
-        ending.signal()
-        let (sent, unsent) = (pending, waiting)
-        pending.removeAll()
+        liveness.ending.signal()
+        timer.take()?.cancel()
+        let (last, unsent) = (connection.take(), waiting)
         waiting.removeAll()
-        for (_, _, call) in sent { call.completion?(call.isRead ? outcome : .unknown) }
+        for (_, _, call) in last?.pending ?? [] { call.completion?(call.isRead ? outcome : .unknown) }
         for call in unsent { call.completion?(outcome) }
         watches.end()
-        channel?.close(promise: nil)
+        last?.channel.close(promise: nil)
     }
 }

@@ -56,6 +56,10 @@ struct ClientWatches {
 
     private var watches: [UInt64: Watch] = [:]
     private var paths: [String: PathState] = [:]
+    /// All paths in this type are the server's. They are translated when an event is delivered.
+    private let chroot: Chroot
+
+    init(chroot: Chroot) { self.chroot = chroot }
 
     mutating func add(_ number: UInt64, _ path: String, _ scope: WatchScope, _ feed: WatchStream) {
         watches[number] = Watch(path: path, scope: scope, feed: feed)
@@ -124,7 +128,7 @@ struct ClientWatches {
     private mutating func notify(_ event: ZnodeEvent, isOld: Bool = false) {
         for (number, watch) in watches where !watch.isOver && watch.wants(event) && (watch.isSet || !isOld) {
             if watch.scope == .nextChange || watch.scope == .nextChildrenChange { watches[number]?.isOver = true }
-            watch.feed.send(event)
+            watch.feed.send(ZnodeEvent(event.kind, path: chroot.clientPath(event.path), zxid: event.zxid))
         }
     }
 
@@ -151,11 +155,20 @@ struct ClientWatches {
                 AviaryError(
                     .overflow,
                     """
-                    \(watch.path.short): the connection was lost, so events may be missing; read the subtree again \
-                    and set a new watch
+                    \(chroot.clientPath(watch.path).short): the connection was lost, so events may be missing; read \
+                    the subtree again and set a new watch
                     """))
         }
         return paths.keys.sorted()
+    }
+
+    /// Called when the cluster has lost writes that the client has seen. The recorded zxids then mean nothing, so
+    /// `reconcile` reports each watched znode as deleted, and as created if it exists.
+    mutating func forgetHistory() {
+        for (path, state) in paths where state.reported != nil {
+            paths[path]?.reported = ReportedZxids(0)
+            paths[path]?.existed = state.existsNow
+        }
     }
 
     /// Handles the `exists` reply that follows an `addWatch`, and reports the changes that were missed while

@@ -1,0 +1,79 @@
+internal import CoreTypes
+internal import DequeModule
+internal import NIOCore
+internal import ZooKeeperWire
+
+/// One connection to a server: encodes the requests, and remembers those that await a reply.
+///
+/// Thread: the event loop.
+final class ServerConnection {
+    let channel: any Channel
+    /// The time at which the connect request was sent.
+    let openedAt = NIODeadline.now()
+    var lastReceivedAt = NIODeadline.now()
+    private(set) var lastSentAt = NIODeadline.now()
+    /// The requests that await a reply, in the order sent.
+    var pending: Deque<(xid: Int32, sentAt: NIODeadline, call: ClientCall)> = []
+    /// The send times of the unanswered pings.
+    var pings: Deque<NIODeadline> = []
+    private var nextXid: Int32 = 1
+    private let frames = ByteBuilder(capacity: 4_096)
+
+    init(_ channel: any Channel) { self.channel = channel }
+
+    func send(_ request: ConnectRequest) {
+        appendFrame { request.encode(into: frames) }
+        flush()
+    }
+
+    func send(_ calls: [ClientCall]) {
+        let now = NIODeadline.now()
+        for var call in calls {
+            call.sentCount += 1
+            appendRequest(nextXid, call.operation) { frames.append(call.body.span.bytes) }
+            // Only reads are resent, so a write's body can be freed.
+            if !call.isRead { call.body = [] }
+            pending.append((nextXid, now, call))
+            nextXid = nextXid == .max ? 1 : nextXid + 1
+        }
+        flush()
+    }
+
+    func send(credentials: [(scheme: String, secret: String)]) {
+        for (scheme, secret) in credentials {
+            appendRequest(SpecialXid.auth, .auth) { frames.append(authPacket: scheme, credentials: secret) }
+        }
+        flush()
+    }
+
+    func ping() {
+        pings.append(.now())
+        appendRequest(SpecialXid.ping, .ping) {}
+        flush()
+    }
+
+    private func appendRequest(_ xid: Int32, _ operation: OpCode, body: () -> Void) {
+        appendFrame {
+            frames.append(bigEndian: xid)
+            frames.append(bigEndian: operation.rawValue)
+            body()
+        }
+    }
+
+    private func appendFrame(_ fill: () -> Void) {
+        let start = frames.count
+        frames.append(bigEndian: Int32(0))
+        fill()
+        frames.overwrite(at: start, bigEndian: Int32(truncatingIfNeeded: frames.count - start - FrameLength.byteCount))
+    }
+
+    private func flush() {
+        let frames = frames
+        guard frames.count > 0 else { return }
+        lastSentAt = .now()
+        var buffer = channel.allocator.buffer(capacity: frames.count)
+        _ = frames.bytes.withUnsafeBytes { buffer.writeBytes($0) }
+        frames.removeAll()
+        channel.writeAndFlush(buffer, promise: nil)
+    }
+}
