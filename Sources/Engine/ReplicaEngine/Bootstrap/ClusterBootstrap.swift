@@ -173,7 +173,7 @@ package struct ClusterBootstrap: Hashable, Sendable {
             return
         }
         peers[index].facts = facts
-        judge(index, &effects)
+        validate(index, &effects)
         bootstrapIfReady(&effects)
     }
 
@@ -185,7 +185,7 @@ package struct ClusterBootstrap: Hashable, Sendable {
         }
         if let facts { for peer in peers { effects.append(.send(facts, to: peer.identity.replica)) } }
         // Validate the peers' reports that arrived while the bootstrap record was being synced.
-        for index in peers.indices { judge(index, &effects) }
+        for index in peers.indices { validate(index, &effects) }
     }
 
     // MARK: Rules
@@ -209,7 +209,7 @@ package struct ClusterBootstrap: Hashable, Sendable {
 
     /// Validates the configuration and bootstrap state that the peer at `index` reported, and adopts the peer's
     /// bootstrap record if appropriate.
-    private mutating func judge(_ index: Int, _ effects: inout [BootstrapEffect]) {
+    private mutating func validate(_ index: Int, _ effects: inout [BootstrapEffect]) {
         guard let facts = peers[index].facts else { return }
         let peer = peers[index].identity.replica
         switch phase {

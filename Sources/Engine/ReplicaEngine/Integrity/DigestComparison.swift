@@ -27,7 +27,7 @@ struct DigestComparison {
     /// In ascending order of slot.
     private var rows: [Row] = []
     /// Comparisons up to and including this slot are finished or abandoned.
-    private var judged = Slot.none
+    private var lastEvaluated = Slot.none
     /// A voter's digest differs from this replica's, and no quorum has agreed on a digest since.
     private(set) var isDisputed = false
 
@@ -43,7 +43,7 @@ struct DigestComparison {
     {
         guard let index = row(of: slot) else { return .undecided }
         rows[index].own = digest
-        return judge(index, membership, replica)
+        return evaluate(index, membership, replica)
     }
 
     /// Records a peer's digest at a slot.
@@ -53,19 +53,19 @@ struct DigestComparison {
         guard let index = row(of: slot) else { return .undecided }
         rows[index].others.removeAll { $0.replica == peer }
         rows[index].others.append((peer, digest))
-        return judge(index, membership, replica)
+        return evaluate(index, membership, replica)
     }
 
     private mutating func row(of slot: Slot) -> Int? {
-        guard slot > judged else { return nil }
+        guard slot > lastEvaluated else { return nil }
         if let index = rows.firstIndex(where: { $0.slot == slot }) { return index }
         rows.append(Row(slot: slot))
         rows.sort { $0.slot < $1.slot }
-        if rows.count > Self.rowCountMax { judged = rows.removeFirst().slot }
+        if rows.count > Self.rowCountMax { lastEvaluated = rows.removeFirst().slot }
         return rows.firstIndex { $0.slot == slot }
     }
 
-    private mutating func judge(_ index: Int, _ membership: Membership, _ replica: ReplicaID) -> Verdict {
+    private mutating func evaluate(_ index: Int, _ membership: Membership, _ replica: ReplicaID) -> Verdict {
         let row = rows[index]
         guard let own = row.own else { return .undecided }
         let told = row.others + [(replica, own)]
@@ -78,7 +78,7 @@ struct DigestComparison {
             }
         }
         for entry in told where membership.isQuorum(voters(entry.digest)) {
-            judged = max(judged, row.slot)
+            lastEvaluated = max(lastEvaluated, row.slot)
             rows.removeAll { $0.slot <= row.slot }
             isDisputed = false
             return entry.digest == own ? .agreed : .differs
