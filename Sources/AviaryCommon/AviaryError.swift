@@ -43,7 +43,8 @@ public struct AviaryError: Error, Hashable, Sendable, CustomStringConvertible {
         /// The store has stopped permanently, for the reason in the message. The write may or may not have been
         /// applied.
         public static let stopped = Code(.stopped)
-        /// The disk is full. The write was not applied. Writes succeed again once there is free space.
+        /// The disk is full, or cannot be written for the reason in the message. The write was not applied. Writes
+        /// succeed again once the cause is removed.
         public static let diskFull = Code(.diskFull)
         /// The directory is already open, in this process or another.
         public static let directoryInUse = Code(.directoryInUse)

@@ -84,7 +84,7 @@ final class EmbeddedGateway: ClientGateway {
         case .accepted:
             session.nextSequence += 1
             session.waiting.append(completion)
-        case .diskFull: completion?.resume(returning: .diskFull)
+        case .diskFull: completion?.resume(returning: .diskFull(engine.writeRefusal.message))
         case .stopped: completion?.resume(returning: .stopped(engine.stopReason ?? "the engine stopped"))
         }
     }
@@ -110,7 +110,7 @@ final class EmbeddedGateway: ClientGateway {
             // None of these writes was submitted, so none was applied.
             let outcome: WriteOutcome =
                 switch error.code {
-                case .diskFull: .diskFull
+                case .diskFull: .diskFull("the transaction log cannot be written; check its disk's free space")
                 case .stopped: .stopped(error.message)
                 default: .sessionOver
                 }

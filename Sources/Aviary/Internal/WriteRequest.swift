@@ -18,8 +18,8 @@ enum WriteOutcome: Sendable {
     /// The write was applied or was rejected at apply time. Carries the ZooKeeper error code and the reply without its
     /// header.
     case applied(error: ErrorCode, body: ResultBody)
-    /// Not submitted, because the disk is full.
-    case diskFull
+    /// Not submitted, because the log or the store cannot be written, for the given reason.
+    case diskFull(String)
     /// Not submitted, because the command exceeds the size limit.
     case tooLarge
     /// Not submitted, because the replica is not a member of its cluster.
@@ -46,7 +46,7 @@ enum WriteOutcome: Sendable {
                 \(name): the request exceeds \(Limits.embeddedWriteByteCountMax) bytes, including paths, data \
                 and ACLs
                 """)
-        case .diskFull: throw AviaryError(.diskFull, "\(name): the transaction log's disk is full; free some space")
+        case .diskFull(let reason): throw AviaryError(.diskFull, "\(name): \(reason)")
         case .leftOut:
             throw AviaryError(
                 .notReady, "\(name): this replica is not a member of the cluster; close it, or add it with cluster.add")

@@ -1,6 +1,7 @@
 internal import Consensus
 package import CoreTypes
 internal import DurableLog
+internal import PosixIO
 internal import ZnodeTree
 package import ZooKeeperWire
 
@@ -8,13 +9,25 @@ package import ZooKeeperWire
 package enum SubmitResult: Equatable, Sendable {
     /// The gateway receives the result once the command is applied.
     case accepted
-    /// Rejected because the disk is full. The session's sequence number did not advance.
+    /// Rejected because the log or the store cannot be written; `ReplicaEngine.writeRefusal` gives the cause.
+    /// The session's sequence number did not advance.
     case diskFull
     /// Rejected because the engine has stopped permanently.
     case stopped
 }
 
 extension ReplicaEngine {
+    /// The cause and the remedy, after a command was rejected with `SubmitResult.diskFull`.
+    package var writeRefusal: MaintenanceFailure {
+        if let error = log.status.shortage { return MaintenanceFailure("\(error)", isOutOfSpace: error.isOutOfSpace) }
+        guard checkpointer.schedule.isStuck(options), let failure = checkpointer.lastFailure else {
+            return MaintenanceFailure("the transaction log's disk is full; free some space", isOutOfSpace: true)
+        }
+        return MaintenanceFailure(
+            "checkpoints keep failing: \(failure.message); writes resume when a checkpoint succeeds",
+            isOutOfSpace: failure.isOutOfSpace)
+    }
+
     /// Registers a gateway, which submits commands and receives results. An engine supports at most four gateways.
     package func register(_ gateway: any ClientGateway) {
         gateways.append(gateway)

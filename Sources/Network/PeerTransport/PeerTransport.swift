@@ -369,11 +369,16 @@ package final class PeerTransport {
     func note(_ reason: ConnectionEnd, replica: ReplicaID?, endpoint: String) {
         let key = "\(reason.kind) \(replica?.rawValue ?? 0)"
         guard let suppressed = notes.admit(key, at: PeerTransport.now) else { return }
-        let what = if case .refused = reason { "peer connection refused" } else { "peer connection ended" }
+        let message =
+            switch reason {
+            case .refused(.unreachable): "peer unreachable"
+            case .refused: "peer connection refused"
+            default: "peer connection ended"
+            }
         var metadata: Logger.Metadata = [
             "address": "\(endpoint)", "reason": "\(reason)", "suppressed": "\(suppressed)",
         ]
         if let replica { metadata["replica"] = "\(delegate?.serverID(of: replica) ?? ServerID(replica))" }
-        logger.warning("\(what)", metadata: metadata)
+        logger.warning("\(message)", metadata: metadata)
     }
 }

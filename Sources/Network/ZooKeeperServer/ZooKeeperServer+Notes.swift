@@ -56,9 +56,9 @@ extension ZooKeeperServer {
 
     func noteDiskFull() {
         guard let suppressed = diskFullNote.admit(at: now) else { return }
-        let reason = engine.status.shortage ?? "the disk is full"
+        let refusal = engine.writeRefusal
         logger.error(
-            "writes are refused until disk space is freed",
-            metadata: ["reason": "\(reason)", "suppressed": "\(suppressed)"])
+            refusal.isOutOfSpace ? "writes are refused until disk space is freed" : "writes are refused",
+            metadata: ["reason": "\(refusal.message)", "suppressed": "\(suppressed)"])
     }
 }

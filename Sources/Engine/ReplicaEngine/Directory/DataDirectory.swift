@@ -314,10 +314,11 @@ package final class DataDirectory: Sendable {
     ///
     /// - Parameter incarnation: the incarnation that the bootstrap agreed on; nil to use the directory's, if it has
     ///   one.
-    func discardUnusedLog(of incarnation: Incarnation? = nil) throws(EngineError) {
+    /// - Parameter refusal: the error message for a log that has been used, in place of the default.
+    func discardUnusedLog(of incarnation: Incarnation? = nil, refusal: String? = nil) throws(EngineError) {
         var own = incarnation
         if own == nil { own = try readState()?.identity.incarnation }
-        try firstStart(of: own).refuseUsedLog(in: logPath)
+        try firstStart(of: own).refuseUsedLog(in: logPath, message: refusal)
         do throws(FileError) {
             try DurableLog.removeSegments(fileSystem: fileSystem, directory: logPath)
         } catch {
@@ -336,8 +337,8 @@ package final class DataDirectory: Sendable {
     ///
     /// See `MembershipRecord.append` for when the log records a membership.
     private func isStillOnlyVoter(_ identity: DirectoryIdentity, findsLastVoter: Bool) -> Bool {
-        guard let founders = identity.initialMembers,
-            identity.isOnlyVoter(of: founders) || findsLastVoter && identity.mayHaveServers
+        guard let initialMembers = identity.initialMembers,
+            identity.isOnlyVoter(of: initialMembers) || findsLastVoter && identity.mayHaveServers
         else { return false }
         return newestMembership().map(identity.isOnlyVoter) ?? false
     }

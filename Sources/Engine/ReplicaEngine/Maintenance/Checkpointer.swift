@@ -35,6 +35,8 @@ final class Checkpointer {
     @safe @exclusivity(unchecked) private var scrubbing: ScrubSchedule
     /// The total number of bytes written to the transaction log, as of the last tick.
     private var logByteCount: UInt64 = 0
+    /// The failure of the most recent checkpoint that failed.
+    private(set) var lastFailure: MaintenanceFailure?
     let upkeep = StoreUpkeep()
 
     private static let checkpointRetryMilliseconds: UInt64 = 2_000
@@ -231,6 +233,7 @@ final class Checkpointer {
         case .success(let report): checkpointSucceeded(report, engine)
         case .failure(let failure):
             engine.counters.failedCheckpoints += 1
+            lastFailure = failure
             engine.counters.lastMaintenanceError = failure.message
             schedule.checkpointFailed(retry: engine.now.adding(milliseconds: Self.checkpointRetryMilliseconds))
             if failure.isPermanent { engine.storeFailed("a checkpoint failed: \(failure.message)") }

@@ -56,7 +56,7 @@ struct FirstStart {
     ///
     /// A log without promises or accepted values is unused, unless it belongs to another replica that is waiting for
     /// its peers. The article *ReplicaEngine* has the safety argument.
-    func refuseUsedLog(in directory: FilePath) throws(EngineError) {
+    func refuseUsedLog(in directory: FilePath, message: String? = nil) throws(EngineError) {
         if try names(in: directory).isEmpty { return }
         let log: RecoveredLog
         do throws(LogError) {
@@ -70,6 +70,7 @@ struct FirstStart {
         let memberCount = MembershipCodec.decode(log.membership)?.members.count ?? 0
         let isOfMember = memberCount > 1 && log.identity.incarnation != incarnation
         guard log.highestSlot > .none || log.promised > .none || isOfMember else { return }
+        if let message { throw EngineError(.damaged, message) }
         throw EngineError(
             .damaged,
             "\(path): the file \"identity\" is missing, but \(directory) holds the log of a replica of cluster "

@@ -48,14 +48,9 @@ extension DataDirectory {
                 .damaged,
                 "\(path): the store has changed since the restore; empty the directory and run aviaryctl restore again")
         }
-        do throws(EngineError) {
-            try discardUnusedLog()
-        } catch {
-            throw EngineError(
-                error.kind,
-                "\(path) was restored and needs a new transaction log, but \(logPath) holds an older one; move that "
-                    + "away, or use another log directory")
-        }
+        try discardUnusedLog(
+            refusal: "\(path) was restored and needs a new transaction log, but \(logPath) holds an older one; move "
+                + "that away, or use another log directory")
         return base
     }
 }
