@@ -9,8 +9,8 @@ from support.clients import fresh_path
 from support.cluster import Cluster
 from support.jute import Reader, Writer
 from support.server import wait_until
-from support.wire import Op, Wire, multi_body, multi_create, multi_get
-from test_keeper_operations import FLAGS, listing
+from support.wire import Op, Wire, create_body, multi_body, multi_check, multi_create, multi_get
+from test_keeper_operations import FLAGS, PERSISTENT, check_stat, listing, numbered
 
 LIMIT = 16 * 1_048_576
 NO_NODE, NO_AUTH = -101, -102
@@ -99,3 +99,43 @@ def test_each_denied_read_has_its_own_result_as_in_zookeeper(shared, oracle):
             reply = wire.multi(*[multi_get(path)] * 200, op=Op.MULTI_READ)
             assert reply.error == 0, server.name
             assert reply.body[:-1] == [(Op.ERROR, NO_AUTH, NO_AUTH)] * 200
+
+
+@pytest.mark.slow
+def test_every_feature_flag_on_a_queue_of_ten_thousand_files(server):
+    """An S3Queue table writes in batches of 1,000 files, reads 10,000 at once, and is dropped in one multi."""
+    table = BLOCKS.removesuffix("/blocks/202603_")
+    names = [f"{number:020}" for number in range(10_000)]
+    paths, data = [f"{table}/{name}" for name in names], bytes(250)
+
+    def succeed(operations, op=Op.MULTI):
+        reply = wire.multi(*operations, op=op)
+        assert reply.error == 0 and [error for _, error, _ in reply.body[:-1]] == [0] * len(operations)
+        return [body for _, _, body in reply.body[:-1]]
+
+    with session(server.start()) as wire, session(server) as watcher:
+        ancestors = [table.rsplit("/", count)[0] for count in (3, 2, 1, 0)]
+        succeed([(Op.CREATE_IF_NOT_EXISTS, create_body(path)) for path in ancestors])
+        for batch in (paths[first : first + 1_000] for first in range(0, len(paths), 1_000)):
+            operations = [(Op.CHECK_NOT_EXISTS, numbered(path)) for path in batch] * 2
+            operations += [multi_create(path, data, op=Op.CREATE_2) for path in batch]
+            operations += [(Op.CREATE_IF_NOT_EXISTS, create_body(path)) for path in batch]
+            operations += [(Op.CHECK_STAT, check_stat(path, length=len(data))) for path in batch]
+            assert {stat.data_length for _, stat in succeed(operations)[2_000:3_000]} == {len(data)}
+
+        lists = [
+            (Op.FILTERED_LIST, listing(table, PERSISTENT)),
+            (Op.FILTERED_LIST_WITH_DATA, listing(table, more=(1, 1))),
+            (Op.LIST_RECURSIVE, numbered(table)),
+        ]
+        filtered, with_data, recursive = succeed(lists, Op.MULTI_READ)
+        assert (filtered[0], with_data[3], sorted(recursive)) == (names, [data] * len(paths), paths)
+
+        assert watcher.multi(*[multi_get(path, watch=True) for path in paths], op=Op.MULTI_READ).error == 0
+        with session(server) as subtree:
+            assert subtree.call(Op.ADD_WATCH, numbered(table, 1)).error == 0
+            succeed([(Op.TRY_REMOVE, numbered(path)) for path in paths[:1_000]] * 2)
+            succeed([multi_check(table), (Op.REMOVE_RECURSIVE, numbered(table, 10_000))])
+            for each in (watcher, subtree):
+                assert sorted(each.receive().path for _ in paths) == paths
+        assert wire.exists(table).error == NO_NODE

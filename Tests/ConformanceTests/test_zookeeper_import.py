@@ -10,7 +10,7 @@ from support.server import Aviary, ZooKeeper, wait_until
 from support.wire import CONTAINER, EPHEMERAL, Op, Wire
 from test_reconfig_like_zookeeper import Side, Theirs
 
-DIRECTORY_NOT_USABLE = 73
+CORRUPT, DIRECTORY_NOT_USABLE = 65, 73
 
 
 def launch_ensemble_of_one(member):
@@ -43,6 +43,32 @@ def test_a_client_that_saw_a_later_epoch_resumes_its_session(tmp_path):
             assert wire.attach(session, timeout=40_000, seen=seen).session_id == session.session_id
             assert wire.exists("/member").body.ephemeral_owner == session.session_id
             assert made["last_zxid"] == written < seen < made["first_zxid"] <= wire.create("/later").zxid
+
+
+@pytest.mark.slow
+def test_a_missing_log_at_the_start_of_an_epoch_is_refused(tmp_path):
+    """ZooKeeper starts on the same files, without the writes of the missing log."""
+    settings = {"initLimit": 10, "syncLimit": 5, "standaloneEnabled": "false", "snapCount": 10, "preAllocSize": 64}
+    with Side(tmp_path, Theirs, settings | {"digest.enabled": "false"}) as ensemble:
+        member = ensemble[1]
+        member.named = [member]
+        for epoch in (1, 2):
+            launch_ensemble_of_one(member)
+            with Wire(member.port) as wire:
+                wire.connect(timeout=40_000)
+                zxids = [wire.create(f"/{epoch}-{number}").zxid for number in range(30)]
+            member.kill()
+        files, first = member.data / "version-2", zxids[0] >> 32 << 32
+        for snapshot in files.glob("snapshot.*"):
+            if int(snapshot.suffix[1:], 16) >= first:
+                snapshot.unlink()
+        aviaryctl("import-zookeeper", member.data, tmp_path / "complete")
+        (files / f"log.{first + 1:x}").unlink()
+        assert "gap between zxids" in aviaryctl("import-zookeeper", member.data, tmp_path / "gap", status=CORRUPT)
+        launch_ensemble_of_one(member)
+        with Wire(member.port) as wire:
+            wire.connect()
+            assert [wire.exists(path).error == 0 for path in ("/1-29", "/2-0", "/2-29")] == [True, False, True]
 
 
 @pytest.mark.slow
