@@ -6,7 +6,8 @@ let administratorGuideKeys = """
     admin.needClientAuth admin.portUnification admin.rateLimiterIntervalInMS admin.restore.enabled
     admin.serverAddress admin.serverPort admin.snapshot.enabled advancedFlowControlEnabled audit.enable
     audit.impl.class authProvider autopurge.purgeInterval autopurge.snapRetainCount bitHashCacheSize
-    client.certReload client.portUnification clientPort clientPortAddress clientPortListenBacklog
+    client.certReload client.portUnification clientCnxnSocket
+    clientPort clientPortAddress clientPortListenBacklog
     clientTcpKeepAlive cnxTimeout commitLogCount commitProcessor.maxCommitBatchSize
     commitProcessor.maxReadBatchSize commitProcessor.numWorkerThreads connectToLearnerMasterLimit
     connectionDecreaseRatio connectionDropDecrease connectionDropIncrease connectionFreezeTime

@@ -4,7 +4,7 @@ enum MetricCatalog {
     ///
     /// - Parameter type: nil for a counter or a gauge.
     static func header(_ name: String, type: String? = nil) -> String {
-        let help = (counters[name] ?? others[name]).map { "# HELP \(name) \($0)\n" } ?? ""
+        let help = (counters[name] ?? others[MetricAliases.original(of: name)]).map { "# HELP \(name) \($0)\n" } ?? ""
         return help + "# TYPE \(name) \(type ?? (counters[name] == nil ? "gauge" : "counter"))\n"
     }
 

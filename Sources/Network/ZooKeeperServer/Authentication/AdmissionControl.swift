@@ -71,18 +71,18 @@ final class AdmissionControl {
             connection.reject(Self.budgetSpent)
             return false
         }
-        if connection.login.isStranger { return true }
+        if connection.login.isUnauthenticated { return true }
         let loser = unauthenticated.add(connection, from: address, at: now)
-        connection.login.isStranger = loser !== connection
+        connection.login.isUnauthenticated = loser !== connection
         loser?.reject(
-            "too many unauthenticated connections (aviary.maxStrangers, aviary.maxStrangersPerAddress)")
+            "too many unauthenticated connections (aviary.maxUnauthenticated, aviary.maxUnauthenticatedPerAddress)")
         return loser !== connection
     }
 
     /// Unregisters a connection that has authenticated or closed.
     func release(_ connection: ClientConnection, hasFailed: Bool) {
-        guard connection.login.isStranger else { return }
-        connection.login.isStranger = false
+        guard connection.login.isUnauthenticated else { return }
+        connection.login.isUnauthenticated = false
         unauthenticated.remove(connection)
         waiting.removeAll { $0.connection === connection }
         if hasFailed { failures.noteFailure(of: connection.identities.address, at: connection.server.now) }

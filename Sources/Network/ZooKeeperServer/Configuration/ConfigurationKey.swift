@@ -59,6 +59,8 @@ enum ConfigurationKey: Sendable {
         "aviary.allowSkipACL": .deferred,
         "aviary.closedRoot": .deferred,
         "aviary.showAllNames": .deferred,
+        "aviary.maxUnauthenticated": .deferred,
+        "aviary.maxUnauthenticatedPerAddress": .deferred,
         "aviary.maxStrangers": .deferred,
         "aviary.maxStrangersPerAddress": .deferred,
         "aviary.auditFile": .deferred,

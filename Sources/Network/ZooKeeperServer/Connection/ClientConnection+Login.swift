@@ -12,7 +12,7 @@ struct LoginState {
     /// The connection lacks a required identity, so only authentication requests are answered.
     var isRequired: Bool
     /// The connection is in `AdmissionControl`'s list of unauthenticated connections.
-    var isStranger = false
+    var isUnauthenticated = false
     var isEncrypted = false
     var isInHandshake = false
     /// Another thread is verifying the connection's credentials.

@@ -94,7 +94,7 @@ extension ZooKeeperServer {
             ("sum_fsynctime", "\(syncTimes.sumNanoseconds / 1_000_000)"),
         ]
         pairs += quantiles("fsynctime", syncTimes)
-        return pairs + replica.more
+        return MetricAliases.added(to: pairs + replica.more)
     }
 
     /// The metrics that ZooKeeper reports only in a cluster.

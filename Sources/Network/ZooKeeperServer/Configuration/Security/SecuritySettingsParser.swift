@@ -28,9 +28,11 @@ struct SecuritySettingsParser {
         for key in ["outstandingHandshake.limit", "netty.server.outstandingHandshake.limit"] {
             if let count = values.number(key, -1...65_536), count > 0 { settings.unauthenticatedCountMax = count }
         }
-        if let count = values.number("aviary.maxStrangers", 1...65_536) { settings.unauthenticatedCountMax = count }
-        if let count = values.number("aviary.maxStrangersPerAddress", 1...65_536) {
-            settings.unauthenticatedPerAddressMax = count
+        for key in ["aviary.maxStrangers", "aviary.maxUnauthenticated"] {
+            if let count = values.number(key, 1...65_536) { settings.unauthenticatedCountMax = count }
+            if let count = values.number(key + "PerAddress", 1...65_536) {
+                settings.unauthenticatedPerAddressMax = count
+            }
         }
         return settings
     }

@@ -57,7 +57,7 @@ enum HonoredSettings {
                 + "`ssl.quorum.crl.location`."),
         row(
             "netty.server.outstandingHandshake.limit outstandingHandshake.limit", .deferred,
-            "The same as `aviary.maxStrangers`."),
+            "The same as `aviary.maxUnauthenticated`."),
         row(
             "DigestAuthenticationProvider.enabled", .deferred, "With `false`, ACLs may still name `digest` identities."),
         row("DigestAuthenticationProvider.superDigest superDigest", .deferred),

@@ -65,7 +65,8 @@ enum IgnoredSettings {
         row(
             "connectionMaxTokens connectionTokenFillTime connectionTokenFillCount connectionFreezeTime "
                 + "connectionDropIncrease connectionDropDecrease connectionDecreaseRatio connection_throttle_*",
-            "connections are limited by number, not by rate: see maxCnxns, maxClientCnxns and aviary.maxStrangers"),
+            "connections are limited by number, not by rate: see maxCnxns, maxClientCnxns and aviary.maxUnauthenticated"
+        ),
         row(
             "requestThrottleLimit requestThrottleStallTime requestThrottleDropStale requestStaleLatencyCheck "
                 + "requestStaleConnectionCheck request_throttle* request_stale_* throttledOpWaitTime "
@@ -75,6 +76,7 @@ enum IgnoredSettings {
         row(
             "serverCnxnFactory netty.* nio.* commitProcessor.*",
             "it selects or tunes ZooKeeper's network and request threads; see aviary.clientLoops"),
+        row("clientCnxnSocket", "it configures only ZooKeeper's Java client"),
         row("enableEagerACLCheck", "ACLs are checked when a write is applied, with the same result for the client"),
         row("messageTracker.*", "it enables a debugging log of ZooKeeper's replication protocol"),
         row(
