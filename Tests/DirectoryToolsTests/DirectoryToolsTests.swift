@@ -49,7 +49,7 @@ struct DirectoryToolsTests {
         try await withScratchDirectory { scratch in
             let written = try await WrittenDirectory(in: scratch, isStopped: isStopped)
             let before = try contents(of: written.path)
-            let summary = DirectorySummary(try StoppedDirectory(written.path, logDirectory: nil))
+            let summary = try DirectorySummary(StoppedDirectory(written.path, logDirectory: nil))
             #expect(try contents(of: written.path) == before)
             #expect(summary.problems.isEmpty)
             #expect(summary.log?.recovered.report.wasCleanStop == isStopped)
@@ -141,7 +141,7 @@ struct DirectoryToolsTests {
                     try write(bytes[offset], at: offset, to: file)
                 }
             }
-            let summary = DirectorySummary(try StoppedDirectory(written.path, logDirectory: nil))
+            let summary = try DirectorySummary(StoppedDirectory(written.path, logDirectory: nil))
             #expect(summary.problems.isEmpty)
         }
     }
@@ -153,7 +153,7 @@ struct DirectoryToolsTests {
 
     private func look(at path: String) {
         guard let directory = try? StoppedDirectory(path, logDirectory: nil) else { return }
-        let summary = DirectorySummary(directory)
+        let summary = try DirectorySummary(directory)
         guard summary.problems.isEmpty, let tree = try? directory.openTree(), (try? tree.advance()) != nil else {
             return
         }

@@ -1,9 +1,13 @@
 import ArgumentParser
 import Aviary
+import Consensus
+import CoreTypes
 import DirectoryTools
 import DurableLog
 import Glibc
+import PosixIO
 import ReplicaEngine
+import SystemPackage
 import ToolOutput
 
 /// Edits individual znodes in the data directory of a stopped server.
@@ -30,7 +34,8 @@ struct EditCommand: AsyncParsableCommand {
     fileprivate static func run(
         _ place: DirectoryOptions, _ archive: String?, _ body: (MetadataStore) async throws -> Void
     ) async throws {
-        try requireSoleVoter(place)
+        let incarnation = try requireSoleVoter(place)
+        defer { restoreOwner(place, archive, incarnation) }
         do throws(any Error) {
             var options = StoreOptions()
             options.logDirectory = place.logDirectory
@@ -58,13 +63,22 @@ struct EditCommand: AsyncParsableCommand {
         }
     }
 
+    /// Gives the files that the embedded store has written as root to the owner of the data directory.
+    private static func restoreOwner(_ place: DirectoryOptions, _ archive: String?, _ incarnation: Incarnation) {
+        try? DataDirectory.existing(place.directory, logDirectory: place.logDirectory).release()
+        guard let archive else { return }
+        let fileSystem = RealFileSystem()
+        let folder = LogArchive(FilePath(archive), incarnation, fileSystem: fileSystem).folder
+        fileSystem.inheritOwner(at: folder, from: FilePath(place.directory))
+    }
+
     /// Fails unless the directory has been started before and belongs to a standalone server or to the only voter of
     /// its cluster. Opening a directory that was never started would bootstrap a new cluster, and editing one replica
     /// of a larger cluster would make it diverge from its peers.
-    private static func requireSoleVoter(_ place: DirectoryOptions) throws {
+    private static func requireSoleVoter(_ place: DirectoryOptions) throws -> Incarnation {
         do throws(EngineError) {
             let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
-            if directory.hasLog, directory.state.isSoleVoter { return }
+            if directory.hasLog, directory.state.isSoleVoter { return directory.state.identity.incarnation }
             let reason =
                 directory.hasLog
                 ? """

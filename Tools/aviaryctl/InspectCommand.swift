@@ -28,7 +28,7 @@ struct InspectCommand: ParsableCommand {
     func run() throws {
         let summary: DirectorySummary
         do throws(EngineError) {
-            summary = DirectorySummary(try StoppedDirectory(place.directory, logDirectory: place.logDirectory))
+            summary = try DirectorySummary(StoppedDirectory(place.directory, logDirectory: place.logDirectory))
         } catch {
             printError("aviaryctl: \(error)")
             throw ExitCode(error)
@@ -86,7 +86,7 @@ struct InspectCommand: ParsableCommand {
         switch summary.state {
         case .awaitingBootstrap(let identity):
             return [("replica", "\(identity.replica.rawValue), in a cluster that has not bootstrapped yet")]
-        case .restored(_, nil): return [("state", "incomplete restore; run aviaryctl restore again")]
+        case .restored(_, nil): return [("state", "incomplete restore or import")]
         case .restored(_, let base?): return [("state", "restored from a snapshot, not started yet; base \(base.text)")]
         case .founded(let identity):
             let isAlone = identity.initialMembers == nil

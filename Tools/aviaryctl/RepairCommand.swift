@@ -105,7 +105,7 @@ struct RepairCommand: ParsableCommand {
 
     private func text(_ step: DirectoryRepair.Step) -> String {
         switch step {
-        case .restoreIdentity: "restore the corrupt identity file from its copy"
+        case .restoreIdentity: "restore the identity file from its copy"
         case .restoreHeaders: "restore the corrupt segment headers from their copies"
         case .setAsideSnapshot(let file): "move \(file) aside"
         case .setAsideSegments(let files, _): "move \(files.count) obsolete segments aside"

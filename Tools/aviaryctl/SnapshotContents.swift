@@ -39,7 +39,9 @@ struct ScratchOptions: ParsableArguments {
     @Option(help: "The directory for temporary files. (default: TMPDIR or /tmp)")
     var scratch: String?
 
-    var path: String { scratch ?? getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp" }
+    var path: String { scratch ?? Self.defaultPath }
+
+    static var defaultPath: String { getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp" }
 }
 
 struct VerifySnapshot: ParsableCommand {

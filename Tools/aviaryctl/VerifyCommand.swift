@@ -27,7 +27,7 @@ struct VerifyCommand: ParsableCommand {
     @Flag(
         help: """
             Also rebuild the tree from the newest snapshot and the log, in a temporary directory next to the data \
-            directory, and compare it with the store.
+            directory or else in TMPDIR, and compare it with the store.
             """)
     var replay = false
     @Flag(help: "Print one JSON array: part, whole, text.")
@@ -48,7 +48,10 @@ struct VerifyCommand: ParsableCommand {
             }
             if replay, findings.allSatisfy(\.isWhole) {
                 let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
-                let check = ReplayCheck(directory, scratch: FilePath(place.directory + ".scratch"))
+                let parent = place.directory + "/.."
+                let isWritable = access(parent, W_OK) == 0
+                let folder = FilePath(isWritable ? parent : ScratchOptions.defaultPath)
+                let check = ReplayCheck(directory, scratch: folder.appending("aviaryctl-replay"))
                 let (isWhole, text) = try check.run { printError($0) }
                 findings.append(DirectoryCheck.Finding(part: "replay", isWhole: isWhole, text: text))
             }

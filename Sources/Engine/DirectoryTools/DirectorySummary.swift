@@ -1,6 +1,7 @@
 package import Consensus
 package import CoreTypes
 package import DurableLog
+internal import PosixIO
 package import ReplicaEngine
 internal import SnapshotFile
 package import SystemPackage
@@ -51,11 +52,19 @@ package struct DirectorySummary: Sendable {
     /// The problems that the next start repairs automatically.
     package var notices: [String] = []
 
-    package init(_ directory: StoppedDirectory) {
+    /// - Throws: if a file cannot be read for lack of a permission or a resource.
+    package init(_ directory: StoppedDirectory) throws(EngineError) {
         path = directory.directory.path
         state = directory.state
         serverIDs = state.serverIDs
         if case .awaitingBootstrap = state { return }
+        if case .restored(_, nil) = state {
+            problems.append("a restore, import or repair was interrupted; run the same command again")
+            return
+        }
+        if (try? directory.directory.fileSystem.exists(path.appending("identity"))) == false {
+            problems.append("the file \"identity\" is missing; run aviaryctl repair to restore it from its copy")
+        }
         readSnapshots(directory)
         var log: StoppedLog?
         do throws(EngineError) {
@@ -74,6 +83,7 @@ package struct DirectorySummary: Sendable {
                         + "it from the other replicas")
             }
         } catch {
+            if error.isAccessFailure { throw error }
             // A corrupt store is only a notice if there are other voters, because the server then replaces the store
             // with a snapshot from a peer.
             if error.kind == .damagedStore, !state.isSoleVoter {

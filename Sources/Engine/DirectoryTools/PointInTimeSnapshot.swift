@@ -130,11 +130,13 @@ package struct PointInTimeSnapshot {
         }
         if usesStore, let found = try copyStore(to: scratch, onStep) { return found }
         var reasons: [String] = []
-        for path in candidates(&reasons) {
+        for path in try candidates(&reasons) {
             do throws(EngineError) {
                 let found = try load(path, into: scratch, onStep)
                 if !moment.precedes(found.tree.lastZxid, found.tree.lastTime) { return found }
             } catch {
+                // An older snapshot may lack writes that only this one has.
+                if error.isAccessFailure { throw error }
                 reasons.append("\(error)")
             }
         }
@@ -165,7 +167,7 @@ package struct PointInTimeSnapshot {
     /// Returns the snapshots that may be old enough for the requested point in time, newest first. If that point is a
     /// wall-clock time, snapshots written after it come last. They are still worth trying, because their last command
     /// may be earlier than that time.
-    private func candidates(_ reasons: inout [String]) -> [FilePath] {
+    private func candidates(_ reasons: inout [String]) throws(EngineError) -> [FilePath] {
         var (sure, doubtful): ([(Slot, FilePath)], [(Slot, FilePath)]) = ([], [])
         for place in [directory.directory.snapshotPath, directory.archive].compactMap(\.self) {
             let snapshots = SnapshotDirectory(place, fileSystem: fileSystem)
@@ -173,12 +175,16 @@ package struct PointInTimeSnapshot {
                 let path = snapshots.path(of: slot)
                 do throws(SnapshotError) {
                     let header = try SnapshotReader(path, fileSystem: fileSystem).header
-                    if !moment.precedes(header.zxid, header.time) {
+                    if header.cluster != directory.state.cluster {
+                        reasons.append("\(path) belongs to another cluster")
+                    } else if !moment.precedes(header.zxid, header.time) {
                         sure.append((slot, path))
                     } else if case .time = moment {
                         doubtful.append((slot, path))
                     }
                 } catch {
+                    let failure = EngineError(snapshot: error)
+                    if failure.isAccessFailure { throw failure }
                     reasons.append("\(error)")
                 }
             }
@@ -191,8 +197,10 @@ package struct PointInTimeSnapshot {
     ) throws(EngineError) -> StoppedTree? {
         // Open the store without the transaction log. Only its contents matter here, not whether the log continues from
         // its checkpoint.
-        let store = directory.directory.storePath
-        guard let store = try? StoppedTree.openStore(in: store, isReadOnly: true, checksPages: true),
+        let store = try EngineError.unlessCorrupt { () throws(EngineError) in
+            try StoppedTree.openStore(in: directory.directory.storePath, isReadOnly: true, checksPages: true)
+        }
+        guard let store,
             let own = try? StoppedTree(nil, store, isScratch: false), own.checkpointSlot > .none,
             !moment.precedes(own.tree.lastZxid, own.tree.lastTime)
         else { return nil }

@@ -121,7 +121,7 @@ package final class StoppedDirectory {
 
     /// Whether the path is a data directory.
     package static func isThere(_ path: String) -> Bool {
-        (try? RealFileSystem().exists(FilePath(path).appending("identity"))) ?? false
+        (try? DataDirectory.exists(at: FilePath(path))) ?? false
     }
 
     /// Whether the directory has a log. It has none before its first start.

@@ -94,6 +94,9 @@ package final class StoppedTree {
     static func openStore(
         in directory: FilePath, isReadOnly: Bool, checksPages: Bool = false
     ) throws(EngineError) -> ZnodeStore {
+        if isReadOnly, !ZnodeStore.isThere(in: directory, RealFileSystem()) {
+            throw EngineError(.damagedStore, "\(directory): the file znodes.mdb is missing; run aviaryctl rebuild")
+        }
         var options = ZnodeStoreOptions()
         if checksPages { options.pagesCheckedByteCountMax = .max }
         options.isReadOnly = isReadOnly
@@ -142,7 +145,7 @@ package final class StoppedTree {
             log = own
             source = OwnLog(directory, own, isLossy: isLossy)
         } catch {
-            guard isLossy else { throw error }
+            guard isLossy, !error.isAccessFailure, error.kind != .newerVersion else { throw error }
             (log, source, lostLog) = (nil, nil, error)
         }
     }

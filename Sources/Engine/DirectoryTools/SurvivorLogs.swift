@@ -46,7 +46,10 @@ final class SurvivorLogs: ProposalSource {
     /// - Parameter checkpoint: the slot after which reading starts.
     init(_ directories: [StoppedDirectory], after checkpoint: Slot) throws(EngineError) {
         for directory in directories where directory.hasLog {
-            guard let log = try? directory.openLog(firstSlotNeeded: checkpoint.next) else {
+            let log = try EngineError.unlessCorrupt { () throws(EngineError) in
+                try directory.openLog(firstSlotNeeded: checkpoint.next)
+            }
+            guard let log else {
                 doubts.isLogIncomplete = true
                 continue
             }

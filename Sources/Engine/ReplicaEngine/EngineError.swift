@@ -22,9 +22,24 @@ package struct EngineError: Error, CustomStringConvertible, Sendable, Equatable 
 
     package var kind: Kind
     package var description: String
+    /// Whether a permission, a lock or a resource was missing. Such an error says nothing about the data, so a tool must
+    /// stop instead of reporting corruption or continuing without the file.
+    package var isAccessFailure: Bool
 
-    package init(_ kind: Kind, _ description: String) {
+    /// - Parameter isDiskError: the disk reported that it has lost the data.
+    package init(_ kind: Kind, _ description: String, isDiskError: Bool = false) {
         self.kind = kind
         self.description = description
+        isAccessFailure = !isDiskError && [.directoryInUse, .directoryNotUsable, .diskFull].contains(kind)
+    }
+
+    /// Returns the result of `body`, or nil if the data that it reads is corrupt. Rethrows an access failure.
+    package static func unlessCorrupt<Value>(_ body: () throws(EngineError) -> Value) throws(EngineError) -> Value? {
+        do throws(EngineError) {
+            return try body()
+        } catch {
+            if error.isAccessFailure { throw error }
+            return nil
+        }
     }
 }

@@ -102,6 +102,35 @@ int aviary_allocate(int descriptor, uint64_t count) {
 
 int aviary_make_directory(const char *path) { return mkdir(path, 0700) == 0 ? 0 : -errno; }
 
+// Checks and changes each file through one descriptor, because the new owner can replace names at any time.
+static void inherit_owner(int parent, const char *name, const struct stat *owner, int levels_left) {
+    int descriptor = openat(parent, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    if (descriptor < 0) return;
+    struct stat status;
+    int is_owned = fstat(descriptor, &status) == 0 &&
+                   (S_ISDIR(status.st_mode) || (S_ISREG(status.st_mode) && status.st_nlink == 1)) &&
+                   (status.st_uid != 0 || fchown(descriptor, owner->st_uid, owner->st_gid) == 0);
+    DIR *entries = is_owned && S_ISDIR(status.st_mode) && levels_left > 0 ? fdopendir(descriptor) : NULL;
+    if (!entries) {
+        close(descriptor);
+        return;
+    }
+    for (struct dirent *entry; (entry = readdir(entries));) {
+        if (entry->d_name[0] == '.' || strcmp(entry->d_name, "lost+found") == 0) continue;
+        inherit_owner(descriptor, entry->d_name, owner, levels_left - 1);
+    }
+    closedir(entries);
+}
+
+void aviary_inherit_owner(const char *directory, const char *name, const char *model) {
+    struct stat owner;
+    if (geteuid() != 0 || stat(model, &owner) != 0 || owner.st_uid == 0) return;
+    int parent = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (parent < 0) return;
+    inherit_owner(parent, name, &owner, 3);
+    close(parent);
+}
+
 int aviary_rename(const char *source, const char *target) { return rename(source, target) == 0 ? 0 : -errno; }
 
 // Returns whether the contents of a removed file are unreachable, even after a crash, so that the file can safely be

@@ -25,6 +25,9 @@ package struct FileError: Error, Equatable, Sendable, CustomStringConvertible {
         isOutOfSpace || errno == .tooManyOpenFiles || errno == .tooManyOpenFilesInSystem || errno == .noMemory
     }
 
+    /// Whether the disk has lost the data: EIO, EBADMSG or EUCLEAN. Other errors say nothing about the file's contents.
+    package var provesCorruption: Bool { errno == .ioError || errno == .badMessage || errno.rawValue == 117 }
+
     package var description: String {
         let place = offset.map { " at offset \($0)" } ?? ""
         let advice = remedy.map { "; \($0)" } ?? ""

@@ -83,6 +83,13 @@ package final class RealFileSystem: FileSystem {
 }
 
 extension RealFileSystem {
+    /// If this process runs as root, gives root's files at and below `path` to the owner of `model`.
+    package func inheritOwner(at path: FilePath, from model: FilePath) {
+        guard let name = path.lastComponent?.string else { return }
+        let parent = path.removingLastComponent()
+        unsafe aviary_inherit_owner(parent.isEmpty ? "." : parent.string, name, model.string)
+    }
+
     /// Decompresses a gzip file into a new file.
     ///
     /// - Returns: false if gzip(1) fails, for example because the source is corrupt.

@@ -156,6 +156,7 @@ package struct DirectoryRepair {
             _ = try trial.run(EngineError(.damagedStore, "the store is corrupt"))
             plan.steps.append(.rebuildStore)
         } catch {
+            if error.isAccessFailure { throw error }
             try planLoss(directory, "\(error)", isStoreDamaged: true, &plan)
         }
     }
@@ -232,6 +233,7 @@ package struct DirectoryRepair {
                 plan.steps.append(.setAsideSegments(log.segments[...last].map(\.path), first))
             }
         } catch {
+            if EngineError(log: error).isAccessFailure { throw EngineError(log: error) }
             // This server is the only voter, but other members may have the missing records.
             if case .founded(let identity) = directory.state, identity.initialMembers != nil,
                 directory.directory.newestMembership()?.members.count != 1,

@@ -11,19 +11,28 @@ package import SystemPackage
 /// LOCK  identity  identity.copy  life  log/  store/  snapshots/
 /// ```
 ///
-/// The log may be in a separate directory. Two data directories could refer to the same one, directly or through
-/// symbolic links, so the log's directory has its own lock. That lock is on the directory itself, not on a file,
-/// because the log may also be directly in the data directory, whose `LOCK` file is already held.
+/// The log may be in a separate directory.
 ///
 /// Crash safety of the first start: the log and the store are created first, and the identity file last. Nothing is
 /// acknowledged before the identity is durable. So a directory without an identity holds no acknowledged data, unless
 /// the file was deleted, which the log would reveal.
 package final class DataDirectory: Sendable {
+    /// Who opens the directory.
+    package enum Access: Sendable {
+        case server
+        /// An offline tool. It accepts a read-only file system, and a missing identity file if the copy is intact.
+        case tool
+        /// A tool that reads the log and the snapshots of a running server. It takes no lock and writes nothing.
+        case unlocked
+    }
+
     package let path: FilePath
     package let logPath: FilePath
     package let fileSystem: any FileSystem
-    private let lock: any DirectoryLock
-    private let logLock: any DirectoryLock
+    package let access: Access
+    private let locks: DirectoryLocks?
+    /// Nil unless an offline tool opened the directory.
+    let permissions: DirectoryPermissions?
 
     package var storePath: FilePath { path.appending("store") }
     package var snapshotPath: FilePath { path.appending("snapshots") }
@@ -40,33 +49,14 @@ package final class DataDirectory: Sendable {
 
     /// Creates the data directory and the log's directory if they are missing, and locks both.
     package init(
-        _ path: FilePath, logDirectory: FilePath?, fileSystem: any FileSystem
+        _ path: FilePath, logDirectory: FilePath?, fileSystem: any FileSystem, access: Access = .server
     ) throws(EngineError) {
         self.path = path
         self.logPath = logDirectory ?? Self.logPath(in: path)
         self.fileSystem = fileSystem
-        do throws(FileError) {
-            try fileSystem.createDirectories(path)
-        } catch {
-            throw EngineError(file: error, purpose: "cannot create or access the data directory")
-        }
-        do throws(DirectoryLockError) {
-            lock = try fileSystem.lockDirectory(path)
-        } catch {
-            throw EngineError(lock: error, purpose: "cannot lock the data directory")
-        }
-        do throws(FileError) {
-            try fileSystem.createDirectories(logPath)
-            try fileSystem.createDirectories(path.appending("store"))
-            try fileSystem.createDirectories(path.appending("snapshots"))
-        } catch {
-            throw EngineError(file: error, purpose: "cannot create the log, store and snapshot directories")
-        }
-        do throws(DirectoryLockError) {
-            logLock = try fileSystem.lockDirectoryItself(logPath)
-        } catch {
-            throw EngineError(lock: error, purpose: "cannot lock the transaction log directory")
-        }
+        self.access = access
+        permissions = access == .tool ? DirectoryPermissions(path, logPath: logPath) : nil
+        locks = access == .unlocked ? nil : try DirectoryLocks(path, logPath: logPath, fileSystem, allowsReadOnly: access == .tool)
     }
 
     /// Creates and locks a directory for a replica to serve. A directory without an identity must pass the checks of
@@ -113,7 +103,7 @@ package final class DataDirectory: Sendable {
 
     private func readIdentityFile() throws(EngineError) -> DirectoryState? {
         do throws(EngineError) {
-            return try Self.state(from: identityPath, fileSystem)
+            return try readOriginalIdentity()
         } catch {
             guard error.kind == .damaged, let copy = try? Self.state(from: identityCopyPath, fileSystem) else {
                 throw error
@@ -125,6 +115,12 @@ package final class DataDirectory: Sendable {
             guard (try? DurableLog.owner(fileSystem: fileSystem, directory: logPath)) == .some(nil) else { throw error }
             return copy
         }
+    }
+
+    private func readOriginalIdentity() throws(EngineError) -> DirectoryState? {
+        let state = try Self.state(from: identityPath, fileSystem)
+        if state == nil, access == .tool { throw EngineError(.damaged, "\(identityPath): the file is missing") }
+        return state
     }
 
     /// Reads an identity file; nil if the file does not exist.
@@ -147,7 +143,7 @@ package final class DataDirectory: Sendable {
     /// Describes the corruption of the identity file if its copy is intact; nil otherwise.
     package func identityCorruption() -> String? {
         do throws(EngineError) {
-            _ = try Self.state(from: identityPath, fileSystem)
+            _ = try readOriginalIdentity()
             return nil
         } catch {
             return (try? readState()) == nil ? nil : "\(error)"
@@ -371,10 +367,10 @@ package final class DataDirectory: Sendable {
         return "set dataLogDir or --log-dir to this directory's log, or restore the log from a backup"
     }
 
-    /// Releases the locks.
+    /// Releases the locks. A tool that runs as root first gives its files to the directory's owner.
     package func release() {
-        logLock.release()
-        lock.release()
+        permissions?.restoreOwner()
+        locks?.release()
     }
 }
 
@@ -382,14 +378,6 @@ extension EngineError {
     /// Wraps a file system error. The description gives `purpose`, then the file, operation and cause.
     package init(file error: FileError, purpose: String) {
         let kind: Kind = error.isOutOfSpace ? .diskFull : .directoryNotUsable
-        self.init(kind, "\(purpose): \(error)")
-    }
-
-    /// Wraps a failure to lock a directory.
-    fileprivate init(lock error: DirectoryLockError, purpose: String) {
-        switch error {
-        case .inUse: self.init(.directoryInUse, error.description)
-        case .failed(let cause): self.init(file: cause, purpose: purpose)
-        }
+        self.init(kind, "\(purpose): \(error)", isDiskError: error.provesCorruption)
     }
 }

@@ -3,7 +3,7 @@ internal import CoreTypes
 internal import DurableLog
 internal import PosixIO
 internal import SnapshotFile
-internal import SystemPackage
+package import SystemPackage
 internal import ZnodeStore
 
 /// Reads all of a data directory that is not in use, and reports corruption. Changes nothing except the lock.
@@ -40,41 +40,51 @@ package struct DirectoryCheck {
     /// - Parameters:
     ///   - onPart: called before each part. Checking a part takes as long as reading it from disk.
     ///   - onProgress: called periodically with the number of znodes checked and the total number in the store.
+    /// - Throws: if a file cannot be read for lack of a permission or a resource, which is not corruption.
     package func run(
         onPart: (String) -> Void, onProgress: @escaping @Sendable (UInt64, UInt64) -> Void = { _, _ in }
-    ) -> [Finding] {
+    ) throws(EngineError) -> [Finding] {
         defer { directory.release() }
         var findings: [Finding] = []
-        func check(_ part: String, _ body: () -> (Bool, String)) {
+        func check(_ part: String, _ body: () throws(EngineError) -> (Bool, String)) throws(EngineError) {
             onPart(part)
-            let (isWhole, text) = body()
+            let (isWhole, text) = try body()
             findings.append(Finding(part: part, isWhole: isWhole, text: text))
         }
-        check("identity", identity)
+        try check("identity", identity)
         // A directory that awaits its cluster's bootstrap holds nothing else, except for a restored store.
         switch try? directory.readState() {
         case .awaitingBootstrap, .restored(_, nil): return findings
         case .restored(_, .some):
-            check("store") { store(onProgress) }
+            try check("store") { () throws(EngineError) in try store(onProgress) }
             return findings
         default: break
         }
-        check("log", log)
-        check("store") { store(onProgress) }
+        try check("log", log)
+        try check("store") { () throws(EngineError) in try store(onProgress) }
         let snapshots = SnapshotDirectory(directory.snapshotPath, fileSystem: directory.fileSystem)
+        var slots: [Slot] = []
         do throws(SnapshotError) {
-            for slot in try snapshots.slots() {
-                check(snapshots.path(of: slot).lastComponent?.string ?? "snapshot") { snapshot(snapshots, slot) }
-            }
+            slots = try snapshots.slots()
         } catch {
-            findings.append(Finding(part: "snapshots", isWhole: false, text: error.description))
+            findings.append(Finding(part: "snapshots", isWhole: false, text: try corruption(EngineError(snapshot: error))))
         }
-        check("fit", fit)
+        for slot in slots {
+            let name = snapshots.path(of: slot).lastComponent?.string ?? "snapshot"
+            try check(name) { () throws(EngineError) in try snapshot(snapshots, slot) }
+        }
+        try check("fit", fit)
         return findings
     }
 
+    /// Returns the description of an error that shows corruption, and throws any other error.
+    private func corruption(_ error: EngineError) throws(EngineError) -> String {
+        if error.isAccessFailure { throw error }
+        return error.description
+    }
+
     /// Checks that the identity, the store and the log are consistent with each other.
-    private func fit() -> (Bool, String) {
+    private func fit() throws(EngineError) -> (Bool, String) {
         guard let identity = try? directory.readIdentity() else {
             return (false, "cannot check consistency without an identity file")
         }
@@ -82,7 +92,7 @@ package struct DirectoryCheck {
         do throws(StoreError) {
             slot = try ZnodeStore.checkpointSlot(in: directory.storePath) ?? .none
         } catch {
-            return (false, error.description)
+            return (false, try corruption(EngineError(store: error)))
         }
         do throws(LogError) {
             let log = try DurableLog.inspect(
@@ -100,13 +110,13 @@ package struct DirectoryCheck {
             }
             return (true, "the log continues from the store's slot \(slot.rawValue)")
         } catch {
-            return (false, error.description)
+            return (false, try corruption(EngineError(log: error)))
         }
     }
 
-    private func identity() -> (Bool, String) {
+    private func identity() throws(EngineError) -> (Bool, String) {
         if let damage = directory.identityCorruption() {
-            return (false, "\(damage); its copy is intact, so the next start or aviaryctl repair will rewrite it")
+            return (false, "\(damage); its copy is intact, so aviaryctl repair will rewrite it")
         }
         do throws(EngineError) {
             switch try directory.readState() {
@@ -122,11 +132,11 @@ package struct DirectoryCheck {
                 return (true, "replica \(identity.replica.rawValue) of cluster \(identity.cluster.value)\(others)")
             }
         } catch {
-            return (false, error.description)
+            return (false, try corruption(error))
         }
     }
 
-    private func log() -> (Bool, String) {
+    private func log() throws(EngineError) -> (Bool, String) {
         do throws(LogError) {
             let found = try DurableLog.inspect(
                 fileSystem: directory.fileSystem, directory: directory.logPath, policy: policy, firstSlotNeeded: .none)
@@ -141,11 +151,14 @@ package struct DirectoryCheck {
             let base = found.base.map { ", starting from the snapshot at slot \($0.slot.rawValue)" } ?? ""
             return (isWhole, "slots up to \(found.highestSlot.rawValue)\(base); \(found.report.summary)")
         } catch {
-            return (false, error.description)
+            return (false, try corruption(EngineError(log: error)))
         }
     }
 
-    private func store(_ onProgress: @escaping @Sendable (UInt64, UInt64) -> Void) -> (Bool, String) {
+    private func store(_ onProgress: @escaping @Sendable (UInt64, UInt64) -> Void) throws(EngineError) -> (Bool, String) {
+        guard ZnodeStore.isThere(in: directory.storePath, directory.fileSystem) else {
+            return (false, "\(directory.storePath): the file znodes.mdb is missing; run aviaryctl rebuild")
+        }
         do throws(StoreError) {
             try ZnodeStore.checkPages(in: directory.storePath)
             var options = ZnodeStoreOptions()
@@ -164,30 +177,43 @@ package struct DirectoryCheck {
             }
             return (true, "checkpoint at slot \(report.slot.rawValue), \(report.rowCount) znodes")
         } catch {
-            return (false, error.description)
+            return (false, try corruption(EngineError(store: error)))
         }
     }
 
-    private func snapshot(_ snapshots: SnapshotDirectory, _ slot: Slot) -> (Bool, String) {
+    private func snapshot(_ snapshots: SnapshotDirectory, _ slot: Slot) throws(EngineError) -> (Bool, String) {
         do throws(SnapshotError) {
             try snapshots.verify(slot)
             return (true, "slot \(slot.rawValue)")
         } catch {
-            return (false, error.description)
+            return (false, try corruption(EngineError(snapshot: error)))
         }
     }
 }
 
 extension DataDirectory {
-    /// Locks an existing data directory.
+    /// Whether a path is a data directory. An archive's folder also has a copy of the identity, but no store.
+    package static func exists(at path: FilePath) throws(EngineError) -> Bool {
+        let fileSystem = RealFileSystem()
+        do throws(FileError) {
+            if try fileSystem.exists(path.appending("identity")) { return true }
+            guard try fileSystem.exists(path.appending(identityCopyName)) else { return false }
+            return try fileSystem.exists(path.appending("store"))
+        } catch {
+            if error.errno == .notDirectory { return false }
+            throw EngineError(file: error, purpose: "cannot read the data directory")
+        }
+    }
+
+    /// Locks an existing data directory for an offline tool.
     package static func existing(_ path: String, logDirectory: String?) throws(EngineError) -> DataDirectory {
         let fileSystem = RealFileSystem()
-        let isThere = (try? fileSystem.exists(FilePath(path).appending("identity"))) ?? false
-        guard isThere else {
+        guard try exists(at: FilePath(path)) else {
             throw EngineError(.directoryNotUsable, "\(path): not a data directory: it has no \"identity\" file")
         }
         let directory = try DataDirectory(
-            FilePath(path), logDirectory: logDirectory.map { FilePath($0) }, fileSystem: fileSystem)
+            FilePath(path), logDirectory: logDirectory.map { FilePath($0) }, fileSystem: fileSystem, access: .tool)
+        try directory.permissions?.requireReadable()
         do throws(StoreError) {
             try ZnodeStore.checkLibrary(for: directory.storePath, fileSystem)
         } catch {

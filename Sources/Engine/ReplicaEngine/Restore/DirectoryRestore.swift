@@ -156,7 +156,8 @@ extension EngineError {
             case .newerVersion: .newerVersion
             default: .damaged
             }
-        self.init(kind, error.description)
+        let isDiskError = if case .file(let cause) = error.kind { cause.provesCorruption } else { false }
+        self.init(kind, error.description, isDiskError: isDiskError)
     }
 }
 

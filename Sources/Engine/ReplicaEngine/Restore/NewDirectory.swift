@@ -25,7 +25,7 @@ package struct NewDirectory {
     ///
     /// - Parameter fill: builds and syncs a store in the given directory, and returns its base.
     package func make(_ fill: (FilePath) throws(EngineError) -> RestoredBase) throws(EngineError) -> RestoredBase {
-        let directory = try DataDirectory(path, logDirectory: logPath, fileSystem: fileSystem)
+        let directory = try DataDirectory(path, logDirectory: logPath, fileSystem: fileSystem, access: .tool)
         defer { directory.release() }
         // Check again under the lock, because another process may have written to the directory.
         try refuseContents()

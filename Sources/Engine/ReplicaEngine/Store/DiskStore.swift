@@ -224,6 +224,6 @@ extension EngineError {
                 .directoryNotUsable
             default: .damagedStore
             }
-        self.init(kind, error.description)
+        self.init(kind, error.description, isDiskError: error.kind == .ioError)
     }
 }

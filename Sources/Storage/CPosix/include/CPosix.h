@@ -33,6 +33,9 @@ int aviary_resize(int descriptor, uint64_t count);
 // Reserves blocks without writing them. Returns -EOPNOTSUPP if the file system does not support that.
 int aviary_allocate(int descriptor, uint64_t count);
 int aviary_make_directory(const char *path);
+// If this process runs as root, gives root's files at and below `directory/name` to the owner and group of `model`.
+// Follows no symbolic link from `name` on, and skips files with several hard links and files that it cannot change.
+void aviary_inherit_owner(const char *directory, const char *name, const char *model);
 int aviary_rename(const char *source, const char *target);
 int aviary_remove(const char *path);
 int aviary_remove_gradually(const char *path, const char *directory);
