@@ -2,6 +2,7 @@ package import Consensus
 package import CoreTypes
 package import Logging
 package import PeerWire
+import PosixIO
 package import ReplicaEngine
 import ZooKeeperWire
 
@@ -97,10 +98,12 @@ package final class ClusterMember {
                     + "it a participant until the other servers have copied its data")
         }
         var random = SystemRandomNumberGenerator()
+        var drawn = clusterID ?? ClusterID(Identifier128(using: &random))
+        if state.base?.needsEpoch == true { drawn = RestoreEpoch(at: WallClock.now).clusterID(from: drawn.value) }
         formation = ClusterBootstrap(
             own: identity, configured: configured, serverIDs: configuredIDs, base: state.base, founding: founding,
             alone: alone,
-            drawn: clusterID ?? ClusterID(Identifier128(using: &random)), isInitializing: isInitializing)
+            drawn: drawn, isInitializing: isInitializing)
         if let servers = terms.servers { noteAddresses(of: servers) }
     }
 

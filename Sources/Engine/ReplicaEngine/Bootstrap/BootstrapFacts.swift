@@ -40,7 +40,13 @@ package struct BootstrapFacts: Hashable, Sendable {
         invariant(configuredVoters.count <= UInt8.max, "\(configuredVoters.count) voters")
         let version = base == nil ? BootstrapFacts.version : BootstrapFacts.versionWithBase
         return [version, UInt8(configuredVoters.count)] + configuredVoters.map(\.rawValue)
-            + (base.map(BootstrapFacts.bytes) ?? []) + (founding?.bytes ?? [])
+            + (base.map { BootstrapFacts.bytes(BootstrapFacts.masked($0)) } ?? []) + (founding?.bytes ?? [])
+    }
+
+    /// Inverts the digest of a base that needs a `RestoreEpoch`, for sending and again after receiving. Releases 0.1 and
+    /// 0.2 would start from such a base with other zxids. They see a different base, and refuse to bootstrap.
+    private static func masked(_ base: RestoredBase) -> RestoredBase {
+        RestoredBase(slot: base.slot, zxid: base.zxid, digest: base.needsEpoch ? ~base.digest : base.digest)
     }
 
     private static func bytes(_ base: RestoredBase) -> [UInt8] {
@@ -62,7 +68,7 @@ package struct BootstrapFacts: Hashable, Sendable {
         let voters = bytes[2..<(2 + count)].map { ReplicaID(rawValue: $0) }
         guard zip(voters, voters.dropFirst()).allSatisfy({ $0 < $1 }) else { throw BootstrapDecodingError() }
         let rest = Array(bytes[(2 + count + baseByteCount)...])
-        let base = baseByteCount == 0 ? nil : try BootstrapFacts.base(Array(bytes[(2 + count)...]))
+        let base = baseByteCount == 0 ? nil : BootstrapFacts.masked(try BootstrapFacts.base(Array(bytes[(2 + count)...])))
         self.init(configuredVoters: voters, founding: rest.isEmpty ? nil : try BootstrapRecord(rest), base: base)
     }
 

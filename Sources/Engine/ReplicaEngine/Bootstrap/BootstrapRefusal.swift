@@ -69,7 +69,7 @@ package enum BootstrapRefusal: Error, Hashable, Sendable, CustomStringConvertibl
                 + "servers has the wrong data directory"
         case .otherBase(let peer, let own, let theirs):
             "this directory \(origin(own)), but the directory of server \(ids[peer]) \(origin(theirs)); "
-                + "restore the same snapshot in the same way on every server, or on none"
+                + "restore the same snapshot in the same way on every server, or on none, and start all with the same release"
         case .restoredOutsideCluster(let cluster):
             "this directory was restored from a snapshot, but cluster \(cluster.value) was bootstrapped without it; "
                 + "start with an empty directory, and the server will copy the data from its peers"

@@ -148,6 +148,10 @@ struct EngineOpening {
         if let notice = store.conversionNotice { report.notices.append(notice) }
         report.checkpointSlot = tree.appliedSlot
         let base = known == nil ? try directory.restoredBase(in: &tree) : nil
+        if let base {
+            let epoch = options.cluster.map { RestoreEpoch(of: $0.founding.cluster) } ?? RestoreEpoch(at: wallClock())
+            try epoch.begin(in: &tree, store, after: base)
+        }
         var (log, recovered) = try openLog(directory, known, after: tree.appliedSlot, mayBegin: base != nil)
         recovered.applyBase()
         report.log = recovered.report

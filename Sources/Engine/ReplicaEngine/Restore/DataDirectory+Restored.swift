@@ -43,7 +43,10 @@ extension DataDirectory {
     /// - Throws: also if the store does not match the base.
     func restoredBase(in tree: inout ZnodeTree) throws(EngineError) -> RestoredBase? {
         guard case .restored(_, let base?) = try readState() else { return nil }
-        guard RestoredBase(of: &tree) == base else {
+        var found = RestoredBase(of: &tree)
+        // An interrupted first start may already have moved the zxid to its epoch.
+        if base.needsEpoch { found.zxid = min(found.zxid, base.zxid) }
+        guard found == base else {
             throw EngineError(
                 .damaged,
                 "\(path): the store has changed since the restore; empty the directory and run aviaryctl restore again")
