@@ -26,6 +26,10 @@ public struct StoreOptions: Sendable {
     /// A directory in which to archive transaction log segments, for point-in-time recovery with `aviaryctl snapshot
     /// --archive`. Nil disables archiving.
     public var archiveDirectory: String?
+    /// How often the archive is brought up to date. Closing the store also does that.
+    public var archiveIntervalSeconds = 60
+    /// How far back the archive must allow recovery. Older files are removed. Zero keeps everything.
+    public var archiveRetentionDays = 0
     /// Whether to reject writes that exceed a hard quota. In a cluster, the leader's setting applies. Quotas are stored
     /// under `/zookeeper/quota`, as in ZooKeeper.
     public var enforcesQuotas = false
@@ -86,6 +90,10 @@ extension StoreOptions {
         made.snapshotIntervalMilliseconds = milliseconds(snapshotIntervalSeconds)
         made.snapshotCountKept = snapshotCountKept
         made.log.archive = archiveDirectory.map { FilePath($0) }
+        made.log.archiveIntervalMilliseconds = milliseconds(archiveIntervalSeconds)
+        if archiveRetentionDays > 0 {
+            made.log.archiveRetentionMilliseconds = UInt64(min(archiveRetentionDays, 36_500)) * 86_400_000
+        }
         made.enforcesQuotas = enforcesQuotas
         if unsafeNoSync { made.log.syncMode = .unsafeNoSync }
         return made

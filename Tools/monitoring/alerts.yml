@@ -35,6 +35,11 @@ groups:
         for: 1m
         annotations:
           summary: "The data on {{ $labels.instance }} is {{ $value }} ms stale, so it disconnects clients: check its disk and network"
+      - alert: AviaryArchiveBehind
+        # Keep the threshold well above aviary.archiveIntervalSeconds.
+        expr: archive_lag_ms{job="aviary"} > 300000
+        annotations:
+          summary: "The archive of {{ $labels.instance }} is {{ $value }} ms behind: see maintenance_trouble in mntr, and check the archive's disk"
       - alert: AviaryDescriptors
         expr: open_file_descriptor_count{job="aviary"} / max_file_descriptor_count{job="aviary"} > 0.8
         for: 5m

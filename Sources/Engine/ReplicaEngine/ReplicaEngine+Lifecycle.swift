@@ -104,6 +104,7 @@ extension ReplicaEngine {
         if !options.log.runsOwnThreads { log.stepMark(isCleanStop: trouble == nil) }
         log.close()
         if trouble == nil { trouble = log.failure?.description }
+        if trouble == nil { trouble = log.status.archiveFailure.map { "the archive is incomplete: \($0)" } }
         stopReason = stopReason ?? Self.closedReason
         shared.withLock { $0.close() }
         store.close()

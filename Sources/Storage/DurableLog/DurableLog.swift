@@ -30,7 +30,6 @@ package final class DurableLog: @unchecked Sendable {
     private let archiver: SegmentArchiver?
     private let archiverThread: DedicatedThread?
 
-    private static let archiverTimeoutNanoseconds: UInt64 = 3_000_000_000
     /// Archiver threads that were still blocked on the archive when their log closed.
     private static let stranded = Mutex<[DedicatedThread]>([])
 
@@ -263,7 +262,7 @@ package final class DurableLog: @unchecked Sendable {
                 through: min(checkpoint, snapshot), tailByteCount: shared.options.retainedTailByteCount)
         }
         shared.preparerWake.signal()
-        shared.archiverWake.signal()
+        archiver?.note(snapshot: snapshot)
     }
 
     /// The size of the full segments that began after `slot` was written.
@@ -274,13 +273,11 @@ package final class DurableLog: @unchecked Sendable {
         }
     }
 
-    /// Queues a job for the archiver thread. Does nothing if archiving is off.
+    /// Completes the archive with the files that a restore needs besides the log. Does nothing if archiving is off.
     ///
-    /// - Parameter job: must poll `isOpen` often, and return once the log is closed.
-    package func withArchive(_ job: @escaping @Sendable (LogArchive, _ isOpen: () -> Bool) -> Void) {
-        guard archiver != nil else { return }
-        shared.locked { shared.archiverJobs.append(job) }
-        shared.archiverWake.signal()
+    /// - Parameter snapshot: the slot of the newest verified snapshot. `retain` reports later ones.
+    package func archive(with supplement: any ArchiveSupplement, snapshot: Slot) {
+        archiver?.attach(supplement, snapshot: snapshot)
     }
 
     /// The last sequence number assigned. Thread-safe.
@@ -297,7 +294,8 @@ package final class DurableLog: @unchecked Sendable {
 
     /// The log's current state and counters. Thread-safe.
     package var status: LogStatus {
-        shared.locked {
+        let (archiveFailure, archiveLag) = (archiver?.failure, archiver?.lagMilliseconds ?? 0)
+        return shared.locked {
             let counters = shared.counters
             let catalog = shared.catalog
             return LogStatus(
@@ -312,7 +310,7 @@ package final class DurableLog: @unchecked Sendable {
                 promised: shared.promised, chosenThrough: shared.chosenThrough, lastSequence: shared.lastSequence,
                 durableSequence: durableSequence, pendingByteCount: shared.pendingByteCount,
                 shortage: shared.shortage,
-                archiveFailure: shared.archiveFailure, failure: shared.failure)
+                archiveFailure: archiveFailure, archiveLagMilliseconds: archiveLag, failure: shared.failure)
         }
     }
 
@@ -336,8 +334,8 @@ package final class DurableLog: @unchecked Sendable {
 
     // MARK: Closing
 
-    /// Syncs all appended records, writes a mark that records the clean shutdown, and stops the log's threads.
-    /// Idempotent.
+    /// Syncs all appended records, writes a mark that records the clean shutdown, completes the archive, and stops the
+    /// log's threads. Idempotent.
     package func close() {
         if isClosed.exchange(true, ordering: .acquiringAndReleasing) { return }
         shared.locked {
@@ -348,9 +346,8 @@ package final class DurableLog: @unchecked Sendable {
         shared.preparerWake.signal()
         writerThread?.join()
         preparerThread?.join()
-        shared.archiverWake.signal()
         guard let archiver, let archiverThread else { return }
-        if archiver.ended.wait(nanoseconds: Self.archiverTimeoutNanoseconds) {
+        if archiver.finish() {
             archiverThread.join()
         } else {
             // The archive's file system hangs. The log itself is durable, so do not wait for the archiver.
@@ -382,6 +379,9 @@ package final class DurableLog: @unchecked Sendable {
     /// - Returns: whether more work may remain.
     @discardableResult
     package func stepPreparer() -> Bool { archiver?.step() == true || preparer.step() == .worked }
+
+    /// Brings the archive up to date, as the archiver thread does once per interval.
+    package func stepArchiver() { archiver?.synchronize() }
 
     /// Writes a mark, as the writer thread would when idle or, with `isCleanStop`, on close.
     @discardableResult

@@ -20,8 +20,12 @@ package struct LogOptions: Sendable {
     /// that many segments. A higher limit than `spareCountMax` helps because a snapshot retires many segments at once.
     /// Each segment that is removed must later be recreated and zero-filled, which doubles the bytes written.
     package var spareCountMaxWithRoom = 2
-    /// The directory to which full segments are copied; nil disables archiving. See `LogArchive`.
+    /// The directory to which the log is copied; nil disables archiving. See `LogArchive`.
     package var archive: FilePath?
+    /// How often the archive is brought up to date, including the active segment.
+    package var archiveIntervalMilliseconds: UInt64 = 60_000
+    /// How far back the archive must allow recovery; nil keeps everything.
+    package var archiveRetentionMilliseconds: UInt64?
     /// How long the writer must be idle before it writes a mark after the last group.
     package var markDelayMilliseconds: UInt64 = 50
     /// A fixed time that each group waits for more records. Overrides `GroupCommitController`, for comparison with it.

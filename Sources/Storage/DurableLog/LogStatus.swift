@@ -40,7 +40,9 @@ package struct LogStatus: Sendable {
     /// descriptors or memory. Accepted records are refused once the prepared segments are used up or cannot be written.
     package var shortage: FileError?
     /// The error that currently blocks archiving; normally nil.
-    package var archiveFailure: FileError?
+    package var archiveFailure: String?
+    /// An upper bound on the age of the oldest write that cannot be restored from the archive; 0 if there is none.
+    package var archiveLagMilliseconds: UInt64
     package var isShortOfSpace: Bool { shortage != nil }
     package var failure: LogFailure?
 }

@@ -192,12 +192,6 @@ package final class DataDirectory: Sendable {
         }
     }
 
-    /// Copies the identity to the log archive, so that the archive can be identified without its data directory.
-    func archiveIdentity(with log: DurableLog) {
-        let file = identityCopyPath
-        log.withArchive { archive, isOpen in _ = try? archive.keep(file, while: isOpen) }
-    }
-
     /// Increments the directory's start counter, stored in the file `life`, and returns a run number that no earlier
     /// start has used. Durable on return.
     ///

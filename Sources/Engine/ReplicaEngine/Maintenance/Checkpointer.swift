@@ -207,15 +207,13 @@ final class Checkpointer {
         let (path, isOwn, done) = (request.path, request.isOwn, request.done)
         schedule.snapshotBegan(now: engine.now, isOwn: isOwn)
         if isOwn { schedule.formerStoreByteCount = engine.store.byteCount }
-        let (store, log, snapshots) = (engine.store, engine.log, engine.directory.snapshots)
+        let (store, snapshots) = (engine.store, engine.directory.snapshots)
         let (identity, countKept, time) = (engine.identity, engine.options.snapshotCountKept, engine.wallClock())
-        if isOwn { engine.directory.archiveIdentity(with: log) }
         let job: @Sendable () -> MaintenanceOutcome = {
             do throws(MaintenanceFailure) {
                 let report = try store.writeSnapshot(to: path, in: snapshots, identity: identity, time: time)
                 // An old snapshot that cannot be removed now is removed after the next one.
                 if isOwn { _ = try? snapshots.keepNewest(countKept) }
-                if isOwn { log.withArchive { snapshots.archive(report.slot, time, in: $0, while: $1) } }
                 return .snapshot(.success(report), isOwn: isOwn, done)
             } catch {
                 return .snapshot(.failure(error), isOwn: isOwn, done)
@@ -304,23 +302,5 @@ final class Checkpointer {
     func releaseLog(_ engine: ReplicaEngine) {
         engine.log.retain(checkpoint: schedule.checkpointSlot, snapshot: schedule.snapshotSlot)
         engine.consensus.retained(from: engine.log.firstRetainedSlot)
-    }
-}
-
-extension SnapshotDirectory {
-    /// Copies the snapshot at `slot` to the log archive, unless the archive has one that is less than a day older.
-    /// Archived snapshots are the starting points for point-in-time recovery. A failed copy is ignored, because the
-    /// next snapshot is then copied instead.
-    fileprivate func archive(
-        _ slot: Slot, _ time: WallClockTime, in archive: LogArchive, while isOpen: () -> Bool
-    ) {
-        let kept = SnapshotDirectory(archive.folder, fileSystem: fileSystem)
-        if let last = (try? kept.slots())?.first,
-            let header = try? SnapshotReader(kept.path(of: last), fileSystem: fileSystem).header,
-            (0..<86_400_000).contains(time.rawValue - header.time.rawValue)
-        {
-            return
-        }
-        _ = try? archive.keep(path(of: slot), while: isOpen)
     }
 }

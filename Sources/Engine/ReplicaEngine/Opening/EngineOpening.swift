@@ -403,7 +403,10 @@ struct EngineOpening {
         engine.observer = observer
         engine.shared.withLock { engine.membership.adopt($0, recovered: recovered, engine) }
         engine.checkpointer.replaceMissingSnapshot(logBase: recovered.baseSlot)
-        directory.archiveIdentity(with: log)
+        let archiver = SnapshotArchiver(
+            identity: directory.identityCopyPath, snapshots: directory.snapshots,
+            retentionMilliseconds: options.log.archiveRetentionMilliseconds, wallClock: wallClock)
+        log.archive(with: archiver, snapshot: parts.snapshotSlot)
         if options.cluster == nil { try engine.lead() } else { engine.follow() }
         engine.reads.noteStoreSize(engine)
         if options.runsMaintenanceThreads { maintenance.start() }

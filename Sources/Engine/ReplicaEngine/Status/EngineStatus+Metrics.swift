@@ -52,7 +52,7 @@ extension EngineStatus {
     package var trouble: String? {
         if let finding = counters.scrubFindings.first { return finding }
         if let failure = log.archiveFailure {
-            return "cannot archive the transaction log, so it keeps growing: \(failure)"
+            return "cannot archive the transaction log: \(failure)"
         }
         return counters.lastMaintenanceError.isEmpty ? acls.warning : counters.lastMaintenanceError
     }
@@ -120,6 +120,7 @@ extension EngineStatus {
             ("state_age_ms", "\(unconfirmedMilliseconds)"),
             ("log_stalls", "\(log.stallCount)"),
             ("log_short_of_space", log.isShortOfSpace ? "1" : "0"),
+            ("archive_lag_ms", "\(log.archiveLagMilliseconds)"),
             ("cnt_fsynctime", "\(sync.count)"),
             ("p50_fsynctime_us", microseconds(0.5)),
             ("p99_fsynctime_us", microseconds(0.99)),

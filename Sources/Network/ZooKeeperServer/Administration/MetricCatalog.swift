@@ -124,6 +124,7 @@ enum MetricCatalog {
         "log_segments": "Transaction log segments on disk.",
         "log_waiting_bytes": "Bytes that wait to be written to the transaction log.",
         "disk_behind": "1 while the disk is too far behind to accept more from other servers.",
+        "archive_lag_ms": "Upper bound on the age of the oldest write that the archive cannot restore.",
         "state_age_ms": "Milliseconds since this server last knew that it was up to date.",
         "log_short_of_space": "1 while the transaction log lacks disk space.",
         "startup_slots_replayed": "Log slots replayed at start-up.",

@@ -28,6 +28,10 @@ package struct ConfigurationFile: Equatable, Sendable {
     package private(set) var storeGigabytes: Int?
     /// `aviary.archiveDir`: the directory in which transaction log segments are archived.
     package private(set) var archiveDirectory: String?
+    /// `aviary.archiveIntervalSeconds`: how often the archive is brought up to date.
+    package private(set) var archiveIntervalSeconds: Int?
+    /// `aviary.archiveRetentionDays`: how far back the archive must reach; 0 keeps everything.
+    package private(set) var archiveRetentionDays: Int?
     /// `enforceQuota`: whether writes that exceed a hard quota are refused.
     package private(set) var enforcesQuotas = false
     /// The `server.N` lines, in file order. `ClusterSettings` validates them as a cluster.
@@ -234,6 +238,9 @@ package struct ConfigurationFile: Equatable, Sendable {
         case .storeGigabytes:
             storeGigabytes = integer(entry, 1...65_536, "a number of gigabytes, by default 1024")
         case .archiveDirectory: archiveDirectory = text(entry, "the directory for archived transaction log segments")
+        case .archiveInterval: archiveIntervalSeconds = integer(entry, 1...86_400, "a number of seconds, by default 60")
+        case .archiveRetention:
+            archiveRetentionDays = integer(entry, 0...36_500, "a number of days, by default 0 for no limit")
         case .linearizableReads: server.readsAreLinearizable = flag(entry)
         case .clientLoops: number(entry, 0...64, "a number of event loops", into: \.clientLoopCount)
         case .groupWait: groupWaitMicroseconds = integer(entry, 0...5_000_000, "a number of microseconds")

@@ -24,6 +24,8 @@ enum ConfigurationKey: Sendable {
     case snapshotMegabytes
     case storeGigabytes
     case archiveDirectory
+    case archiveInterval
+    case archiveRetention
     case quotaEnforcement
     case reconfiguration
     case standalone
@@ -49,6 +51,8 @@ enum ConfigurationKey: Sendable {
         "aviary.snapshotMegabytes": .snapshotMegabytes,
         "aviary.storeGigabytes": .storeGigabytes,
         "aviary.archiveDir": .archiveDirectory,
+        "aviary.archiveIntervalSeconds": .archiveInterval,
+        "aviary.archiveRetentionDays": .archiveRetention,
         "aviary.linearizableReads": .linearizableReads,
         "aviary.clientLoops": .clientLoops,
         "aviary.groupWaitMicroseconds": .groupWait,

@@ -50,6 +50,8 @@ final class LogShared: @unchecked Sendable {
     @safe @exclusivity(unchecked) var catalog: SegmentCatalog
     /// The number of the last durable group.
     var durableGroup: UInt64 = 0
+    /// The ordinal of the segment to which `activeByteCountLeft` refers. It may not be in the catalog yet.
+    var activeOrdinal: UInt64 = 0
     /// How groups are made durable.
     var syncMode: SyncMode
     /// The free space in the active segment.
@@ -58,12 +60,8 @@ final class LogShared: @unchecked Sendable {
     var longSegmentByteCount = 0
     /// The transient error that prevents preparing a segment; nil once the preparer succeeds.
     var preparerShortage: FileError? { didSet { noteShortage() } }
-    /// The error that prevents archiving the oldest unarchived segment; nil once it is archived.
-    var archiveFailure: FileError?
     /// Segments up to this ordinal have been archived or skipped.
     var archivedOrdinal: UInt64 = 0
-    /// Jobs that `DurableLog.withArchive` queued. The archiver thread runs them when it has no segment to copy.
-    var archiverJobs: [@Sendable (LogArchive, _ isOpen: () -> Bool) -> Void] = []
     /// The transient error that prevents writing the oldest group; nil once it is written.
     var writerShortage: FileError? { didSet { noteShortage() } }
     /// Set when a write to a prepared segment ran out of space. Asks the preparer to free some.

@@ -61,6 +61,7 @@ final class LogWriter: @unchecked Sendable {
         lastWriteNanoseconds = MonotonicClock.nanoseconds
         shared.durableGroup = position.groupOrdinal - 1
         shared.activeByteCountLeft = position.byteCountLeft
+        shared.activeOrdinal = position.segment?.header.ordinal ?? 0
     }
 
     /// Whether the last group lacks a mark, or more slots have been chosen since the last write.
@@ -228,6 +229,7 @@ final class LogWriter: @unchecked Sendable {
             shared.controller.noteSync(nanoseconds: took)
             shared.counters.syncTime.add(nanoseconds: took)
             shared.activeByteCountLeft = position.byteCountLeft
+            shared.activeOrdinal = segment.header.ordinal
             shared.durableGroup = position.groupOrdinal - 1
             if shared.writerShortage != nil { shared.writerShortage = nil }
         }

@@ -1,0 +1,124 @@
+package import CoreTypes
+package import PosixIO
+package import SystemPackage
+
+/// Copies of a log's segments, which preserve its complete history.
+///
+/// Many servers can share one archive. Each incarnation has its own subdirectory, because segment numbers restart with
+/// each incarnation. A file gets its final name only when it is complete and durable. It is replaced only by a
+/// later copy of the same segment that contains all its groups.
+package struct LogArchive: Sendable {
+    package let folder: FilePath
+    private let fileSystem: any FileSystem
+
+    package init(_ place: FilePath, _ incarnation: Incarnation, fileSystem: any FileSystem) {
+        folder = place.appending("\(incarnation.value)")
+        self.fileSystem = fileSystem
+    }
+
+    /// Copies an immutable file into the archive, unless an identical copy exists. Durable on return.
+    ///
+    /// An archived file with the same name but different contents is renamed and kept. It belongs to a history that was
+    /// undone: either an old copy of the data directory was put back, or corruption made the log continue in a segment
+    /// that had been full.
+    ///
+    /// - Parameter shouldContinue: polled often; returning false cancels the copy.
+    /// - Returns: false if the copy was cancelled.
+    package func keep(_ source: FilePath, while shouldContinue: () -> Bool = { true }) throws(FileError) -> Bool {
+        guard let name = source.lastComponent?.string else { return true }
+        return try keep(ArchiveSource(file: try fileSystem.open(source, [])), as: name, while: shouldContinue)
+    }
+
+    /// Copies a segment, with zeros in place of the last `unusedByteCount` bytes of its area for groups.
+    func keep(_ segment: LiveSegment, unusedByteCount: UInt64, while shouldContinue: () -> Bool) throws(FileError) -> Bool {
+        let end = Layout.groupsEnd(segmentByteCount: segment.header.segmentByteCount)
+        let source = ArchiveSource(file: segment.file, unused: end - unusedByteCount..<end)
+        return try keep(source, as: SegmentName.log(segment.ordinal).string, while: shouldContinue)
+    }
+
+    private func keep(_ source: ArchiveSource, as name: String, while shouldContinue: () -> Bool) throws(FileError) -> Bool {
+        let target = folder.appending(name)
+        if try fileSystem.exists(target) {
+            var relation: ArchiveSource.Relation? = .different
+            if let copy = try? fileSystem.open(target, []) { relation = try source.relation(of: copy, while: shouldContinue) }
+            switch relation {
+            case nil: return false
+            case .same?: return true
+            case .earlier?: break
+            case .different?:
+                // The files differ. If the caller has cancelled the copy meanwhile, the cause may be that the source
+                // segment was recycled and overwritten, so leave the archived file alone.
+                guard shouldContinue() else { return false }
+                try fileSystem.rename(target, to: try formerName(name))
+            }
+        }
+        try fileSystem.createDirectories(folder)
+        let unfinished = folder.appending(name + ".unfinished")
+        if try fileSystem.exists(unfinished) { try fileSystem.remove(unfinished) }
+        do throws(FileError) {
+            let copy = try fileSystem.open(unfinished, [.write, .create])
+            guard try source.copy(to: copy, while: shouldContinue) else {
+                try fileSystem.remove(unfinished)
+                return false
+            }
+            try fileSystem.rename(unfinished, to: target)
+        } catch {
+            // Free the space of the partial copy.
+            try? fileSystem.remove(unfinished)
+            throw error
+        }
+        try fileSystem.syncDirectory(folder)
+        return true
+    }
+
+    /// Returns an unused name for an archived file that must make way for a different file of the same name.
+    private func formerName(_ name: String) throws(FileError) -> FilePath {
+        var (path, number) = (folder.appending(name + ".former"), 2)
+        while try fileSystem.exists(path) {
+            path = folder.appending(name + ".former-\(number)")
+            number += 1
+        }
+        return path
+    }
+
+    // MARK: Archived segments
+
+    func contains(_ segment: LiveSegment) throws(FileError) -> Bool { try fileSystem.exists(path(of: segment.ordinal)) }
+
+    /// Returns the slot after which the archived segments lead up to `active` without a gap.
+    func logStart(before active: LiveSegment) throws(LogError) -> Slot {
+        var first = active.ordinal
+        for ordinal in try ordinals().reversed() where ordinal + 1 == first { first = ordinal }
+        for ordinal in first..<active.ordinal {
+            if let slot = try highestSlot(before: ordinal) { return slot }
+        }
+        return active.highestSlotBefore
+    }
+
+    /// Returns the segments that have no slot above `slot`, oldest first. The newest segment is never among them.
+    package func segments(through slot: Slot) throws(LogError) -> [FilePath] {
+        let ordinals = try ordinals()
+        var count = 0
+        for (place, ordinal) in ordinals.enumerated().dropFirst() {
+            guard let before = try highestSlot(before: ordinal) else { continue }
+            if before > slot { break }
+            count = place
+        }
+        return ordinals.prefix(count).map(path)
+    }
+
+    private func path(of ordinal: UInt64) -> FilePath { folder.appending(SegmentName.log(ordinal).string) }
+
+    private func ordinals() throws(LogError) -> [UInt64] {
+        let names = try LogError.mapping { () throws(FileError) in try fileSystem.list(folder) }
+        return names.compactMap { if case .log(let ordinal) = SegmentName($0) { ordinal } else { nil } }
+    }
+
+    /// An upper bound on the slots before a segment; nil if its beginning is corrupt.
+    private func highestSlot(before ordinal: UInt64) throws(LogError) -> Slot? {
+        let file = try LogError.mapping { () throws(FileError) in try fileSystem.open(path(of: ordinal), []) }
+        guard let segment = try? LogFiles.read(file, file.path, ordinal) else { return nil }
+        var scan = SegmentScan(file, file.path, segment.header)
+        return try LogError.mapping { () throws(FileError) in try scan.scanFirstGroup() }?.header.highestSlot
+    }
+}

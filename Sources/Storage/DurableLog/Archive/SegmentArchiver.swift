@@ -1,0 +1,169 @@
+internal import CoreTypes
+internal import PosixIO
+internal import Synchronization
+internal import SystemPackage
+
+/// Keeps the archive restorable. Copies each segment as soon as it is full, and synchronizes the rest once per
+/// interval, after each snapshot and when the log closes.
+///
+/// The archiver has its own thread, so a slow or hung archive never blocks the writer. A segment that cannot be copied
+/// stays in the log, which grows until the preparer needs the space.
+final class SegmentArchiver: Sendable {
+    private enum Phase { case running, finishing, abandoned }
+
+    private struct State {
+        var phase = Phase.running
+        var supplement: (any ArchiveSupplement)?
+        var snapshot = Slot.none
+        /// When to synchronize next.
+        var due = Tick(rawValue: 0)
+        /// The last durable group and the time when the last successful synchronization began.
+        var synchronized: (group: UInt64?, tick: Tick) = (nil, MonotonicClock.tick)
+        /// The last group in the archived copy of the active segment.
+        var copiedGroup: UInt64?
+        var segmentFailure: String?
+        var synchronizationFailure: String?
+        /// Rises as long as the archive's file system responds.
+        var progress: UInt64 = 0
+    }
+
+    private static let retryMilliseconds: UInt64 = 1_000
+    /// How long `finish` waits without progress before it assumes that the archive hangs.
+    private static let hangNanoseconds: UInt64 = 10_000_000_000
+
+    private let shared: LogShared
+    private let archive: LogArchive
+    private let state = Mutex(State())
+    private let ended = WakeSignal()
+
+    /// Returns nil if archiving is off.
+    init?(_ shared: LogShared) {
+        guard let place = shared.options.archive else { return nil }
+        self.shared = shared
+        archive = LogArchive(place, shared.identity.incarnation, fileSystem: shared.fileSystem)
+    }
+
+    // MARK: Other threads
+
+    var failure: String? { state.withLock { $0.segmentFailure ?? $0.synchronizationFailure } }
+
+    var lagMilliseconds: UInt64 {
+        let (group, tick) = state.withLock { $0.synchronized }
+        if failure == nil, group == shared.locked({ shared.durableGroup }) { return 0 }
+        return max(MonotonicClock.tick.rawValue - tick.rawValue, 1)
+    }
+
+    func attach(_ supplement: any ArchiveSupplement, snapshot: Slot) {
+        state.withLock { ($0.supplement, $0.snapshot) = (supplement, snapshot) }
+        shared.archiverWake.signal()
+    }
+
+    func note(snapshot: Slot) {
+        state.withLock { if snapshot != $0.snapshot { ($0.snapshot, $0.due) = (snapshot, Tick(rawValue: 0)) } }
+        shared.archiverWake.signal()
+    }
+
+    /// Waits for a last synchronization. The writer must have stopped.
+    ///
+    /// - Returns: false if the archive hangs, so that the thread cannot be joined.
+    func finish() -> Bool {
+        state.withLock { $0.phase = .finishing }
+        shared.archiverWake.signal()
+        var before: UInt64
+        repeat {
+            before = state.withLock { $0.progress }
+            if ended.wait(nanoseconds: Self.hangNanoseconds) { return true }
+        } while state.withLock({ $0.progress }) != before
+        state.withLock {
+            $0.phase = .abandoned
+            $0.segmentFailure = "\(archive.folder) does not respond; check its file system"
+        }
+        return false
+    }
+
+    // MARK: The archiver thread
+
+    /// Runs until `finish` is called.
+    func run() {
+        defer { ended.signal() }
+        while true {
+            // The supplement is attached once the replica has accepted the log as its own.
+            let (phase, due, isAttached) = state.withLock { ($0.phase, $0.due, $0.supplement != nil) }
+            if isAttached, phase == .finishing || MonotonicClock.tick >= due { synchronize() }
+            guard phase == .running else { return }
+            if !step() { _ = shared.archiverWake.wait(nanoseconds: Self.retryMilliseconds * 1_000_000) }
+        }
+    }
+
+    /// Copies the oldest full segment that the archive lacks.
+    ///
+    /// - Returns: false if there is none, or if the copy failed and must be retried later.
+    func step() -> Bool {
+        guard let segment = shared.locked({ shared.catalog.firstFull(after: shared.archivedOrdinal) }) else {
+            state.withLock { $0.segmentFailure = nil }
+            return false
+        }
+        do throws(FileError) {
+            guard try archive.keep(segment, unusedByteCount: 0, while: { isWanted(segment) }) else { return proceed() }
+        } catch {
+            guard isWanted(segment) else { return proceed() }
+            state.withLock { $0.segmentFailure = "\(error)" }
+            return false
+        }
+        shared.locked { shared.archivedOrdinal = max(shared.archivedOrdinal, segment.ordinal) }
+        state.withLock { $0.segmentFailure = nil }
+        shared.preparerWake.signal()
+        return true
+    }
+
+    /// Makes every group that is durable now restorable from the archive.
+    func synchronize() {
+        let start = MonotonicClock.tick
+        let (supplement, snapshot) = state.withLock { state in
+            state.due = start.adding(milliseconds: shared.options.archiveIntervalMilliseconds)
+            return (state.supplement, state.snapshot)
+        }
+        let (active, unusedByteCount, group, base) = shared.locked {
+            let active = shared.catalog.live.last
+            let unused = active?.ordinal == shared.activeOrdinal ? shared.activeByteCountLeft : 0
+            return (active, unused, shared.durableGroup, shared.base?.slot ?? .none)
+        }
+        do {
+            if let active, try copyLog(through: active, unusedByteCount, group) {
+                let logStart = max(base, try archive.logStart(before: active))
+                try supplement?.update(archive, logStart: logStart, snapshot: snapshot, while: proceed)
+                return state.withLock { ($0.synchronized, $0.synchronizationFailure) = ((group, start), nil) }
+            }
+        } catch {
+            state.withLock { $0.synchronizationFailure = "\(error)" }
+        }
+        state.withLock { $0.due = min($0.due, MonotonicClock.tick.adding(milliseconds: Self.retryMilliseconds)) }
+    }
+
+    /// Copies the full segments before `active`, and then its durable groups. Returns false if that must be retried.
+    private func copyLog(through active: LiveSegment, _ unusedByteCount: UInt64, _ group: UInt64) throws(FileError) -> Bool {
+        while let next = shared.locked({ shared.catalog.firstFull(after: shared.archivedOrdinal) }),
+            next.ordinal < active.ordinal
+        {
+            guard step() else { return false }
+        }
+        if state.withLock({ $0.copiedGroup }) == group, try archive.contains(active) { return true }
+        guard try archive.keep(active, unusedByteCount: unusedByteCount, while: { isWanted(active) }) else { return false }
+        state.withLock { $0.copiedGroup = group }
+        return true
+    }
+
+    /// The preparer recycles an unarchived segment only after it has given up on archiving it, by advancing
+    /// `archivedOrdinal`. So if this is still true after the last read, the file was not overwritten during the copy.
+    private func isWanted(_ segment: LiveSegment) -> Bool {
+        proceed() && shared.locked { shared.archivedOrdinal < segment.ordinal }
+    }
+
+    /// Records progress, and returns whether to continue.
+    private func proceed() -> Bool {
+        state.withLock { state in
+            state.progress += 1
+            return state.phase != .abandoned
+        }
+    }
+}
