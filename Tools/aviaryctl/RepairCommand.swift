@@ -13,7 +13,8 @@ struct RepairCommand: ParsableCommand {
         discussion: """
             Verifies every byte first, and on a terminal asks before changing anything. Rebuilds a corrupt store \
             from the snapshot and the transaction log, moves corrupt snapshots and obsolete segments aside, and \
-            truncates a torn log tail as a start would. These steps lose no acknowledged write.
+            truncates a torn log tail as a start would. If the store already holds the writes of all corrupt \
+            records, only their history is given up. These steps lose no acknowledged write and end no session.
 
             If a standalone server has lost log records that it needs, only --lossy continues. It lists the lost \
             records first, and then recreates the directory as a restore does. In a cluster, the peers have the \
@@ -106,9 +107,13 @@ struct RepairCommand: ParsableCommand {
     private func text(_ step: DirectoryRepair.Step) -> String {
         switch step {
         case .restoreIdentity: "restore the identity file from its copy"
-        case .restoreHeaders: "restore the corrupt segment headers from their copies"
+        case .restoreHeaders: "restore the corrupt or truncated segment headers from their copies; no record is affected"
         case .setAsideSnapshot(let file): "move \(file) aside"
-        case .setAsideSegments(let files, _): "move \(files.count) obsolete segments aside"
+        case .setAsideSegments(let files, let first):
+            "move \(files.count) obsolete segments aside, with the history before slot \(first.rawValue)"
+        case .restartLog(let first):
+            "take a snapshot of the intact store, and move the corrupt log aside, with the history before slot "
+                + "\(first.rawValue); all znodes and sessions are kept"
         case .cutLog(let place):
             "truncate the log at \(place): the data there cannot be verified, and may have been acknowledged"
         case .copySlots: "copy the missing log records from \(from.joined(separator: ", "))"

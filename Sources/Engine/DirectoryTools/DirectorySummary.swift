@@ -102,9 +102,11 @@ package struct DirectorySummary: Sendable {
             byteCount: log.segments.reduce(0) { $0 + $1.byteCount })
         // Corrupt log records are only a notice if there are other voters, from which the server can fetch them again,
         // or if every slot already has another intact record.
-        let damages = found.report.damages.map { "\($0)" }
         let isRepaired = state.policy == .cluster && found.accepted.allSatisfy { $0.state == .whole }
-        if !state.isSoleVoter || isRepaired { notices += damages } else { problems += damages }
+        for damage in found.report.damages {
+            let isNotice = !damage.preventsStart && (!state.isSoleVoter || isRepaired)
+            if isNotice { notices.append("\(damage)") } else { problems.append("\(damage)") }
+        }
         if found.report.cut?.mayHaveBeenAcknowledged == true {
             problems.append("the log's last group is torn, and may have been acknowledged: run aviaryctl verify")
         }

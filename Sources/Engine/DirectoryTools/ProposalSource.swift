@@ -57,12 +57,13 @@ final class OwnLog: ProposalSource {
 
     func moveOn(to slot: Slot) throws(EngineError) {
         while slot > lastSlot, log.hasMore {
-            let next = try directory.openLog(firstSlotNeeded: slot, segmentCountMax: segmentCount)
+            let next = try directory.openLog(firstSlotNeeded: slot, segmentCountMax: segmentCount, tolerance: .salvaging)
             // The newly opened range of segments ends at the same segment as the previous one, so it brought no new
             // slots. Open twice as many segments next time.
             if next.segments.last?.path == log.segments.last?.path { segmentCount *= 2 }
             (log, recovered, reader, self.next) = (next, next.recovered, next.makeReader(), 0)
         }
+        if slot > lastSlot, !isLossy, let damage = recovered.lostEnd { throw EngineError(log: .damaged(damage)) }
     }
 
     var lastSlot: Slot {
@@ -74,7 +75,7 @@ final class OwnLog: ProposalSource {
 
     /// Whether records after the last slot may have been lost.
     var isEndDoubtful: Bool {
-        recovered.mayMissRecords || recovered.mayHaveLostLastGroup
+        recovered.lostEnd != nil || recovered.mayMissRecords || recovered.mayHaveLostLastGroup
             || recovered.report.wasUnsafeNoSync
     }
 
@@ -85,11 +86,12 @@ final class OwnLog: ProposalSource {
         while next < recovered.accepted.count, recovered.accepted[next].slot < slot { next += 1 }
         let entry = next < recovered.accepted.count ? recovered.accepted[next] : nil
         let found = try EngineError.ofLog { () throws(LogError) in try reader.read(slot, into: proposal) }
-        guard let entry, entry.slot == slot, entry.state == .whole, found?.state == .whole else {
+        guard let entry, entry.slot == slot, isUsable(entry), found.map(isUsable) == true else {
             // The record is unusable. Stop here without an error if the server could still resolve the slot at its next
             // start: other voters have the value, or the record was torn by a crash and that start decides whether to
             // keep it.
-            if !directory.state.isSoleVoter || entry?.slot == slot && entry?.isTorn == true { return nil }
+            let isTorn = entry?.slot == slot && entry?.isTorn == true && recovered.lostEnd == nil
+            if !directory.state.isSoleVoter || isTorn && !isLossy { return nil }
             if isLossy {
                 lostSlots.append(slot)
                 proposal.removeAll()
@@ -99,5 +101,12 @@ final class OwnLog: ProposalSource {
                 .damaged, "\(directory.directory.logPath): there is no intact record for slot \(slot.rawValue)")
         }
         return entry.ballot
+    }
+
+    private func isUsable(_ entry: AcceptedEntry) -> Bool {
+        // The replica skipped this slot with a peer's snapshot, so another value may have been chosen.
+        if entry.slot <= recovered.baseSlot, !entry.isChosen { return false }
+        // A standalone server writes each slot once, so no lost record can have superseded an intact one.
+        return entry.state == .whole || entry.state == .uncertain && directory.state.policy == .alone
     }
 }

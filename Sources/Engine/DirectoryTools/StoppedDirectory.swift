@@ -129,14 +129,16 @@ package final class StoppedDirectory {
 
     /// Opens the log as a start would. If a start would refuse it as corrupt, reads as much as possible.
     ///
-    /// - Parameter segmentCountMax: the maximum number of segments to read, starting at `firstSlotNeeded`.
-    package func openLog(firstSlotNeeded: Slot, segmentCountMax: Int = .max) throws(EngineError) -> StoppedLog {
+    /// - Parameters:
+    ///   - segmentCountMax: the maximum number of segments to read, starting at `firstSlotNeeded`.
+    ///   - tolerance: a caller that salvages must check `RecoveredLog.lostEnd`.
+    package func openLog(firstSlotNeeded: Slot, segmentCountMax: Int = .max, tolerance: SegmentTolerance = .lossless) throws(EngineError) -> StoppedLog {
         let log = try EngineError.ofLog { () throws(LogError) in
             do throws(LogError) {
-                return try readLog(state.policy, firstSlotNeeded, segmentCountMax)
+                return try readLog(state.policy, firstSlotNeeded, segmentCountMax, tolerance)
             } catch {
                 guard case .damaged = error, state.policy != .cluster else { throw error }
-                return try readLog(.cluster, firstSlotNeeded, segmentCountMax)
+                return try readLog(.cluster, firstSlotNeeded, segmentCountMax, tolerance)
             }
         }
         if case .founded(let identity) = state {
@@ -155,7 +157,8 @@ package final class StoppedDirectory {
         do throws(LogError) {
             // Reading the first few segments from `slot` on is enough to find out whether the log reaches that slot,
             // however large the archive is.
-            return try readLog(state.policy, slot.next, OwnLog.segmentCountMin).recovered.reachedSlot >= slot
+            let log = try readLog(.cluster, slot.next, OwnLog.segmentCountMin, .salvaging).recovered
+            return log.reachedSlot >= slot || log.lostEnd != nil
         } catch {
             if case .missing = error { return false }
             throw EngineError(log: error)
@@ -163,11 +166,11 @@ package final class StoppedDirectory {
     }
 
     private func readLog(
-        _ policy: RecoveryPolicy, _ firstSlotNeeded: Slot, _ segmentCountMax: Int
+        _ policy: RecoveryPolicy, _ firstSlotNeeded: Slot, _ segmentCountMax: Int, _ tolerance: SegmentTolerance
     ) throws(LogError) -> StoppedLog {
         try StoppedLog(
             fileSystem: directory.fileSystem, directory: directory.logPath, policy: policy,
-            firstSlotNeeded: firstSlotNeeded, archive: archive, segmentCountMax: segmentCountMax)
+            firstSlotNeeded: firstSlotNeeded, archive: archive, segmentCountMax: segmentCountMax, tolerance: tolerance)
     }
 
     /// Opens the tree as of the last checkpoint. `StoppedTree.advance` applies the later log.

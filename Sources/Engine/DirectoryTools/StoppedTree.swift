@@ -140,7 +140,7 @@ package final class StoppedTree {
         do throws(EngineError) {
             let own = try directory.openLog(
                 firstSlotNeeded: checkpointSlot.next,
-                segmentCountMax: directory.archive == nil ? .max : OwnLog.segmentCountMin)
+                segmentCountMax: directory.archive == nil ? .max : OwnLog.segmentCountMin, tolerance: .salvaging)
             try Self.check(own.recovered, tree.appliedSlot, directory)
             log = own
             source = OwnLog(directory, own, isLossy: isLossy)

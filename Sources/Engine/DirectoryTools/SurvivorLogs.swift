@@ -47,7 +47,7 @@ final class SurvivorLogs: ProposalSource {
     init(_ directories: [StoppedDirectory], after checkpoint: Slot) throws(EngineError) {
         for directory in directories where directory.hasLog {
             let log = try EngineError.unlessCorrupt { () throws(EngineError) in
-                try directory.openLog(firstSlotNeeded: checkpoint.next)
+                try directory.openLog(firstSlotNeeded: checkpoint.next, tolerance: .salvaging)
             }
             guard let log else {
                 doubts.isLogIncomplete = true
@@ -58,7 +58,8 @@ final class SurvivorLogs: ProposalSource {
             let report = log.recovered.report
             // A store that is ahead of its log means that the newest segments are missing.
             let stored = (try? ZnodeStore.checkpointSlot(in: directory.directory.storePath)) ?? .none
-            if stored > log.recovered.reachedSlot { doubts.isLogIncomplete = true }
+            let lacksSegment = report.damages.contains { $0.preventsStart && !$0.isRepairableInPlace }
+            if stored > log.recovered.reachedSlot || lacksSegment { doubts.isLogIncomplete = true }
             if log.recovered.mayMissRecords || report.wasUnsafeNoSync || report.cut?.mayHaveBeenAcknowledged == true {
                 doubts.isLogIncomplete = true
             }

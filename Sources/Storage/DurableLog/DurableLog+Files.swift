@@ -1,3 +1,4 @@
+package import CoreTypes
 package import PosixIO
 package import SystemPackage
 
@@ -38,24 +39,43 @@ extension DurableLog {
         return nil
     }
 
-    /// Each segment stores its header twice. Rewrites every corrupt copy from the intact one. The repairs are durable
-    /// on return.
+    /// Each segment stores its header twice. Rewrites every corrupt copy from the intact one. Also restores the size of
+    /// a segment that lost only unused space. The repairs are durable on return.
     ///
     /// - Returns: the number of copies rewritten.
     package static func restoreHeaders(fileSystem: any FileSystem, directory: FilePath) throws(LogError) -> Int {
         var count = 0
-        for segment in try LogFiles(fileSystem, directory, isSyncing: false).segments {
-            guard let offset = segment.damagedHeaderOffset else { continue }
+        for segment in try LogFiles(fileSystem, directory, isSyncing: false, tolerance: .salvaging).segments {
+            let end = Layout.groupsEnd(segmentByteCount: segment.header.segmentByteCount)
+            guard let offset = segment.wrongSize?.part == .unusedSpace ? end : segment.damagedHeaderOffset else { continue }
             count += 1
             try LogError.mapping { () throws(FileError) in
                 let block = AlignedBuffer(byteCount: Layout.blockByteCount)
                 segment.header.encode(into: block)
                 let file = try fileSystem.open(segment.path, .write)
+                // Write the missing blocks, because the writer relies on their being allocated.
+                let zeros = AlignedBuffer(byteCount: 1 << 20)
+                for start in stride(from: try file.byteCount(), to: end, by: zeros.byteCount) {
+                    try file.write(zeros.bytes(0..<min(zeros.byteCount, Int(end - start))), at: start)
+                }
                 try file.write(block.bytes(0..<Layout.blockByteCount), at: offset)
-                try file.sync()
+                try file.syncAll()
             }
         }
         return count
+    }
+
+    /// Continues a corrupt log in a new segment, whose first group restates the promise, the membership and the base.
+    /// All earlier segments are then obsolete. Durable on return.
+    ///
+    /// - Parameter checkpoint: the store's slot, which must cover every slot of the log.
+    /// - Returns: the new segment.
+    package static func startSegment(
+        fileSystem: any FileSystem, directory: FilePath, options: LogOptions = LogOptions(), after checkpoint: Slot
+    ) throws(LogError) -> FilePath {
+        try LogOpening(
+            fileSystem: fileSystem, directory: directory, options: options, firstSlotNeeded: checkpoint.next, onProgress: {}
+        ).startSegment()
     }
 
     /// Removes the log's segments, and no other files in the directory. Durable on return.

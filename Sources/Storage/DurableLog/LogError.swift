@@ -99,6 +99,9 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
         case oneSegmentHeader
         case segmentHeader
         case fileSize
+        /// The file is too short, but only space after its last group is missing.
+        case unusedSpace
+        case missingSegment
         /// A range of groups whose headers are lost, by group number.
         case groups(first: UInt64, last: UInt64)
         case recordTable
@@ -111,6 +114,12 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
     /// Whether a later group proves that these bytes had been synced.
     package var wasDurable: Bool
 
+    /// Whether a server refuses the log, even if its peers have the records.
+    package var preventsStart: Bool { [.segmentHeader, .fileSize, .unusedSpace, .missingSegment].contains(part) }
+
+    /// Whether `DurableLog.restoreHeaders` repairs it. No record is affected.
+    package var isRepairableInPlace: Bool { part == .oneSegmentHeader || part == .unusedSpace }
+
     package var description: String {
         "\(path), offset \(offset): \(partDescription)\(wasDurable ? " (it had been synced)" : "")"
     }
@@ -120,6 +129,8 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
         case .oneSegmentHeader: "one of two copies of the segment header is corrupt"
         case .segmentHeader: "both copies of the segment header are corrupt"
         case .fileSize: "the file size differs from the size in its header"
+        case .unusedSpace: "the file is truncated after its last record, which aviaryctl repair corrects without loss"
+        case .missingSegment: "the segment is missing"
         case .groups(let first, let last) where first == last: "group \(first) is corrupt"
         case .groups(let first, let last): "groups \(first) to \(last) are corrupt"
         case .recordTable: "the record table is corrupt"

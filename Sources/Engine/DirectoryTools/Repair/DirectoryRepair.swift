@@ -16,12 +16,14 @@ package struct DirectoryRepair {
     package enum Step: Sendable {
         /// Restores the file `identity` from its copy.
         case restoreIdentity
-        /// Restores a corrupt copy of a segment header from the other copy.
+        /// Restores a corrupt copy of a segment header from the other copy, and unused space that was truncated.
         case restoreHeaders
         /// Moves an unusable snapshot aside.
         case setAsideSnapshot(FilePath)
         /// Moves obsolete segments aside. The slot is the first one that the log keeps.
         case setAsideSegments([FilePath], Slot)
+        /// Makes all segments obsolete and moves them aside; see `LogRestart`. The slot is the first one after them.
+        case restartLog(Slot)
         /// Truncates the tail of the log, as a start would.
         case cutLog(String)
         /// Copies corrupt slots from the logs of other replicas.
@@ -168,7 +170,7 @@ package struct DirectoryRepair {
             guard log.reachedSlot >= checkpoint else {
                 throw EngineError(.damaged, "the log ends before the store's slot \(checkpoint.rawValue)")
             }
-            if log.report.damages.contains(where: { $0.part == .oneSegmentHeader }) {
+            if log.report.damages.contains(where: \.isRepairableInPlace) {
                 plan.steps.append(.restoreHeaders)
             }
         } catch {
@@ -214,7 +216,7 @@ package struct DirectoryRepair {
                 return
             }
             guard found.reachedSlot >= checkpoint else { throw .missing(directory: directory.directory.logPath) }
-            if found.report.damages.contains(where: { $0.part == .oneSegmentHeader }) {
+            if found.report.damages.contains(where: \.isRepairableInPlace) {
                 plan.steps.append(.restoreHeaders)
             }
             let isCut = found.report.cut?.mayHaveBeenAcknowledged == true
@@ -244,7 +246,11 @@ package struct DirectoryRepair {
                 return
             }
             if !isStoreDamaged, let front = damagedFront(directory, checkpoint) {
-                plan.steps.append(front)
+                plan.steps += front
+                return
+            }
+            if !isStoreDamaged, let restart = try LogRestart(directory) {
+                plan.steps.append(.restartLog(restart.lastSlot.next))
                 return
             }
             try planLoss(directory, "\(error)", isStoreDamaged: isStoreDamaged, &plan)
@@ -261,19 +267,18 @@ package struct DirectoryRepair {
         return directory.state.policy
     }
 
-    /// Returns a step that moves aside the oldest log segments, up to and including an unusable one. Returns nil unless
+    /// Returns steps that move aside the oldest log segments, up to and including an unusable one. Returns nil unless
     /// the remaining segments hold every slot after the checkpoint, which is all that a starting server reads.
-    private func damagedFront(_ directory: StoppedDirectory, _ checkpoint: Slot) -> Step? {
+    private func damagedFront(_ directory: StoppedDirectory, _ checkpoint: Slot) -> [Step]? {
         let place = directory.directory.logPath
         let log = try? StoppedLog(
             fileSystem: fileSystem, directory: place, policy: .alone, firstSlotNeeded: checkpoint.next,
-            skipsDamagedFront: true)
+            tolerance: .skippingFront)
         guard let log, log.recovered.reachedSlot >= checkpoint, let first = log.segments.first,
-            first.highestSlotBefore <= checkpoint, let name = first.path.lastComponent?.string,
-            let names = try? fileSystem.list(place)
+            first.highestSlotBefore <= checkpoint, let front = try? directory.segments(before: first.path), !front.isEmpty
         else { return nil }
-        let front = names.filter { $0.hasPrefix("log-") && $0 < name }.map { place.appending($0) }
-        return front.isEmpty ? nil : .setAsideSegments(front, first.highestSlotBefore.next)
+        let needsHeaders = log.recovered.report.damages.contains(where: \.isRepairableInPlace)
+        return (needsHeaders ? [.restoreHeaders] : []) + [.setAsideSegments(front, first.highestSlotBefore.next)]
     }
 
     /// Returns the segments with any corruption other than in one of the two header copies.
@@ -281,7 +286,7 @@ package struct DirectoryRepair {
         let log = try DurableLog.inspect(
             fileSystem: directory.directory.fileSystem, directory: directory.directory.logPath, policy: .cluster,
             firstSlotNeeded: .none)
-        return Set(log.report.damages.filter { $0.part != .oneSegmentHeader }.map(\.path))
+        return Set(log.report.damages.filter { !$0.isRepairableInPlace }.map(\.path))
     }
 
     private func planLoss(
@@ -319,9 +324,14 @@ package struct DirectoryRepair {
             let count = try EngineError.ofLog { () throws(LogError) in
                 try DurableLog.restoreHeaders(fileSystem: fileSystem, directory: directory.directory.logPath)
             }
-            return "\(count) segment headers were restored from their copies"
+            return "\(count) segment headers were restored from their copies; no record was affected"
         case .setAsideSnapshot(let file): return try setAside([file], in: FilePath(path))
         case .setAsideSegments(let files, let first): return try setAsideSegments(files, before: first)
+        case .restartLog(let first):
+            guard let obsolete = try LogRestart(try open())?.run() else {
+                throw EngineError(.damaged, "\(path) changed during the repair; run aviaryctl repair again")
+            }
+            return try setAsideSegments(obsolete, before: first)
         case .cutLog(let place): return try cutLog(place)
         case .copySlots: return try SlotRepair(try open(), from: others).run()
         case .rebuildStore: return try StoreRebuild.run(path, logDirectory: logPath)
@@ -368,6 +378,7 @@ package struct DirectoryRepair {
             }
         }
         return try setAside(files, in: directory.directory.logPath)
+            + "; all znodes and sessions are kept, but the log no longer has the history before slot \(first.rawValue)"
     }
 
     /// Moves files into a new folder, oldest first, so that the log never has a gap.

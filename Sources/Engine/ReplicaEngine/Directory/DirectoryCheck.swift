@@ -146,7 +146,7 @@ package struct DirectoryCheck {
             let lacksNothing =
                 policy == .cluster && !found.mayMissRecords
                 && found.accepted.allSatisfy { $0.state == .whole }
-                && !found.report.damages.contains { $0.part == .oneSegmentHeader }
+                && !found.report.damages.contains(where: \.isRepairableInPlace)
             let isWhole = isUndamaged || lacksNothing
             let base = found.base.map { ", starting from the snapshot at slot \($0.slot.rawValue)" } ?? ""
             return (isWhole, "slots up to \(found.highestSlot.rawValue)\(base); \(found.report.summary)")

@@ -30,6 +30,7 @@ package final class LogScrub {
         var finding = Finding(segmentOrdinal: segment.ordinal, byteCount: 0, damages: [])
         do throws(LogError) {
             let header = try LogFiles.read(segment.file, segment.path, segment.ordinal)
+            if let damage = header.wrongSize { finding.damages.append(damage) }
             if let offset = header.damagedHeaderOffset {
                 let part = LogDamage.Part.oneSegmentHeader
                 finding.damages.append(LogDamage(path: segment.path, offset: offset, part: part, wasDurable: true))

@@ -44,14 +44,13 @@ package final class StoppedLog {
     ///   - firstSlotNeeded: `recovered.accepted` omits older slots.
     ///   - archive: a directory of older, archived segments to read along with the log.
     ///   - segmentCountMax: the number of segments to read from `firstSlotNeeded` on, which bounds memory use.
-    ///   - skipsDamagedFront: whether to start after the last segment that is missing or unusable.
     package init(
         fileSystem: any FileSystem, directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot,
-        archive: FilePath? = nil, segmentCountMax: Int = .max, skipsDamagedFront: Bool = false
+        archive: FilePath? = nil, segmentCountMax: Int = .max, tolerance: SegmentTolerance = .lossless
     ) throws(LogError) {
         let recovery = try LogOpening.recover(
             fileSystem, directory, policy: policy, firstSlotNeeded: firstSlotNeeded, archive: archive,
-            segmentCountMax: segmentCountMax, skipsDamagedFront: skipsDamagedFront)
+            segmentCountMax: segmentCountMax, tolerance: tolerance)
         hasMore = recovery.hasMore
         recovered = recovery.log
         files = recovery.live

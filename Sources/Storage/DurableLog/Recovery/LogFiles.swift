@@ -2,6 +2,18 @@ internal import CoreTypes
 internal import PosixIO
 internal import SystemPackage
 
+/// Which faults of whole segment files a reader accepts.
+package enum SegmentTolerance: Sendable {
+    /// Every file must be complete, as a writer needs it.
+    case strict
+    /// A file may lack unused space at its end.
+    case lossless
+    /// Like `lossless`, but the log starts after the last segment that is missing or unusable.
+    case skippingFront
+    /// Every group that still exists is read. The others count as corrupt.
+    case salvaging
+}
+
 /// The files of a log and their segment headers. Validates the headers, but not the groups.
 struct LogFiles {
     struct Segment {
@@ -10,13 +22,18 @@ struct LogFiles {
         var file: any File
         /// The offset of a corrupt copy of the header, if the other copy is intact.
         var damagedHeaderOffset: UInt64?
+        /// Set if the size of the file differs from the size in its header.
+        var wrongSize: LogDamage?
     }
 
-    /// Ascending by ordinal, without gaps.
+    /// Ascending by ordinal, and without gaps unless the reader salvages.
     private(set) var segments: [Segment] = []
     private(set) var spares: [FilePath] = []
     /// Files that a preparation left unfinished.
     private(set) var unfinished: [FilePath] = []
+    /// The faults of whole files that were tolerated, in ascending order. A run of missing segments has one entry.
+    private(set) var faults: [(ordinal: UInt64, damage: LogDamage)] = []
+    private let tolerance: SegmentTolerance
 
     /// Lists a directory and reads all segment headers.
     ///
@@ -24,13 +41,12 @@ struct LogFiles {
     /// relies on names or data that a killed process left only in the kernel's cache. `LastGroup` handles pages whose
     /// sync failed earlier.
     ///
-    /// - Parameters:
-    ///   - archive: a directory of archived segments. Those that directly precede the log's own are included.
-    ///   - skipsDamagedFront: whether to start after the last segment that is missing or unusable.
+    /// - Parameter archive: a directory of archived segments. Those that directly precede the log's own are included.
     init(
         _ fileSystem: any FileSystem, _ directory: FilePath, isSyncing: Bool, archive: FilePath? = nil,
-        skipsDamagedFront: Bool = false
+        tolerance: SegmentTolerance = .lossless
     ) throws(LogError) {
+        self.tolerance = tolerance
         let names = try LogError.mapping { () throws(FileError) in
             if isSyncing { try fileSystem.syncDirectory(directory) }
             return try fileSystem.list(directory)
@@ -43,14 +59,7 @@ struct LogFiles {
         for name in names {
             let path = directory.appending(name)
             switch SegmentName(name) {
-            case .log(let ordinal):
-                do throws(LogError) {
-                    try add(fileSystem, directory, path, ordinal, isSyncing)
-                } catch {
-                    guard skipsDamagedFront else { throw error }
-                    segments.removeAll()
-                    if case .missingSegment = error { try add(fileSystem, directory, path, ordinal, isSyncing) }
-                }
+            case .log(let ordinal): try add(fileSystem, directory, path, ordinal, isSyncing)
             case .spare: spares.append(path)
             case .new: unfinished.append(path)
             case .cut, nil: continue
@@ -79,15 +88,32 @@ struct LogFiles {
     private mutating func add(
         _ fileSystem: any FileSystem, _ directory: FilePath, _ path: FilePath, _ ordinal: UInt64, _ isSyncing: Bool
     ) throws(LogError) {
-        if let last = segments.last, ordinal != last.header.ordinal + 1 {
-            let missing = SegmentName.log(last.header.ordinal + 1).string
-            throw .missingSegment(path: directory.appending(missing))
+        if let last = segments.last?.header.ordinal, case let next = max(last, faults.last?.ordinal ?? 0) + 1, ordinal != next {
+            let missing = directory.appending(SegmentName.log(next).string)
+            try tolerate(LogDamage(path: missing, offset: 0, part: .missingSegment, wasDurable: false), next)
         }
         let file = try LogError.mapping { () throws(FileError) in
             if isSyncing { try fileSystem.open(path, .write).syncAll() }
             return try fileSystem.open(path, [])
         }
-        segments.append(try Self.read(file, path, ordinal))
+        let segment: Segment
+        do throws(LogError) {
+            segment = try Self.read(file, path, ordinal)
+        } catch {
+            guard case .damaged(let damage) = error else { throw error }
+            return try tolerate(damage, ordinal)
+        }
+        segments.append(segment)
+        if let damage = segment.wrongSize { try tolerate(damage, ordinal) }
+    }
+
+    private mutating func tolerate(_ damage: LogDamage, _ ordinal: UInt64) throws(LogError) {
+        switch (tolerance, damage.part) {
+        case (.salvaging, _), (.lossless, .unusedSpace), (.skippingFront, .unusedSpace): faults.append((ordinal, damage))
+        case (.skippingFront, _): (segments, faults) = ([], [])
+        case (_, .missingSegment): throw .missingSegment(path: damage.path)
+        default: throw .damaged(damage)
+        }
     }
 
     /// Reads both copies of a segment header. One intact copy is enough.
@@ -107,7 +133,10 @@ struct LogFiles {
             throw .damaged(LogDamage(path: path, offset: 0, part: .segmentHeader, wasDurable: true))
         }
         guard header.segmentByteCount == byteCount else {
-            throw .damaged(LogDamage(path: path, offset: byteCount, part: .fileSize, wasDurable: true))
+            var scan = SegmentScan(file, path, header)
+            let isHarmless = try LogError.mapping { () throws(FileError) in try scan.endsBefore(truncationAt: byteCount) }
+            let damage = LogDamage(path: path, offset: byteCount, part: isHarmless ? .unusedSpace : .fileSize, wasDurable: !isHarmless)
+            return Segment(header: header, path: path, file: file, wrongSize: damage)
         }
         return Segment(header: header, path: path, file: file, damagedHeaderOffset: damagedOffset)
     }

@@ -25,7 +25,7 @@ struct LogOpening {
         if let flaw = options.flaw { throw .options(flaw) }
         let start = MonotonicClock.nanoseconds
         var random = LogRandom(seed: options.randomSeed)
-        let files = try LogFiles(fileSystem, directory, isSyncing: options.syncMode != .unsafeNoSync)
+        let files = try LogFiles(fileSystem, directory, isSyncing: options.syncMode != .unsafeNoSync, tolerance: .strict)
         let owner = try Self.owner(of: files, expected: identity) ?? LogIdentity(using: &random)
         var recovery = LogRecovery(
             policy: options.policy, firstSlotNeeded: firstSlotNeeded, identity: owner)
@@ -46,6 +46,37 @@ struct LogOpening {
         }
     }
 
+    /// See `DurableLog.startSegment`.
+    func startSegment() throws(LogError) -> FilePath {
+        let files = try LogFiles(fileSystem, directory, isSyncing: true, tolerance: .salvaging)
+        guard let owner = try Self.owner(of: files, expected: nil) else { throw .missing(directory: directory) }
+        var recovery = LogRecovery(policy: .cluster, firstSlotNeeded: firstSlotNeeded, identity: owner)
+        try recovery.run(files)
+        let log = recovery.log
+        if let damage = log.lostEnd { throw .damaged(damage) }
+        guard let last = recovery.live.last?.ordinal, log.report.cut == nil, log.highestSlot < firstSlotNeeded else {
+            throw .missingSlots(directory: directory, first: firstSlotNeeded, last: log.highestSlot)
+        }
+        return try LogError.mapping { () throws(FileError) in
+            var (catalog, position) = (SegmentCatalog(), recovery.position)
+            (catalog.live, position.segment) = (recovery.live, nil)
+            // The later segments are empty, but may be corrupt too. Prepare them again.
+            for name in try fileSystem.list(directory).reversed() {
+                guard case .log(let ordinal) = SegmentName(name), ordinal > last else { continue }
+                catalog.spares.append(try rename(directory.appending(name), .spare(ordinal)))
+            }
+            let shared = LogShared(
+                fileSystem: fileSystem, directory: directory, options: options, syncMode: .syncCall, recovered: log,
+                catalog: catalog, onProgress: onProgress)
+            let preparer = SegmentPreparer(shared, random: LogRandom(seed: options.randomSeed))
+            try begin(LogWriter(shared, position: position), preparer, shared, isMarked: false)
+            guard let started = shared.catalog.live.last, started.ordinal > last else {
+                throw shared.shortage ?? FileError(.allocate, directory, errno: .noSpace)
+            }
+            return started.path
+        }
+    }
+
     /// Returns the recovered state of a log without changing its files.
     static func inspect(
         _ fileSystem: any FileSystem, _ directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot
@@ -59,11 +90,13 @@ struct LogOpening {
     /// Runs the analysis phase of recovery, without changing any file.
     static func recover(
         _ fileSystem: any FileSystem, _ directory: FilePath, policy: RecoveryPolicy, firstSlotNeeded: Slot,
-        archive: FilePath? = nil, segmentCountMax: Int = .max, skipsDamagedFront: Bool = false
+        archive: FilePath? = nil, segmentCountMax: Int = .max, tolerance: SegmentTolerance = .lossless
     ) throws(LogError) -> LogRecovery {
         let files = try LogFiles(
-            fileSystem, directory, isSyncing: false, archive: archive, skipsDamagedFront: skipsDamagedFront)
-        guard let owner = try owner(of: files, expected: nil) else { throw .missing(directory: directory) }
+            fileSystem, directory, isSyncing: false, archive: archive, tolerance: tolerance)
+        guard let owner = try owner(of: files, expected: nil) else {
+            throw files.faults.first.map { .damaged($0.damage) } ?? .missing(directory: directory)
+        }
         var recovery = LogRecovery(
             policy: policy, firstSlotNeeded: firstSlotNeeded, identity: owner, segmentCountMax: segmentCountMax)
         try recovery.run(files)

@@ -49,6 +49,7 @@ struct LogRecovery {
 
     mutating func run(_ files: LogFiles) throws(LogError) {
         guard let lowest = files.segments.first?.header.ordinal else { return }
+        log.report.damages = files.faults.map(\.damage)
         for segment in files.segments {
             guard let offset = segment.damagedHeaderOffset else { continue }
             log.report.damages.append(
@@ -78,6 +79,11 @@ struct LogRecovery {
                     wasDurable: true))
         }
         finish(segments, start, scans)
+        // The writer fills segments in order, so a further group would be in the last used segment or the next one.
+        let last = live.last?.ordinal ?? 0
+        let lost = files.faults.first { $0.damage.part != .unusedSpace && (last...last + 1).contains($0.ordinal) }
+        let isWindowFull = hasMore && last == segments.last?.header.ordinal
+        if !isWindowFull { log.lostEnd = lost?.damage }
     }
 
     /// Returns the index of the first segment that recovery must scan: the last one before which the log holds no

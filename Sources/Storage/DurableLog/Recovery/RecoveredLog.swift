@@ -22,6 +22,9 @@ package struct RecoveredLog: Sendable {
     package var mayMissRecords = false
     /// Whether a newer membership record may be among the corrupt data, so that `membership` may be stale.
     package var isMembershipUncertain = false
+    /// The truncated, unusable or missing segment that may have held the log's newest groups. Only a reader that
+    /// salvages sets this; any other throws.
+    package var lostEnd: LogDamage?
     package var report = RecoveryReport()
 
     /// Whether recovery truncated or kept a final group that had an intact header but corrupt records. The likely cause

@@ -47,6 +47,20 @@ struct SegmentScan {
         try findUnreadable(behind: groups.last?.end ?? Layout.firstGroupOffset, end, window)
     }
 
+    /// Scans a file of only `byteCount` bytes, and returns whether the missing part held no group.
+    ///
+    /// Groups are contiguous, so that is certain if the block after the last group is still there and does not begin a
+    /// group. A file that ends right after a group may have had more, even if that group records a clean stop.
+    mutating func endsBefore(truncationAt byteCount: UInt64) throws(FileError) -> Bool {
+        guard byteCount < header.segmentByteCount else { return false }
+        if byteCount >= Layout.groupsEnd(segmentByteCount: header.segmentByteCount) { return true }
+        try scan()
+        let end = groups.last?.end ?? Layout.firstGroupOffset
+        let window = SegmentWindow(file, byteCount: byteCount, pieceByteCount: Layout.blockByteCount)
+        guard unreadableOffset == nil, try window.load(end, Layout.blockByteCount) else { return false }
+        return window.bytes(end, Layout.blockByteCount).identifier(at: 8) != header.generation
+    }
+
     /// Sets `unreadableOffset` if an unreadable block after the last intact group may hide more groups.
     ///
     /// Groups are contiguous, so a further group would start at offset `behind`. If the block there holds zeros, or a

@@ -1,0 +1,60 @@
+internal import CoreTypes
+internal import DurableLog
+internal import PosixIO
+internal import ReplicaEngine
+internal import SystemPackage
+internal import ZnodeTree
+
+/// Makes a sole voter's corrupt log obsolete, if its intact store already holds the writes of all corrupt records.
+///
+/// The later records are applied to the store, and the log continues in a new segment. The cluster ID, the zxids and
+/// the sessions stay the same.
+///
+/// Crash safety: both steps are ones that a running server takes too, a checkpoint and a change of segment. Neither
+/// changes a record, so a repair can be planned again after either.
+struct LogRestart {
+    private let directory: StoppedDirectory
+    /// The last slot of the old segments.
+    let lastSlot: Slot
+
+    /// Returns nil unless the end of the log is certain, and every slot after the checkpoint is intact.
+    init?(_ directory: StoppedDirectory) throws(EngineError) {
+        let lastSlot = try EngineError.unlessCorrupt { () throws(EngineError) -> Slot? in
+            let tree = try directory.openTree()
+            guard try tree.advance(), (tree.source as? OwnLog)?.isEndDoubtful == false,
+                let log = tree.log?.recovered, log.report.cut == nil,
+                // A cluster member's store may hold only slots that consensus knows to be chosen.
+                directory.state.policy == .alone || log.highestSlot <= max(log.chosenThrough, tree.checkpointSlot)
+            else { return nil }
+            return tree.tree.appliedSlot
+        }
+        guard case let lastSlot?? = lastSlot else { return nil }
+        self.directory = directory
+        self.lastSlot = lastSlot
+    }
+
+    /// - Returns: the segments that are now obsolete, oldest first.
+    func run() throws(EngineError) -> [FilePath] {
+        let (logPath, fileSystem) = (directory.directory.logPath, directory.directory.fileSystem)
+        let store = try StoppedTree.openStore(in: directory.directory.storePath, isReadOnly: false)
+        let tree = try StoppedTree(directory, store, isScratch: true)
+        try tree.advance()
+        try tree.writeCheckpoint()
+        let first = try EngineError.ofLog { () throws(LogError) in
+            try DurableLog.startSegment(fileSystem: fileSystem, directory: logPath, after: tree.tree.appliedSlot)
+        }
+        return try directory.segments(before: first)
+    }
+}
+
+extension StoppedDirectory {
+    /// The files of the log that precede a segment, oldest first.
+    func segments(before first: FilePath) throws(EngineError) -> [FilePath] {
+        do throws(FileError) {
+            let names = try directory.fileSystem.list(directory.logPath).filter { $0.hasPrefix("log-") }
+            return names.map { directory.logPath.appending($0) }.filter { $0.string < first.string }
+        } catch {
+            throw EngineError(file: error, purpose: "cannot read the transaction log")
+        }
+    }
+}
