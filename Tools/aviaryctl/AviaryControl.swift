@@ -1,8 +1,15 @@
 import ArgumentParser
 import CoreTypes
 
-/// The administration tool and command-line client.
 @main
+enum Main {
+    static func main() async {
+        ProcessExit.install()
+        await AviaryControl.main()
+    }
+}
+
+/// The administration tool and command-line client.
 struct AviaryControl: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "aviaryctl",
@@ -12,8 +19,9 @@ struct AviaryControl: AsyncParsableCommand {
             znodes.
             """,
         discussion: """
-            Commands that read or change a data directory need the server or embedding program stopped. They \
-            refuse a directory that is in use.
+            Commands that check or change a data directory need the server or embedding program stopped, and \
+            refuse a directory that is in use. The commands log, store, snapshot and restore-subtree also read the \
+            directory of a running server.
 
             Exit status: 0 success; 1 the server refused the request, or the snapshots differ; 64 invalid command \
             line; 65 corrupt or invalid data; 66 the znode does not exist; 69 no server responded in time, or the \

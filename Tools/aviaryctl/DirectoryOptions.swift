@@ -21,24 +21,14 @@ struct ArchiveOptions: ParsableArguments {
     var archive: String?
 }
 
-/// The options for point-in-time recovery.
-struct PointInTimeOptions: ParsableArguments {
+/// Selects a point in a directory's history.
+struct MomentOptions: ParsableArguments {
     @Option(name: .customLong("to-zxid"), help: "Stop after this zxid, given in decimal or with 0x.")
     var lastZxid: SessionNumber?
-    @Option(name: .customLong("to-time"), help: "Stop at this UTC time, such as 2026-03-01T04:05:06.")
+    @Option(name: .customLong("to-time"), help: "Stop at this time, such as 2026-03-01T04:05:06 (UTC) or 2026-03-01T06:05:06+02:00.")
     var lastTime: TimeText?
-    @Option(
-        name: .customLong("from"), help: "Start from this snapshot of the same cluster."
-    )
-    var base: String?
-    @OptionGroup var archive: ArchiveOptions
-    @Flag(help: "Skip corrupt log records that cannot be recovered, and report them.")
-    var lossy = false
 
-    /// Whether any of these options was given.
-    var isGiven: Bool { lastZxid != nil || lastTime != nil || base != nil || lossy || archive.archive != nil }
-
-    private var moment: PointInTime {
+    var point: PointInTime {
         if let lastZxid { return .zxid(Zxid(rawValue: lastZxid.rawValue)) }
         return lastTime.map { .time(WallClockTime(rawValue: $0.milliseconds)) } ?? .end
     }
@@ -48,12 +38,27 @@ struct PointInTimeOptions: ParsableArguments {
             throw ValidationError("specify --to-zxid or --to-time, not both")
         }
     }
+}
+
+/// The options for point-in-time recovery.
+struct PointInTimeOptions: ParsableArguments {
+    @OptionGroup var moment: MomentOptions
+    @Option(
+        name: .customLong("from"), help: "Start from this snapshot of the same cluster."
+    )
+    var base: String?
+    @OptionGroup var archive: ArchiveOptions
+    @Flag(help: "Skip corrupt log records that cannot be recovered, and report them.")
+    var lossy = false
+
+    /// Whether any of these options was given.
+    var isGiven: Bool { moment.point != .end || base != nil || lossy || archive.archive != nil }
 
     /// Writes a snapshot of the selected point in time, and prints which writes are missing from it because they were
     /// lost or are not known to be committed.
     func write(_ directory: StoppedDirectory, to file: FilePath) throws(EngineError) -> PointInTimeSnapshot.Written {
         let past = PointInTimeSnapshot(
-            of: directory, at: moment, from: base.map { FilePath($0) }, to: file, isLossy: lossy)
+            of: directory, at: moment.point, from: base.map { FilePath($0) }, to: file, isLossy: lossy)
         let written = try past.run { printError($0) }
         if written.laterSlotCount > 0 {
             printError(

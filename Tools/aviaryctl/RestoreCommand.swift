@@ -15,7 +15,7 @@ struct RestoreCommand: ParsableCommand {
             The whole snapshot is verified first. The target directory must be empty or absent. If the command is \
             interrupted, run it again.
 
-            The source can also be a stopped server's data directory, or a log archive (aviary.archiveDir). These \
+            The source can also be a data directory, or a log archive (aviary.archiveDir). These \
             allow point-in-time recovery to any zxid or time that their snapshots and logs cover. The source is \
             not changed.
 
@@ -30,7 +30,7 @@ struct RestoreCommand: ParsableCommand {
               aviaryctl restore /mnt/archive /var/lib/aviary
             """)
 
-    @Argument(help: "A snapshot file, a stopped server's data directory, or a log archive.")
+    @Argument(help: "A snapshot file, a data directory, or a log archive.")
     var source: String
     @Argument(help: "The data directory to create.")
     var directory: String
@@ -91,15 +91,6 @@ struct RestoreCommand: ParsableCommand {
         }
     }
 
-    private func openArchive(in work: ScratchDirectory) throws(EngineError) -> StoppedDirectory {
-        guard past.archive.archive == nil else {
-            throw EngineError(.directoryNotUsable, "--archive cannot be used, because \(source) is itself an archive")
-        }
-        let stopped = try StoppedDirectory(archive: source, logDirectory: sourceLogDirectory, in: work)
-        printError("reading \(stopped.archive?.string ?? source)")
-        return stopped
-    }
-
     private func restore(_ snapshot: String) throws(EngineError) {
         var (lines, step) = (ProgressReporter(), DirectoryRestore.Progress.Step.verifying)
         let restore = DirectoryRestore(
@@ -120,10 +111,12 @@ struct RestoreCommand: ParsableCommand {
         let target = NewDirectory(directory, logDirectory: logDirectory)
         try target.refuseContents()
         let work = try ScratchDirectory(target.workBeginning)
-        let stopped =
-            StoppedDirectory.isThere(source)
-            ? try StoppedDirectory(source, logDirectory: sourceLogDirectory, archive: past.archive.archive)
-            : try openArchive(in: work)
+        let stopped = try StoppedDirectory.history(
+            at: source, logDirectory: sourceLogDirectory, archive: past.archive.archive, scratch: work.path.appending("source"))
+        guard !stopped.isRunning || past.moment.point != .end else {
+            throw EngineError(
+                .directoryInUse, "\(source) is in use, so its next writes would be lost; stop the server, or give --to-time or --to-zxid")
+        }
         _ = try past.write(stopped, to: snapshotPath(in: work))
         return work
     }
@@ -138,7 +131,7 @@ struct RestoreCommand: ParsableCommand {
             if let base { members += [("first_zxid", .number(base.zxid.rawValue + 1)), ("base", .text(base.text))] }
             return print(jsonObject(members))
         }
-        print("\(source): intact; \(found.znodeCount) znodes up to zxid 0x\(String(found.zxid.rawValue, radix: 16))")
+        print("\(source): intact; \(found.znodeCount) znodes up to zxid 0x\(String(found.zxid.rawValue, radix: 16)), \(found.time.utcText)")
         guard let base else { return print("\(directory): can be restored; nothing was changed") }
         print(
             "\(directory): restored; ready to start; base \(base.text), which must match on every server of a cluster")

@@ -28,9 +28,9 @@ struct CreateSnapshot: AsyncParsableCommand {
             serving, and writes the file itself: either to the path given by --to, or among its own snapshots, of \
             which it retains only the newest. Run this as the server's user or as root.
 
-            A stopped server needs --to. The snapshot can then also be of an earlier zxid or time, as far back as \
-            the directory's snapshots and log reach. The directory is not changed. The target's file system needs \
-            free space for a copy of the whole store.
+            A stopped server and an archive need --to. With --to, the snapshot can also be of an earlier zxid or \
+            time, as far back as the directory's snapshots and log reach. The directory is not changed. The \
+            target's file system needs free space for a copy of the whole store.
 
             Examples:
               cp "$(aviaryctl snapshot /var/lib/aviary)" /backup
@@ -65,7 +65,7 @@ struct CreateSnapshot: AsyncParsableCommand {
             answer = try await ControlClient.ask(question, in: directory)
         } catch {
             waiting.cancel()
-            if path != nil, StoppedDirectory.isThere(directory) { return try readDirectory() }
+            if path != nil, access(directory, F_OK) == 0 { return try readDirectory() }
             printError(
                 """
                 aviaryctl: \(directory): no server is responding: \(error.reason); start the server, or check \
@@ -73,6 +73,11 @@ struct CreateSnapshot: AsyncParsableCommand {
                 """
             )
             throw ExitCode.unavailable
+        }
+        if path != nil, let failure = answer["failure"], let slot = answer["slot"].flatMap({ UInt64($0) }) {
+            waiting.cancel()
+            printError("the server \(failure)\nbuilding the snapshot from its transaction log instead")
+            return try readDirectory(through: slot)
         }
         guard let file = answer["file"] else {
             printError("aviaryctl: the snapshot failed: \(answer["failure"] ?? "unexpected response from the server")")
@@ -86,11 +91,19 @@ struct CreateSnapshot: AsyncParsableCommand {
         print(jsonObject([("file", .text(place))] + figures))
     }
 
-    private func readDirectory() throws {
+    /// - Parameter slot: the last slot that the running server has applied.
+    private func readDirectory(through slot: UInt64 = 0) throws {
         do throws(EngineError) {
-            let stopped = try StoppedDirectory(
-                directory, logDirectory: place.logDirectory, archive: past.archive.archive)
-            let written = try past.write(stopped, to: FilePath(path ?? ""))
+            let target = FilePath(path ?? "")
+            let source = try StoppedDirectory.history(
+                at: directory, logDirectory: place.logDirectory, archive: past.archive.archive, scratch: FilePath("\(target).scratch"))
+            let written = try past.write(source, to: target)
+            guard written.slot.rawValue >= slot else {
+                throw EngineError(
+                    .diskFull,
+                    "\(target) lacks the newest writes: the log ends at slot \(written.slot.rawValue), but the server "
+                        + "has applied slot \(slot); try again, or take the backup on another server")
+            }
             guard json else { return print(path ?? "") }
             print(
                 jsonObject([

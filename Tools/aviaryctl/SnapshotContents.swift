@@ -7,39 +7,13 @@ import SystemPackage
 import ToolOutput
 import ZnodeTree
 
-/// A source of znodes: a snapshot file or a stopped server's data directory.
-struct ZnodeSource {
-    let path: String
-
-    /// Opens the tree of the snapshot or data directory for reading.
-    ///
-    /// - Parameter name: part of the name of the scratch directory in which a snapshot is unpacked.
-    func open(scratch: String, name: String) throws(EngineError) -> StoppedTree {
-        if StoppedDirectory.isThere(path) {
-            let tree = try StoppedDirectory(path, logDirectory: nil).openTree()
-            guard try tree.advance() else {
-                throw EngineError(
-                    .damaged,
-                    """
-                    \(path): slot \(tree.slotToRead.rawValue) of the transaction log is corrupt on this server; \
-                    the other servers have it
-                    """)
-            }
-            return tree
-        }
-        var progress = ProgressReporter()
-        let place = try ScratchDirectory(FilePath("\(scratch)/aviaryctl-\(getpid())-\(name)"))
-        return try StoppedTree(ofSnapshot: FilePath(path), in: place) { done, total in
-            progress.note("unpacking \(path)", done, of: total)
-        }
-    }
-}
-
 struct ScratchOptions: ParsableArguments {
     @Option(help: "The directory for temporary files. (default: TMPDIR or /tmp)")
     var scratch: String?
 
     var path: String { scratch ?? Self.defaultPath }
+    /// The path prefix of a `ScratchDirectory`.
+    var prefix: FilePath { FilePath(path).appending("aviaryctl-\(getpid())") }
 
     static var defaultPath: String { getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp" }
 }
@@ -92,7 +66,7 @@ struct DumpSnapshot: ParsableCommand {
 
     func run() throws {
         do {
-            let tree = try ZnodeSource(path: file).open(scratch: scratch.path, name: "dump")
+            let tree = try ZnodeSource(path: file, scratch: scratch).open()
             try StoreCommand.dump(tree, from: path, json: json)
         } catch let error as EngineError {
             printError("aviaryctl: \(error)")
@@ -104,24 +78,29 @@ struct DumpSnapshot: ParsableCommand {
 struct DiffSnapshots: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "diff",
-        abstract: "Compare two snapshots or stopped data directories.",
+        abstract: "Compare two snapshots, data directories or archives.",
         discussion: """
             Prints one line per differing znode: "+" for added, "-" for removed and "~" for changed. A changed \
             znode lists what differs: data, access (the ACL), kind (the owner or type) or stat (zxids, times and \
-            versions). Exits with 1 if there is any difference.
+            versions). Exits with 1 if there is any difference. A point in time and an archive apply to the old \
+            source.
 
             Example:
               aviaryctl snapshot diff /backup/yesterday /var/lib/aviary --path /config
             """)
 
-    @Argument(help: "The old snapshot file or data directory.")
+    @Argument(help: "The old snapshot file, data directory or archive.")
     var old: String
-    @Argument(help: "The new snapshot file or data directory.")
+    @Argument(help: "The new snapshot file, data directory or archive.")
     var new: String
     @Option(help: "Compare only this subtree.")
     var path = "/"
     @Flag(name: .customLong("ignore-stat"), help: "Ignore zxids, times and versions.")
     var ignoresStat = false
+    @OptionGroup var moment: MomentOptions
+    @OptionGroup var archive: ArchiveOptions
+    @Option(name: .customLong("log-dir"), help: "The transaction log directory (dataLogDir) of the old source.")
+    var logDirectory: String?
     @OptionGroup var scratch: ScratchOptions
     @Flag(help: "Print one JSON object per line.")
     var json = false
@@ -130,8 +109,8 @@ struct DiffSnapshots: ParsableCommand {
         var (lines, count, isMissing) = (LineBuffer(), 0, false)
         do throws(EngineError) {
             let trees = (
-                try ZnodeSource(path: old).open(scratch: scratch.path, name: "old"),
-                try ZnodeSource(path: new).open(scratch: scratch.path, name: "new")
+                try ZnodeSource(path: old, scratch: scratch, logDirectory: logDirectory, archive: archive.archive, moment: moment.point).open(),
+                try ZnodeSource(path: new, scratch: scratch, logDirectory: new == old ? logDirectory : nil).open()
             )
             let places = (try trees.0.znode(at: Array(path.utf8)), try trees.1.znode(at: Array(path.utf8)))
             isMissing = places.0 == nil && places.1 == nil

@@ -7,13 +7,14 @@ import ToolOutput
 import ZnodeTree
 import ZooKeeperWire
 
-/// Prints the znodes of a stopped server.
+/// Prints the znodes of a `ZnodeSource`.
 struct StoreCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "store",
-        abstract: "Print the znodes in a stopped server's data directory.",
+        abstract: "Print the znodes in a data directory, an archive or a snapshot.",
         discussion: """
-            Shows the state that the server would have after a start: the last checkpoint plus the later log.
+            Shows the newest state, or that of an earlier point in time. Any state but the newest of a stopped \
+            server is rebuilt from a snapshot and the log, in a temporary directory.
 
             Examples:
               aviaryctl store tree /var/lib/aviary /services --depth 3
@@ -31,9 +32,21 @@ struct StoreCommand: ParsableCommand {
     static func run(
         _ place: DirectoryOptions, allowsEarlierState: Bool = true, _ body: (StoppedTree) throws -> Void
     ) throws {
-        do {
+        try run(allowsEarlierState: allowsEarlierState, body) {
             let tree = try StoppedDirectory(place.directory, logDirectory: place.logDirectory).openTree()
-            let isWhole = try tree.advance()
+            return (tree, try tree.advance())
+        }
+    }
+
+    private static func run(_ source: SourceOptions, _ body: (StoppedTree) throws -> Void) throws {
+        try run(allowsEarlierState: true, body) { try source.znodes.openAvailable() }
+    }
+
+    private static func run(
+        allowsEarlierState: Bool, _ body: (StoppedTree) throws -> Void, open: () throws -> (StoppedTree, Bool)
+    ) throws {
+        do {
+            let (tree, isWhole) = try open()
             if !isWhole {
                 printError(
                     """
@@ -84,7 +97,7 @@ struct StoreCommand: ParsableCommand {
 
     struct Tree: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Print a subtree as an indented tree.")
-        @OptionGroup var place: DirectoryOptions
+        @OptionGroup var place: SourceOptions
         @Argument(help: "The root of the subtree.")
         var path = "/"
         @Option(help: "The number of levels to show.")
@@ -120,7 +133,7 @@ struct StoreCommand: ParsableCommand {
 
     struct Get: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Print a znode's data, Stat and ACL.")
-        @OptionGroup var place: DirectoryOptions
+        @OptionGroup var place: SourceOptions
         @Argument(help: "The path of the znode.")
         var path: String
         @Flag(help: "Print only the data, unescaped.")
@@ -155,7 +168,7 @@ struct StoreCommand: ParsableCommand {
 
     struct Dump: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Print all znodes, parents first, one per line.")
-        @OptionGroup var place: DirectoryOptions
+        @OptionGroup var place: SourceOptions
         @Argument(help: "The root of the subtree.")
         var path = "/"
         @Flag(help: "Print one JSON object per line, with data, Stat and ACL.")
@@ -170,7 +183,7 @@ struct StoreCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract:
                 "Print the largest subtrees, the znodes with the most children or writes, and the oldest ephemerals.")
-        @OptionGroup var place: DirectoryOptions
+        @OptionGroup var place: SourceOptions
         @Argument(help: "The root of the subtree.")
         var path = "/"
         @Option(name: .customShort("n"), help: "The number of entries in each list.")

@@ -87,6 +87,7 @@ final class OwnLog: ProposalSource {
         let entry = next < recovered.accepted.count ? recovered.accepted[next] : nil
         let found = try EngineError.ofLog { () throws(LogError) in try reader.read(slot, into: proposal) }
         guard let entry, entry.slot == slot, isUsable(entry), found.map(isUsable) == true else {
+            if let oldest = log.segments.last(where: { $0.highestSlotBefore < slot }) { try directory.requireRetained(oldest) }
             // The record is unusable. Stop here without an error if the server could still resolve the slot at its next
             // start: other voters have the value, or the record was torn by a crash and that start decides whether to
             // keep it.

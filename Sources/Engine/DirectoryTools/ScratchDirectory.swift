@@ -12,6 +12,7 @@ package final class ScratchDirectory {
     package init(_ beginning: FilePath) throws(EngineError) {
         var random = SystemRandomNumberGenerator()
         path = FilePath("\(beginning)-\(Identifier128(using: &random))")
+        TemporaryFiles.add(path)
         do throws(FileError) {
             try fileSystem.createDirectories(path)
         } catch {
@@ -20,7 +21,7 @@ package final class ScratchDirectory {
     }
 
     deinit {
-        try? fileSystem.removeAll(path)
+        TemporaryFiles.remove(path)
     }
 
     /// Unlinks the directory's files. Open files stay usable, and leave nothing behind if the process is killed.

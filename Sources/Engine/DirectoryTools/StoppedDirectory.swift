@@ -9,6 +9,7 @@ internal import ZnodeStore
 internal import ZnodeTree
 
 /// Read-only access to a stopped server's data directory, which stays locked for the lifetime of this object.
+/// `history` also opens an archive, or the files that a running server has finished writing.
 package final class StoppedDirectory {
     package let directory: DataDirectory
     package let state: DirectoryState
@@ -17,6 +18,23 @@ package final class StoppedDirectory {
     /// Whether the data directory is gone and only its archive exists. The archive may then lack part or all of the log
     /// that follows its newest snapshot.
     let isArchiveOnly: Bool
+    /// Holds the stand-in data directory of an archive.
+    private var scratch: ScratchDirectory?
+
+    /// Whether a server is using the directory. Only its snapshots and its log can then be read.
+    package var isRunning: Bool { directory.access == .unlocked }
+    /// Whether the directory's own store can be read.
+    package var hasStore: Bool { !isRunning && !isArchiveOnly }
+    /// The source's path, for messages.
+    var name: FilePath { isArchiveOnly ? archive ?? directory.path : directory.path }
+
+    /// The snapshots in the directory and in its archive.
+    var snapshots: [(slot: Slot, path: FilePath)] {
+        [directory.snapshotPath, archive].compactMap(\.self).flatMap { place in
+            let snapshots = SnapshotDirectory(place, fileSystem: directory.fileSystem)
+            return ((try? snapshots.slots()) ?? []).map { ($0, snapshots.path(of: $0)) }
+        }
+    }
 
     /// - Parameters:
     ///   - logDirectory: the transaction log directory, or nil if the log is in the data directory.
@@ -24,19 +42,41 @@ package final class StoppedDirectory {
     /// - Throws: `.directoryInUse` if a process has the directory open; `.directoryNotUsable` if it is not a data
     ///   directory.
     package convenience init(_ path: String, logDirectory: String?, archive: String? = nil) throws(EngineError) {
-        try self.init(path, logDirectory: logDirectory, archive: archive, isArchiveOnly: false)
+        try self.init(try DataDirectory.existing(path, logDirectory: logDirectory), archive: archive, isArchiveOnly: false)
+    }
+
+    /// Opens any source of history: the data directory of a stopped or running server, or an archive.
+    ///
+    /// - Parameter scratch: the path prefix of a temporary directory, which an archive needs.
+    package static func history(
+        at path: String, logDirectory: String?, archive: String?, scratch: FilePath
+    ) throws(EngineError) -> StoppedDirectory {
+        guard try DataDirectory.exists(at: FilePath(path)) else {
+            guard archive == nil else {
+                throw EngineError(.directoryNotUsable, "--archive cannot be used, because \(path) is not a data directory")
+            }
+            return try StoppedDirectory(archive: path, logDirectory: logDirectory, in: try ScratchDirectory(scratch))
+        }
+        do throws(EngineError) {
+            return try StoppedDirectory(path, logDirectory: logDirectory, archive: archive)
+        } catch {
+            guard error.kind == .directoryInUse else { throw error }
+        }
+        let directory = try DataDirectory(
+            FilePath(path), logDirectory: logDirectory.map { FilePath($0) }, fileSystem: RealFileSystem(), access: .unlocked)
+        return try StoppedDirectory(directory, archive: archive, isArchiveOnly: false)
     }
 
     private init(
-        _ path: String, logDirectory: String?, archive: String?, isArchiveOnly: Bool
+        _ directory: DataDirectory, archive: String?, isArchiveOnly: Bool
     ) throws(EngineError) {
         self.isArchiveOnly = isArchiveOnly
         // Reading an archive opens many files.
         if archive != nil { DescriptorLimit.raise() }
-        directory = try DataDirectory.existing(path, logDirectory: logDirectory)
+        self.directory = directory
         do throws(EngineError) {
             guard let state = try directory.readState(findsLastVoter: true) else {
-                throw EngineError(.directoryNotUsable, "\(path): not a data directory: it has no file \"identity\"")
+                throw EngineError(.directoryNotUsable, "\(directory.path): not a data directory: it has no file \"identity\"")
             }
             self.state = state
             self.archive = try archive.map { place throws(EngineError) in
@@ -68,7 +108,8 @@ package final class StoppedDirectory {
         } catch {
             throw EngineError(file: error, purpose: "the archive cannot be read")
         }
-        try self.init(path.string, logDirectory: logDirectory, archive: folder.string, isArchiveOnly: true)
+        try self.init(try DataDirectory.existing(path.string, logDirectory: logDirectory), archive: folder.string, isArchiveOnly: true)
+        self.scratch = scratch
     }
 
     deinit { directory.release() }
@@ -103,7 +144,7 @@ package final class StoppedDirectory {
         }
         guard let folder = found.first else {
             throw EngineError(
-                .directoryNotUsable, "\(place): not a snapshot, a data directory or an archive")
+                .directoryNotUsable, "\(place): not a data directory or an archive")
         }
         guard found.count == 1 else {
             let names = found.map(\.string).joined(separator: ", ")
@@ -168,9 +209,28 @@ package final class StoppedDirectory {
     private func readLog(
         _ policy: RecoveryPolicy, _ firstSlotNeeded: Slot, _ segmentCountMax: Int, _ tolerance: SegmentTolerance
     ) throws(LogError) -> StoppedLog {
-        try StoppedLog(
-            fileSystem: directory.fileSystem, directory: directory.logPath, policy: policy,
-            firstSlotNeeded: firstSlotNeeded, archive: archive, segmentCountMax: segmentCountMax, tolerance: tolerance)
+        func read() throws(LogError) -> StoppedLog {
+            try StoppedLog(
+                fileSystem: directory.fileSystem, directory: directory.logPath, policy: policy,
+                firstSlotNeeded: firstSlotNeeded, archive: archive, segmentCountMax: segmentCountMax, tolerance: tolerance)
+        }
+        // A running server may write a group or retire a segment during the scan, which looks like corruption. Real
+        // corruption is the same in every scan.
+        var former: [LogDamage] = []
+        for _ in 0..<(isRunning ? 10 : 0) {
+            guard let log = try? read() else { continue }
+            let damages = log.recovered.report.damages
+            if damages.isEmpty || damages == former { return log }
+            former = damages
+        }
+        return try read()
+    }
+
+    /// Throws if a running server has retired this segment, whose file it may have overwritten while it was read.
+    func requireRetained(_ segment: StoppedLog.Segment) throws(EngineError) {
+        guard isRunning, (try? directory.fileSystem.exists(segment.path)) == false else { return }
+        throw EngineError(
+            .directoryInUse, "the server recycled \(segment.path) while it was being read; run the command again")
     }
 
     /// Opens the tree as of the last checkpoint. `StoppedTree.advance` applies the later log.

@@ -46,6 +46,10 @@ package final class StoppedTree {
     var isStuck: Bool { nextSlot <= lastSlot }
     /// The next log slot to read.
     package var slotToRead: Slot { nextSlot }
+    /// The time of the slot before which `advance` stopped because it was too late.
+    private(set) var nextTime: WallClockTime?
+    /// The last zxid and its time, for messages.
+    var position: String { "zxid 0x\(String(tree.lastZxid.rawValue, radix: 16)), \(tree.lastTime.utcText)" }
     private let proposal = ByteBuilder(capacity: 64 * 1_024)
 
     /// Opens the directory's own store read-only.
@@ -62,7 +66,7 @@ package final class StoppedTree {
             try SnapshotReader(snapshot, fileSystem: RealFileSystem())
         }
         try EngineError.ofStore { () throws(StoreError) in _ = try ZnodeStore.restore(in: scratch.path, from: reader) }
-        try self.init(directory, try Self.openStore(in: scratch.path, isReadOnly: false), isScratch: true)
+        try self.init(directory, try Self.openStore(in: scratch.path, isReadOnly: false), isScratch: true, in: scratch)
     }
 
     /// Restores a snapshot into a scratch store, without a log.
@@ -217,10 +221,13 @@ package final class StoppedTree {
     package func advance(to moment: PointInTime = .end) throws(EngineError) -> Bool {
         output.keepsEvents = false
         while !moment.isReached(by: tree.lastZxid) {
-            guard try readNext() != nil else { return moment.isReachedAtEnd && nextSlot > lastSlot }
+            guard try readNext() != nil else { return moment.isReached(atEnd: tree.lastTime) && nextSlot > lastSlot }
             let proposal = proposal
             let header = try? ProposalHeader(proposal.bytes)
-            if let header, moment.isBefore(header.time) { return true }
+            if let header, moment.isBefore(header.time) {
+nextTime = header.time
+return true
+}
             if case .zxid(let last) = moment, let header,
                 tree.lastZxid.rawValue + UInt64(header.commandCount) > last.rawValue
             {
@@ -239,7 +246,7 @@ package final class StoppedTree {
         let (proposal, all) = (proposal, ByteBuilder(capacity: proposal.count))
         all.append(proposal.bytes)
         guard var reader = try? CommandReader(all.bytes) else { return }
-        hasOwnSlots = header.commandCount > 1
+        if header.commandCount > 1 { hasOwnSlots = true }
         while tree.lastZxid < last, let command = try? reader.next() {
             proposal.removeAll()
             var single = header
@@ -295,7 +302,8 @@ package enum PointInTime: Sendable, Equatable {
     /// Just after the last command with this timestamp or an earlier one.
     case time(WallClockTime)
 
-    fileprivate var isReachedAtEnd: Bool { if case .zxid = self { false } else { true } }
+    /// Whether a log whose last command has this time covers the point. Writes after that command may be missing.
+    fileprivate func isReached(atEnd time: WallClockTime) -> Bool { self == .end || self == .time(time) }
 
     fileprivate func isReached(by zxid: Zxid) -> Bool { self == .zxid(zxid) }
 

@@ -91,7 +91,9 @@ extension ZooKeeperServer {
                     ControlMessage(
                         ("file", path ?? "snapshots/\(name)"), ("slot", "\(report.slot.rawValue)"),
                         ("zxid", "\(report.zxid.rawValue)"), ("bytes", "\(report.byteCount)")))
-            case .failure(let failure): promise.succeed(.failure(failure.message))
+            case .failure(let failure):
+                let slot = failure.uncheckpointedSlot.map { [("slot", "\($0.rawValue)")] } ?? []
+                promise.succeed(ControlMessage([("failure", failure.message)] + slot))
             }
         }
         return promise.futureResult

@@ -301,13 +301,14 @@ package struct DirectoryRepair {
                     + "--lossy --dry-run lists them first")
             return
         }
+        TemporaryFiles.add(snapshotLeft)
         let past = PointInTimeSnapshot(
             of: directory, at: .end, from: nil, to: snapshotLeft, isLossy: true, usesStore: !isStoreDamaged)
         plan.steps.append(.resetForNewCluster(try past.run(onStep: onStep)))
     }
 
     /// Removes the snapshot written for a plan that will not be executed.
-    package func discard() { try? fileSystem.remove(snapshotLeft) }
+    package func discard() { TemporaryFiles.remove(snapshotLeft) }
 
     // MARK: Executing
 

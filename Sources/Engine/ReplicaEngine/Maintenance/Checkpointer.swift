@@ -104,6 +104,19 @@ final class Checkpointer {
         upkeep.failRequests(MaintenanceFailure(reason))
     }
 
+    /// Fails the snapshots whose callers would otherwise wait until a checkpoint can be written again.
+    private func failWaitingCallers(_ cause: String, _ engine: ReplicaEngine) {
+        let (slot, lacksCheckpoint) = (schedule.checkpointSlot, lacksCheckpoint(engine))
+        let isWaiting = { (request: SnapshotRequest) in request.isAwaited && (request.slot > slot || lacksCheckpoint) }
+        let waiting = requests.filter(isWaiting)
+        requests.removeAll(where: isWaiting)
+        for request in waiting {
+            var failure = MaintenanceFailure("cannot write the checkpoint that a snapshot needs: \(cause)")
+            failure.uncheckpointedSlot = request.slot
+            request.done(.failure(failure))
+        }
+    }
+
     private func add(_ request: SnapshotRequest, _ engine: ReplicaEngine) {
         requests.append(request)
         if schedule.checkpointSlot < request.slot || lacksCheckpoint(engine) { schedule.isRequested = true }
@@ -124,6 +137,12 @@ final class Checkpointer {
         schedule.noteStore(byteCount: engine.store.byteCount, allowsRuns: engine.allowsRuns)
         upkeep.poll(engine)
         startDueWork(engine)
+        guard !requests.isEmpty else { return }
+        if !engine.isAppliedDurable, !engine.hasRoomForValues, let shortage = engine.log.status.shortage {
+            failWaitingCallers("\(shortage)", engine)
+        } else if schedule.heldStepCount != nil, !engine.counters.lastMaintenanceError.isEmpty {
+            failWaitingCallers(engine.counters.lastMaintenanceError, engine)
+        }
     }
 
     func startDueWork(_ engine: ReplicaEngine) {
@@ -234,6 +253,7 @@ final class Checkpointer {
             lastFailure = failure
             engine.counters.lastMaintenanceError = failure.message
             schedule.checkpointFailed(retry: engine.now.adding(milliseconds: Self.checkpointRetryMilliseconds))
+            failWaitingCallers(failure.message, engine)
             if failure.isPermanent { engine.storeFailed("a checkpoint failed: \(failure.message)") }
         }
     }

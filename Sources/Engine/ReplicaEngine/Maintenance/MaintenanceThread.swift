@@ -195,6 +195,8 @@ package struct MaintenanceFailure: Error, Sendable {
     package var isOutOfSpace: Bool
     /// The store is corrupt or takes no more writes, so a retry cannot succeed.
     package var isPermanent = false
+    /// Set if a snapshot failed only because no checkpoint could be written: the slot that it was to include.
+    package var uncheckpointedSlot: Slot?
 
     package init(_ message: String, isOutOfSpace: Bool = false) {
         self.message = message

@@ -1,0 +1,71 @@
+import ArgumentParser
+import CoreTypes
+import DirectoryTools
+import Glibc
+import ReplicaEngine
+import SystemPackage
+import ToolOutput
+
+/// A source of znodes: a snapshot file, or a data directory or an archive at a point in time.
+struct ZnodeSource {
+    let path: String
+    let scratch: ScratchOptions
+    var logDirectory: String?
+    var archive: String?
+    var moment = PointInTime.end
+
+    var isDirectory: Bool {
+        var status = stat()
+        return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR
+    }
+
+    func open() throws(EngineError) -> StoppedTree {
+        let (tree, isComplete) = try openAvailable()
+        if isComplete { return tree }
+        throw EngineError(
+            .damaged,
+            "\(path): slot \(tree.slotToRead.rawValue) of the transaction log is corrupt on this server; the other servers have it")
+    }
+
+    /// Like `open`, but a stopped server's tree may end before a corrupt slot that its peers have.
+    func openAvailable() throws(EngineError) -> (tree: StoppedTree, isComplete: Bool) {
+        guard isDirectory else { return (try openSnapshot(), true) }
+        let directory = try StoppedDirectory.history(at: path, logDirectory: logDirectory, archive: archive, scratch: scratch.prefix)
+        if directory.hasStore, moment == .end {
+            let tree = try directory.openTree()
+            return (tree, try tree.advance())
+        }
+        let past = PointInTimeTree(of: directory, at: moment)
+        return (try past.build(in: try ScratchDirectory(scratch.prefix)) { printError($0) }, true)
+    }
+
+    /// Throws if a point in time was requested of a file.
+    func requireNoHistory() throws(EngineError) {
+        guard moment != .end else { return }
+        throw EngineError(
+            .directoryNotUsable, "\(path) has no history; to choose a point in time, give a data directory or an archive")
+    }
+
+    private func openSnapshot() throws(EngineError) -> StoppedTree {
+        try requireNoHistory()
+        var progress = ProgressReporter()
+        return try StoppedTree(ofSnapshot: FilePath(path), in: try ScratchDirectory(scratch.prefix)) { done, total in
+            progress.note("unpacking \(path)", done, of: total)
+        }
+    }
+}
+
+/// The arguments that specify a `ZnodeSource`.
+struct SourceOptions: ParsableArguments {
+    @Argument(help: "The data directory of a stopped or running server, an archive or a snapshot file.")
+    var source: String
+    @Option(name: .customLong("log-dir"), help: "The transaction log directory (dataLogDir), if it is separate from the data directory.")
+    var logDirectory: String?
+    @OptionGroup var moment: MomentOptions
+    @OptionGroup var archive: ArchiveOptions
+    @OptionGroup var scratch: ScratchOptions
+
+    var znodes: ZnodeSource {
+        ZnodeSource(path: source, scratch: scratch, logDirectory: logDirectory, archive: archive.archive, moment: moment.point)
+    }
+}
