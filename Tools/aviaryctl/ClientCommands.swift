@@ -69,7 +69,12 @@ struct ServerOptions: ParsableArguments {
 
     /// Like `run`, but applies `--timeout` to `body` too.
     func ask(_ body: (ZooKeeperClient) async throws -> Void) async throws {
-        try await run { client in try await MetadataStore.withTimeout(.seconds(timeout)) { try await body(client) } }
+        try await run { client in try await timed { try await body(client) } }
+    }
+
+    /// Applies `--timeout` to the requests of `body`.
+    func timed<Value>(_ body: () async throws -> Value) async rethrows -> Value {
+        try await MetadataStore.withTimeout(.seconds(timeout), body)
     }
 }
 
@@ -191,9 +196,16 @@ struct RemoveCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        try await server.ask { client in
-            guard recursive else { return try await client.delete(path, version: version) }
-            print("\(try await client.deleteTree(path)) znodes deleted")
+        guard recursive else { return try await server.ask { try await $0.delete(path, version: version) } }
+        try await server.run { client in
+            var removal = TreeRemoval(client, server)
+            do {
+                try await removal.delete(path)
+            } catch {
+                if removal.count > 0 { printError("aviaryctl: stopped after deleting \(removal.count) znodes") }
+                throw error
+            }
+            print("\(removal.count) znodes deleted")
         }
     }
 }

@@ -162,7 +162,7 @@ struct ChangeOptions: ParsableArguments {
             """
     )
     var riskOutage = false
-    @Option(help: "How long to wait for the change to complete, in seconds; 0 returns at once.") var wait: UInt32 = 600
+    @Option(help: "Seconds to wait for servers to catch up, and again for the change to complete; 0 returns at once.") var wait: UInt32 = 600
     @Flag(help: "Print one JSON object with the steps and the resulting cluster.") var json = false
 
     func make(_ numbers: [UInt64], observers: Bool) async throws {
@@ -177,13 +177,12 @@ struct ChangeOptions: ParsableArguments {
         var fields = [("command", "change-cluster")] + joining.map { ("joining", $0) }
         fields += leaving.map { ("leaving", "\($0)") }
         if riskOutage { fields.append(("risk", "outage")) }
-        let plan = try await ask(ControlMessage(fields), directory)
+        let plan = try await ask(ControlMessage(fields), directory, waiting: dryRun ? 0 : wait)
         let steps = plan.values("step")
         for step in steps { if json { printError(step) } else { print(step) } }
-        fflush(nil)
         if !dryRun {
             try confirm()
-            _ = try await ask(ControlMessage(fields + [("version", plan["version"] ?? "0")]), directory)
+            _ = try await ask(ControlMessage(fields + [("version", plan["version"] ?? "0")]), directory, waiting: wait)
             view = try await completion()
         }
         if json { return print(jsonObject([("steps", .list(steps.map { .text($0) }))] + view.members)) }

@@ -51,6 +51,9 @@ struct ImportCommand: ParsableCommand {
                     count += 1
                     progress.note("importing", UInt64(count), of: nil, "znodes")
                 }
+                guard count + ephemeralCount > 0 else {
+                    throw EngineError(.damaged, "\(file): the input has no znodes; check the command that produced it")
+                }
             }
             if ephemeralCount > 0 { print("skipped \(ephemeralCount) ephemeral znodes") }
             print("\(directory): imported \(count) znodes; ready to start; base \(base.text)")
@@ -58,87 +61,6 @@ struct ImportCommand: ParsableCommand {
             printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
-    }
-}
-
-/// One line in the format that `ZnodeRecord` writes. Only the path is required.
-private struct ZnodeLine: Decodable {
-    struct Access: Decodable {
-        var scheme: String
-        var id: String
-        var permissions: String
-    }
-
-    var path: String
-    var data: String?
-    var dataBase64: String?
-    var session: String?
-    var container: Bool?
-    var ttlMs: Int64?
-    var czxid: UInt64?
-    var mzxid: UInt64?
-    var pzxid: UInt64?
-    var ctimeMs: Int64?
-    var mtimeMs: Int64?
-    var version: Int32?
-    var cversion: Int32?
-    var children: Int32?
-    var aversion: Int32?
-    var acl: [Access]?
-
-    static func read(_ line: String, at place: String) throws(EngineError) -> ZnodeLine {
-        do {
-            let decoder = JSONDecoder()
-            decoder.keyDecodingStrategy = .convertFromSnakeCase
-            return try decoder.decode(ZnodeLine.self, from: Data(line.utf8))
-        } catch {
-            let expected = "expected the format of \"aviaryctl store dump --json\""
-            throw EngineError(.damaged, "\(place): invalid znode: \(reason(for: error)); \(expected)")
-        }
-    }
-
-    /// Describes a decoding error without the names of Swift types.
-    private static func reason(for error: any Error) -> String {
-        switch error as? DecodingError {
-        case .keyNotFound(let key, _)?: return "the field \(key.stringValue) is missing"
-        case .typeMismatch(_, let context)?, .valueNotFound(_, let context)?:
-            guard let key = context.codingPath.last else { return "the line is not a JSON object" }
-            return "the field \(key.stringValue) has the wrong type"
-        default: return "the line is not valid JSON, or a number is out of range"
-        }
-    }
-
-    func bytes(at place: String) throws(EngineError) -> [UInt8]? {
-        guard let dataBase64 else { return data.map { Array($0.utf8) } }
-        guard let bytes = Data(base64Encoded: dataBase64) else {
-            throw EngineError(.damaged, "\(place): data_base64 is not valid Base64")
-        }
-        return [UInt8](bytes)
-    }
-
-    var owner: ZnodeOwner {
-        container == true ? .container : ttlMs.flatMap { ZnodeOwner(ttlMilliseconds: $0) } ?? .none
-    }
-
-    var aclEntries: [ACLEntry] {
-        guard let acl else { return ACL.worldAnyoneAll.entries }
-        return acl.map { entry in
-            ACLEntry(
-                permissions: Permissions(letters: entry.permissions), scheme: Array(entry.scheme.utf8),
-                id: Array(entry.id.utf8))
-        }
-    }
-
-    /// The imported Stat, or nil if the line has no zxids and the znode gets a new Stat.
-    var stat: ImportedStat? {
-        guard let czxid else { return nil }
-        // The store records the number of child creations. `cversion` is creations plus deletions, and the child count
-        // is creations minus deletions, so their sum is twice the number of creations.
-        let createCount = ((cversion ?? 0) &+ (children ?? 0)) / 2
-        return ImportedStat(
-            czxid: Zxid(rawValue: czxid), mzxid: Zxid(rawValue: mzxid ?? czxid), pzxid: Zxid(rawValue: pzxid ?? czxid),
-            ctime: WallClockTime(rawValue: ctimeMs ?? 0), mtime: WallClockTime(rawValue: mtimeMs ?? ctimeMs ?? 0),
-            version: version ?? 0, createCount: createCount, aversion: aversion ?? 0, owner: owner)
     }
 }
 

@@ -145,7 +145,7 @@ struct LogCommand: ParsableCommand {
                 } onRecord: {
                     groups.add($0)
                 }
-                if json { print(jsonObject(figures.members(groups, top))) } else { figures.print(groups, top) }
+                if json { print(jsonObject(figures.members(groups, top))) } else { figures.show(groups, top) }
             }
         }
     }
@@ -242,24 +242,24 @@ struct GroupStatistics {
 }
 
 extension LogStatistics {
-    fileprivate func print(_ groups: GroupStatistics, _ top: Int) {
+    fileprivate func show(_ groups: GroupStatistics, _ top: Int) {
         let span = [firstTime, lastTime].compactMap { $0.map { TimeText.text($0) } }.joined(separator: " to ")
-        Swift.print("\(commandCount) commands\(span.isEmpty ? "" : ", \(span)")")
+        print("\(commandCount) commands\(span.isEmpty ? "" : ", \(span)")")
         let rate = meanRate.map { "\(Int($0.rounded())) per second on average, " } ?? ""
-        Swift.print("\(rate)peak \(peakRate) per second; \(size(dataByteCount)) of data")
-        Swift.print(
+        print("\(rate)peak \(peakRate) per second; \(size(dataByteCount)) of data")
+        print(
             "\(groups.count) syncs, with \(size(groups.byteCount / max(groups.count, 1))) and "
                 + "\(commandCount / max(groups.count, 1)) commands each on average")
-        for (kind, count) in kinds.sorted(by: { $0.value > $1.value }) { Swift.print("  \(count)  \(kind.rawValue)") }
-        if damagedCount > 0 { Swift.print("\(damagedCount) DAMAGED records; aviaryctl log dump lists them") }
+        for (kind, count) in kinds.sorted(by: { $0.value > $1.value }) { print("  \(count)  \(kind.rawValue)") }
+        if damagedCount > 0 { print("\(damagedCount) DAMAGED records; aviaryctl log dump lists them") }
         let paths = hottestPaths(top)
-        if !paths.isEmpty { Swift.print("znodes with the most commands:") }
-        for (path, count) in paths { Swift.print("  \(count)  \(shown(path))") }
+        if !paths.isEmpty { print("znodes with the most commands:") }
+        for (path, count) in paths { print("  \(count)  \(shown(path))") }
         let sessions = busiestSessions(top)
-        if !sessions.isEmpty { Swift.print("sessions with the most commands:") }
-        for (session, count) in sessions { Swift.print("  \(count)  \(hexadecimal(session.rawValue))") }
+        if !sessions.isEmpty { print("sessions with the most commands:") }
+        for (session, count) in sessions { print("  \(count)  \(hexadecimal(session.rawValue))") }
         if missedCountMax > 0 {
-            Swift.print("the counts for znodes and sessions may be too low by up to \(missedCountMax)")
+            print("the counts for znodes and sessions may be too low by up to \(missedCountMax)")
         }
     }
 

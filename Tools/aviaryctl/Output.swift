@@ -18,6 +18,13 @@ func shown(_ bytes: some Collection<UInt8>) -> String {
 /// Formats a zxid or session ID as ZooKeeper's tools do.
 func hexadecimal(_ number: UInt64) -> String { "0x" + String(number, radix: 16) }
 
+/// Prints a line. This hides `Swift.print`, which ignores a failed write, so that a command never succeeds without its
+/// output.
+func print(_ line: some CustomStringConvertible) {
+    var output = LineBuffer()
+    output.write(Array("\(line)\n".utf8))
+}
+
 /// A buffered line writer for standard output.
 struct LineBuffer {
     private var bytes: [UInt8] = []

@@ -1,4 +1,5 @@
 import ArgumentParser
+import DirectoryTools
 import ReplicaEngine
 import ToolOutput
 
@@ -29,6 +30,14 @@ struct RebuildCommand: ParsableCommand {
         } catch {
             printError("aviaryctl: \(error)")
             throw ExitCode(error)
+        }
+        printError("applying the transaction log, and compacting the store")
+        do throws(EngineError) {
+            let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
+            print("the new store takes \(size(try StoreCatchUp.run(directory)))")
+        } catch {
+            // The rebuild itself is complete, and the next start applies the log.
+            printError("the store was not compacted: \(error)")
         }
     }
 }

@@ -5,10 +5,25 @@ import ToolOutput
 
 /// Sends a control request to the local server that runs on a data directory. A failure is printed and converted to an
 /// exit code.
-func ask(_ question: ControlMessage, _ directory: String) async throws -> ControlMessage {
-    let answer: ControlMessage
+///
+/// - Parameter seconds: how long to repeat a request that is refused only because servers are catching up.
+func ask(_ question: ControlMessage, _ directory: String, waiting seconds: UInt32 = 0) async throws -> ControlMessage {
+    let deadline = ContinuousClock.now + .seconds(seconds)
+    var (answer, retryCount) = (try await send(question, directory), 0)
+    while answer["retry"] != nil, ContinuousClock.now < deadline {
+        if retryCount % 10 == 0 { printError("waiting: the new voters are catching up; nothing has been changed yet") }
+        retryCount += 1
+        try await Task.sleep(for: .milliseconds(200))
+        answer = try await send(question, directory)
+    }
+    guard let failure = answer["failure"] else { return answer }
+    printError("aviaryctl: \(failure)")
+    throw ExitCode(1)
+}
+
+private func send(_ question: ControlMessage, _ directory: String) async throws -> ControlMessage {
     do throws(ControlClient.NoServer) {
-        answer = try await ControlClient.ask(question, in: directory)
+        return try await ControlClient.ask(question, in: directory)
     } catch {
         printError(
             """
@@ -17,11 +32,6 @@ func ask(_ question: ControlMessage, _ directory: String) async throws -> Contro
             """)
         throw ExitCode.unavailable
     }
-    if let failure = answer["failure"] {
-        printError("aviaryctl: \(failure)")
-        throw ExitCode(1)
-    }
-    return answer
 }
 
 /// Prints every two seconds how long the server has been working on a request, until the task is cancelled.

@@ -97,13 +97,16 @@ extension ReplicaEngine {
         guard change.risksOutage || away.count * 2 < next.voters.count else {
             let states = next.voterIDs.filter { away.contains($0.replica) }
                 .map { "\($0) is \(health(of: $0.replica).rawValue)" }.joined(separator: ", ")
-            throw ServerChangeRefusal(
+            var refusal = ServerChangeRefusal(
                 .newConfigNoQuorum,
                 """
                 the voters \(next.voterIDs.listed) would have no healthy quorum (\(states)); start them, and let \
                 them catch up
                 """
             )
+            let unreachableCount = away.count { health(of: $0) == .away }
+            refusal.awaitsCatchUp = health(of: options.replica) == .current && unreachableCount * 2 < next.voters.count
+            throw refusal
         }
         let command = SetServersBody(
             wantedVersion: change.fromVersion.map { Int64(bitPattern: $0) } ?? -1, formerVersion: present.version,

@@ -28,6 +28,8 @@ package struct ServerChange: Sendable {
 package struct ServerChangeRefusal: Error {
     package var code: ErrorCode
     package var reason: String
+    /// Whether the change becomes possible once the servers that are catching up have done so.
+    package var awaitsCatchUp = false
 
     package init(_ code: ErrorCode, _ reason: String) {
         self.code = code

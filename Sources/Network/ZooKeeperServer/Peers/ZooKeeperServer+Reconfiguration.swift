@@ -152,7 +152,8 @@ extension ZooKeeperServer {
             plan = try engine.plan(change)
         } catch {
             let hint = error.code == .newConfigNoQuorum ? "; or pass --risk-outage" : ""
-            return eventLoop.makeSucceededFuture(.failure(error.reason + hint))
+            let retry = error.awaitsCatchUp ? [("retry", "catching-up")] : []
+            return eventLoop.makeSucceededFuture(ControlMessage([("failure", error.reason + hint)] + retry))
         }
         guard change.fromVersion != nil else {
             return eventLoop.makeSucceededFuture(

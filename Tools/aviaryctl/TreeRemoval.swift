@@ -1,0 +1,61 @@
+import AviaryClient
+import ToolOutput
+
+/// Deletes a subtree of any size. The timeout applies to each request, not to the whole deletion.
+struct TreeRemoval {
+    private let client: ZooKeeperClient
+    private let server: ServerOptions
+    private var progress = ProgressReporter()
+    private(set) var count = 0
+
+    /// The size of one transaction, far below a server's default limit for a request.
+    private static let batchByteCount = 32_768
+
+    init(_ client: ZooKeeperClient, _ server: ServerOptions) {
+        self.client = client
+        self.server = server
+    }
+
+    /// Does nothing if the znode does not exist. Gives up if other clients keep creating children.
+    mutating func delete(_ path: String) async throws {
+        for isLastTry in [false, false, false, true] {
+            do {
+                if try await delete(leaves: [path], mayFail: !isLastTry) { return }
+                try await deleteChildren(of: path)
+            } catch let error as AviaryError where error.code == .noNode {
+                return
+            }
+        }
+    }
+
+    private mutating func deleteChildren(of path: String) async throws {
+        let names = try await server.timed { [client] in try await client.children(of: path) }
+        let longest = path.utf8.count + (names.lazy.map(\.utf8.count).max() ?? 0)
+        for batch in names.pages(of: max(Self.batchByteCount / (longest + 20), 1)) {
+            let paths = batch.map { (path == "/" ? "/" : path + "/") + $0 }
+            if try await delete(leaves: paths, mayFail: true) { continue }
+            for path in paths { try await delete(path) }
+        }
+    }
+
+    /// Returns false, and deletes nothing, if one of the znodes has children or is already gone.
+    private mutating func delete(leaves paths: [String], mayFail: Bool) async throws -> Bool {
+        var transaction = Transaction()
+        for path in paths { transaction.delete(path) }
+        do {
+            _ = try await server.timed { [client] in try await client.commit(transaction) }
+        } catch let error as AviaryError where mayFail && (error.code == .notEmpty || error.code == .noNode) {
+            return false
+        }
+        count += paths.count
+        progress.note("deleting", UInt64(count), of: nil, "znodes")
+        return true
+    }
+}
+
+extension Array {
+    /// Splits the array into slices of at most `size` elements.
+    func pages(of size: Int) -> [ArraySlice<Element>] {
+        stride(from: 0, to: count, by: size).map { self[$0...].prefix(size) }
+    }
+}
