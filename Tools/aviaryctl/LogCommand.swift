@@ -2,6 +2,7 @@ import ArgumentParser
 import CoreTypes
 import DirectoryTools
 import DurableLog
+import Glibc
 import ReplicaEngine
 import SystemPackage
 import ToolOutput
@@ -11,11 +12,11 @@ import ZooKeeperWire
 struct LogCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "log",
-        abstract: "Show the commands in the transaction log, with their sessions, times and results.",
+        abstract: "Show the commands in the transaction log, with their times, results and clients.",
         discussion: """
             The transaction log holds the writes since the newest snapshot, and some tens of megabytes before it. \
-            Results are shown only for commands after the last checkpoint, which are replayed in memory. Earlier \
-            commands show "-".
+            The source is the data directory of a stopped or running server, or an archive. Zxids and results come \
+            from a replay of the log on an earlier snapshot, in a temporary directory. Without one, they show as "-".
 
             Examples:
               aviaryctl log grep /config /var/lib/aviary          the commands with /config in a path
@@ -29,6 +30,7 @@ struct LogCommand: ParsableCommand {
     struct Selection: ParsableArguments {
         @OptionGroup var place: DirectoryOptions
         @OptionGroup var past: ArchiveOptions
+        @OptionGroup var scratch: ScratchOptions
         @Option(help: "Only commands in this subtree.")
         var path: String?
         @Option(help: "Only commands of this session ID, given in decimal or with 0x.")
@@ -37,9 +39,9 @@ struct LogCommand: ParsableCommand {
             name: .customLong("operation"), parsing: .upToNextOption,
             help: "Only these operations: \(LoggedCommand.Kind.allCases.map(\.rawValue).joined(separator: ", ")).")
         var operations: [LoggedCommand.Kind] = []
-        @Option(help: "Only commands at or after this UTC time, such as 2026-03-01 or 2026-03-01T04:05:06.")
+        @Option(help: "Only commands at or after this time, such as 2026-03-01 (UTC) or 2026-03-01T04:05+02:00.")
         var since: TimeText?
-        @Option(help: "Only commands at or before this UTC time.")
+        @Option(help: "Only commands at or before this time.")
         var until: TimeText?
         @Option(name: .customLong("from-slot"), help: "Only commands in this slot or later.")
         var firstSlot: UInt64 = 0
@@ -68,14 +70,26 @@ struct LogCommand: ParsableCommand {
             _ filter: CommandHistory.Filter, withResults: Bool = true,
             _ body: (CommandHistory) throws(EngineError) -> Void
         ) throws {
+            let history: CommandHistory
             do throws(EngineError) {
-                let directory = try StoppedDirectory(
-                    place.directory, logDirectory: place.logDirectory, archive: past.archive)
-                try body(try CommandHistory(directory, filter, withResults: withResults))
+                let directory = try StoppedDirectory.history(
+                    at: place.directory, logDirectory: place.logDirectory, archive: past.archive, scratch: scratch.prefix)
+                history = try CommandHistory(directory, filter, withResults: withResults, scratch: scratch.prefix)
+                try body(history)
             } catch {
                 printError("aviaryctl: \(error)")
                 throw ExitCode(error)
             }
+            let period = history.period.map { "from \($0.lowerBound.utcText) to \($0.upperBound.utcText)" }
+            printError(period.map { "searched the log \($0)" } ?? "the log has no commands in the selected range")
+            if history.unknownResultCount > 0 {
+                printError(
+                    "\(history.unknownResultCount) requests have no result and may have failed: they are not known to be "
+                        + "committed, or no snapshot precedes them; --archive may supply one")
+            }
+            let lost = history.log.recovered.report.damages.filter { $0.preventsStart && !$0.isRepairableInPlace }
+            for damage in lost { printError("DAMAGED \(damage)") }
+            if !lost.isEmpty { throw ExitCode.damaged }
         }
     }
 
@@ -199,7 +213,16 @@ extension LoggedCommand {
         if session != .none { parts.append("session \(hexadecimal(session.rawValue))") }
         parts.append(result?.zxid.map { "zxid \(hexadecimal($0.rawValue))" } ?? "-")
         parts.append(result.map { $0.error.words } ?? "-")
+        if let addressText { parts.append("from \(addressText)") }
+        if !identities.isEmpty { parts.append("as \(shown(identities.joined(separator: ", ").utf8))") }
         return parts.joined(separator: "  ")
+    }
+
+    private var addressText: String? {
+        guard address.count == 4 || address.count == 16 else { return nil }
+        var text = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
+        inet_ntop(address.count == 4 ? AF_INET : AF_INET6, address, &text, socklen_t(INET6_ADDRSTRLEN))
+        return String(decoding: text.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
     }
 
     private func members(_ ids: ServerIDTable) -> [(name: String, value: JSONValue)] {
@@ -220,6 +243,8 @@ extension LoggedCommand {
                     })
             ), ("zxid", result?.zxid.map { .number($0.rawValue) } ?? .none),
             ("result", result.map { .text($0.error.words) } ?? .none),
+            ("address", addressText.map { JSONValue.text($0) } ?? JSONValue.none),
+            ("identities", .list(identities.map { JSONValue.text($0) })),
         ]
     }
 }

@@ -1,12 +1,10 @@
 package import CoreTypes
 package import DurableLog
 package import ReplicaEngine
-internal import SystemPackage
+package import SystemPackage
 internal import ZnodeTree
 
 /// Iterates over the commands in a directory's transaction log, in the order in which they were written.
-///
-/// Results are available only for commands after the checkpoint, which are replayed in memory.
 package final class CommandHistory {
     /// Selects commands. A criterion that is not set matches every command.
     package struct Filter: Sendable {
@@ -23,8 +21,8 @@ package final class CommandHistory {
 
         func wants(_ command: LoggedCommand) -> Bool {
             if let session, command.session != session { return false }
-            if !kinds.isEmpty, !kinds.contains(command.kind) { return false }
-            if let path, !command.operations.contains(where: { Self.isAt($0.path, path) }) { return false }
+            if !kinds.isEmpty, !kinds.contains(where: command.includes) { return false }
+            if let path, !command.operations.contains(where: { Self.isAt($0.path, path) || $0.isRecursive && Self.isAt(path, $0.path) }) { return false }
             if let text, !command.operations.contains(where: { $0.path.firstRange(of: text) != nil }) { return false }
             return true
         }
@@ -46,32 +44,35 @@ package final class CommandHistory {
     package let log: StoppedLog
     /// The mapping from internal replica numbers to configured server IDs, as of the directory's last checkpoint.
     package let serverIDs: ServerIDTable
-    /// The tree on which commands are replayed to obtain their results. Nil if results were not requested or the store
-    /// cannot be read.
-    private let replay: StoppedTree?
+    private let directory: StoppedDirectory
+    /// Nil if results were not requested.
+    private let replay: ResultReplay?
+    /// The times of the oldest and the newest record that was searched; nil if there was none.
+    package private(set) var period: ClosedRange<WallClockTime>?
+    /// The number of matching commands of clients whose results could not be computed.
+    package private(set) var unknownResultCount = 0
     private let filter: Filter
     private var executes = true
     /// The number of log bytes read so far, out of a total of `byteCount`.
     package private(set) var readByteCount: UInt64 = 0
     package var byteCount: UInt64 { log.segments.reduce(0) { $0 + $1.byteCount } }
 
-    /// - Parameter withResults: whether to replay the commands after the checkpoint to obtain their results.
-    package init(_ directory: StoppedDirectory, _ filter: Filter, withResults: Bool) throws(EngineError) {
+    /// - Parameters:
+    ///   - withResults: whether to replay the commands to obtain their results.
+    ///   - scratch: the path prefix of the temporary store for that replay.
+    package init(_ directory: StoppedDirectory, _ filter: Filter, withResults: Bool, scratch: FilePath = "/tmp/aviary-replay") throws(EngineError) {
         guard directory.hasLog else {
             throw EngineError(
                 .directoryNotUsable,
                 "\(directory.directory.path): the directory was never started, and has no transaction log yet")
         }
         self.filter = filter
-        replay = withResults ? try? directory.openTree() : nil
-        serverIDs = replay.map { directory.state.serverIDs(with: &$0.tree) } ?? directory.state.serverIDs
-        // Reuse the log that was opened for the replay only if the directory has no archive. With an archive, that log
-        // covers only part of the history, so the full log is opened separately.
-        if directory.archive == nil, let log = replay?.log {
-            self.log = log
-        } else {
-            log = try directory.openLog(firstSlotNeeded: Slot(rawValue: .max))
-        }
+        self.directory = directory
+        let store = withResults && directory.hasStore ? try? directory.openTree() : nil
+        serverIDs = store.map { directory.state.serverIDs(with: &$0.tree) } ?? directory.state.serverIDs
+        log = try directory.openLog(firstSlotNeeded: Slot(rawValue: .max), tolerance: .salvaging)
+        let start = log.segments.first?.highestSlotBefore ?? .none
+        replay = withResults ? ResultReplay(directory, store: store, logStart: start, scratch: scratch) : nil
     }
 
     /// Calls `body` with each matching entry until it returns false.
@@ -140,6 +141,7 @@ package final class CommandHistory {
             }
         }
         if let failure { throw failure }
+        try directory.requireRetained(log.segments[place])
         return isAtEnd
     }
 
@@ -151,42 +153,19 @@ package final class CommandHistory {
         guard bytes.byteCount > 0, var reader = try? CommandReader(bytes) else { return true }
         let time = reader.header.time
         guard filter.times.contains(time.rawValue) else { return true }
-        let hasResults = try execute(through: record)
+        period = min(period?.lowerBound ?? time, time)...max(period?.upperBound ?? time, time)
         var index: Int32 = 0
-        var nextResult = 0
         while let command = try? reader.next() {
             defer { index += 1 }
             var logged = LoggedCommand(command, in: bytes, record.slot, record.ballot, time)
             guard filter.wants(logged) else { continue }
-            if hasResults, let output = replay?.output {
-                let results = output.results
-                while nextResult < results.count, results[nextResult].commandIndex < index { nextResult += 1 }
-                if nextResult < results.count, results[nextResult].commandIndex == index {
-                    logged.result = LoggedCommand.Result(results[nextResult], output)
-                }
+            if executes, let replay {
+                logged.result = try replay.results(of: record)?[index]
+                logged.identify(bytes.extracting(command.identities))
+                if logged.result == nil, logged.kind != .reap, !logged.operations.isEmpty { unknownResultCount += 1 }
             }
             guard body(.command(logged)) else { return false }
         }
         return true
     }
-
-    /// Replays the log up to a record.
-    ///
-    /// - Returns: whether this record is the last one replayed, so that the replay's output belongs to it.
-    private func execute(through record: StoppedLog.WrittenRecord) throws(EngineError) -> Bool {
-        guard executes, let replay, record.slot > replay.checkpointSlot, record.slot <= replay.lastSlot else {
-            return false
-        }
-        while replay.tree.appliedSlot < record.slot {
-            guard let ballot = try? replay.applyNext() else {
-                // Replay cannot continue past a corrupt slot.
-                executes = false
-                return false
-            }
-            executedBallot = ballot
-        }
-        return replay.tree.appliedSlot == record.slot && (record.isChosen || executedBallot == record.ballot)
-    }
-
-    private var executedBallot = Ballot.none
 }

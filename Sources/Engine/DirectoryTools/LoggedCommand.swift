@@ -13,6 +13,8 @@ package struct LoggedCommand: Sendable {
         package var byteCount: Int?
         /// The expected version, or nil for any version.
         package var version: Int32?
+        /// Whether it also deletes the descendants.
+        package var isRecursive = false
     }
 
     package var slot: Slot
@@ -24,6 +26,10 @@ package struct LoggedCommand: Sendable {
     package var operations: [Operation] = []
     /// The command's result, or nil if it was not replayed.
     package var result: Result?
+    /// The client's IP address in network order. Empty for an embedded store and for the server's own commands.
+    package private(set) var address: [UInt8] = []
+    /// The client's authenticated identities, each as `scheme:name`.
+    package private(set) var identities: [String] = []
 
     package enum Kind: String, Sendable, CaseIterable {
         case create, set, delete, access, multi, open, attach, close, expire, reap, membership
@@ -77,6 +83,24 @@ package struct LoggedCommand: Sendable {
         }
     }
 
+    /// Whether the command is of this kind, or is a multi with such an operation.
+    func includes(_ wanted: Kind) -> Bool {
+        kind == wanted || kind == .multi && operations.contains { Self.kinds[$0.name] == wanted }
+    }
+
+    /// Sets `address` and `identities` from their encoding in the command.
+    mutating func identify(_ bytes: RawSpan) {
+        guard var reader = try? Identities.Reader(bytes) else { return }
+        address = [UInt8](copying: reader.address)
+        while let identity = try? reader.next() {
+            let scheme = String(decoding: [UInt8](copying: identity.scheme), as: UTF8.self)
+            // The rest of a digest ID is the hash of a password.
+            let name = [UInt8](copying: identity.id).prefix { scheme != "digest" || $0 != UInt8(ascii: ":") }
+            let text = name.isEmpty ? scheme : "\(scheme):\(String(decoding: name, as: UTF8.self))"
+            if !identities.contains(text) { identities.append(text) }
+        }
+    }
+
     private static let kinds: [String: Kind] = [
         "create": .create, "set": .set, "delete": .delete, "set access": .access,
     ]
@@ -107,7 +131,9 @@ package struct LoggedCommand: Sendable {
             return make("set", request.path, request.version, bytes: request.data?.byteCount ?? 0)
         case .delete, .tryRemove, .removeRecursive:
             let request = try DeleteRequest(from: &reader)
-            return make("delete", request.path, operation == .removeRecursive ? -1 : request.version)
+            var made = make("delete", request.path, operation == .removeRecursive ? -1 : request.version)
+            made.isRecursive = operation == .removeRecursive
+            return made
         case .checkNotExists:
             return make("check absence", try DeleteRequest(from: &reader).path)
         case .checkStat:

@@ -1,0 +1,98 @@
+internal import CoreTypes
+internal import DurableLog
+internal import PosixIO
+internal import ReplicaEngine
+internal import SnapshotFile
+internal import SystemPackage
+internal import ZnodeTree
+
+/// Computes the zxids and results of logged commands. The log stores only requests, but the state machine is
+/// deterministic, so a replay from any earlier state gives the results that the clients saw.
+final class ResultReplay {
+    /// A state from which a replay can start.
+    private enum Origin {
+        case emptyTree
+        case snapshot(FilePath)
+        case store(StoppedTree)
+    }
+
+    /// The results of one slot, by the position of the command in it.
+    typealias Results = [Int32: LoggedCommand.Result]
+
+    /// A replica that catches up writes slots out of order, so about this many recent results are kept.
+    private static let keptCount = 100_000
+
+    private let directory: StoppedDirectory
+    private let scratch: FilePath
+    /// The origins that were not tried yet, in ascending order.
+    private var origins: [(slot: Slot, origin: Origin)] = []
+    private var tree: StoppedTree?
+    private var recent: [Slot: (ballot: Ballot, results: Results)] = [:]
+    private var older: [Slot: (ballot: Ballot, results: Results)] = [:]
+    private var recentCount = 0
+
+    /// - Parameters:
+    ///   - store: the directory's own tree at its checkpoint, if it can be read.
+    ///   - logStart: the slot after which the log begins.
+    ///   - scratch: the path prefix of a temporary store.
+    init(_ directory: StoppedDirectory, store: StoppedTree?, logStart: Slot, scratch: FilePath) {
+        self.directory = directory
+        self.scratch = scratch
+        origins = [(.none, .emptyTree)] + directory.snapshots.map { ($0.slot, .snapshot($0.path)) }
+        if let store { origins.append((store.checkpointSlot, .store(store))) }
+        origins = origins.filter { $0.slot >= logStart }.sorted { $0.slot < $1.slot }
+    }
+
+    /// Returns nil if no earlier state leads to the record, or if it is not known to be chosen.
+    func results(of record: StoppedLog.WrittenRecord) throws(EngineError) -> Results? {
+        while try !advance(to: record.slot) {
+            guard let index = origins.lastIndex(where: { $0.slot < record.slot }) else { break }
+            let origin = origins.remove(at: index).origin
+            tree = try EngineError.unlessCorrupt { () throws(EngineError) in try open(origin) }
+        }
+        guard let found = recent[record.slot] ?? older[record.slot] else { return nil }
+        return record.isChosen || found.ballot == record.ballot ? found.results : nil
+    }
+
+    /// Returns false if the replay needs another origin.
+    private func advance(to slot: Slot) throws(EngineError) -> Bool {
+        guard let tree else { return false }
+        tree.output.keepsEvents = false
+        while tree.tree.appliedSlot < slot {
+            let applied = try EngineError.unlessCorrupt { () throws(EngineError) in try tree.applyNext() }
+            guard case let ballot?? = applied else {
+                // An older origin would stop at the same slot.
+                origins.removeAll { $0.slot <= tree.tree.appliedSlot }
+                self.tree = nil
+                return false
+            }
+            if recentCount >= Self.keptCount { (older, recent, recentCount) = (recent, [:], 0) }
+            var results = Results()
+            for result in tree.output.results where results[result.commandIndex] == nil {
+                results[result.commandIndex] = LoggedCommand.Result(result, tree.output)
+            }
+            recent[tree.tree.appliedSlot] = (ballot, results)
+            recentCount += results.count + 1
+            try tree.writeCheckpointIfLarge(after: results.count)
+        }
+        return true
+    }
+
+    private func open(_ origin: Origin) throws(EngineError) -> StoppedTree {
+        switch origin {
+        case .store(let tree): return tree
+        case .snapshot(let path):
+            let header = try EngineError.ofSnapshots { () throws(SnapshotError) in
+                try SnapshotReader(path, fileSystem: RealFileSystem()).header
+            }
+            guard header.cluster == directory.state.cluster else {
+                throw EngineError(.damaged, "\(path) belongs to another cluster")
+            }
+            return try StoppedTree(directory, from: path, in: try ScratchDirectory(scratch))
+        case .emptyTree:
+            let place = try ScratchDirectory(scratch)
+            let store = try StoppedTree.openStore(in: place.path, isReadOnly: false)
+            return try StoppedTree(directory, store, isScratch: true, in: place)
+        }
+    }
+}
