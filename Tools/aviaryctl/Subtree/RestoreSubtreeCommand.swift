@@ -1,0 +1,154 @@
+import ArgumentParser
+import AviaryClient
+import CoreTypes
+import ReplicaEngine
+import ToolOutput
+
+/// Restores a subtree into a running cluster.
+struct RestoreSubtreeCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore-subtree",
+        abstract: "Restore a subtree into a running cluster, from a point in time, a snapshot or a JSON dump.",
+        discussion: """
+            Creates the missing znodes with their data, ACLs, types and sequence counters. It deletes no znode, and \
+            leaves out ephemerals. The source can also be a file from "aviaryctl store dump --json".
+
+            The command is an ordinary client: ACLs and quotas apply, watches fire, and its writes are audited. It is \
+            not atomic. If it is interrupted, run it again.
+
+            Example:
+              aviaryctl restore-subtree /var/lib/aviary /config --to-time 2026-03-01T04:05:06 --dry-run
+            """)
+
+    enum ConflictPolicy: String, CaseIterable, ExpressibleByArgument { case fail, keep, overwrite }
+
+    @OptionGroup var source: SourceOptions
+    @Argument(help: "The root of the subtree in the source.") var path: String
+    @Option(help: "Restore the subtree at this path instead. Its parent must exist.") var into: String?
+    @Option(help: "What to do if a znode exists with other data or another ACL.") var onConflict = ConflictPolicy.fail
+    @Flag(help: "Do not raise sequence counters, which takes one step for each child that was ever deleted.")
+    var skipCounters = false
+    @Flag(help: "Print the differences, \"+\" for a missing znode and \"~\" for a conflict, and change nothing.")
+    var dryRun = false
+    @OptionGroup var server: ServerOptions
+    @Flag(help: "Print one JSON object per difference, and one with the totals.") var json = false
+
+    private struct Totals {
+        var (missing, same, changed, ephemeral): (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
+        var conflicts: UInt64 { changed + ephemeral }
+        var all: UInt64 { missing + same + conflicts }
+
+        mutating func add(_ differences: [SubtreeComparison.Difference]) {
+            for difference in differences {
+                switch difference {
+                case .missing: missing += 1
+                case .same: same += 1
+                case .changed: changed += 1
+                case .ephemeral: ephemeral += 1
+                }
+            }
+        }
+    }
+
+    func validate() throws {
+        for path in [path, into ?? path] where path != "/" {
+            guard path.hasPrefix("/"), !path.hasSuffix("/"), !path.isInSubtree("/zookeeper") else {
+                throw ValidationError("\(shown(path.utf8)): give an absolute path outside /zookeeper, without a final slash")
+            }
+        }
+    }
+
+    func run() async throws {
+        do {
+            let saved = try SavedSubtree(source.znodes, at: path, into: into ?? path)
+            try await server.run { client in
+                let plan = try await plan(saved, client)
+                if dryRun { report(plan) }
+                try refuseConflicts(plan, "nothing was changed")
+                if !dryRun { report(try await restore(saved, client, total: plan.all)) }
+            }
+        } catch let error as EngineError {
+            printError("aviaryctl: \(error)")
+            throw ExitCode(error)
+        }
+    }
+
+    /// Reads the whole subtree and compares it with the server's, before anything is written.
+    private func plan(_ saved: SavedSubtree, _ client: ZooKeeperClient) async throws -> Totals {
+        let parent = "/" + (into ?? path).split(separator: "/").dropLast().joined(separator: "/")
+        try await server.timed {
+            try await client.sync()
+            guard try await client.exists(parent) != nil else { throw StoreCommand.missing(parent) }
+        }
+        var (comparison, totals) = (SubtreeComparison(client, server), Totals())
+        var (lines, progress) = (LineBuffer(), ProgressReporter())
+        try await saved.forEachPage { page in
+            let differences = try await comparison.differences(of: page)
+            totals.add(differences)
+            for case let line? in zip(page, differences).map(line) { _ = lines.add(line) }
+            lines.flush()
+            progress.note("comparing", totals.all, of: nil, "znodes")
+        }
+        guard totals.all > 0 else {
+            printError("aviaryctl: \(shown(path.utf8)) is not in the source; choose a point in time before its deletion")
+            throw ExitCode(66)
+        }
+        return totals
+    }
+
+    private func restore(_ saved: SavedSubtree, _ client: ZooKeeperClient, total: UInt64) async throws -> Totals {
+        var (comparison, totals, progress) = (SubtreeComparison(client, server), Totals(), ProgressReporter())
+        var writer = SubtreeWriter(client, server, overwrites: onConflict == .overwrite)
+        do {
+            try await saved.forEachPage { page in
+                let differences = try await comparison.differences(of: page)
+                totals.add(differences)
+                try refuseConflicts(totals, "another client wrote them during the restore")
+                try await writer.write(page, differences)
+                progress.note("restoring", totals.all, of: total, "znodes")
+            }
+            if !skipCounters { try await writer.raiseSequenceCounters() }
+        } catch {
+            printError("aviaryctl: the restore is incomplete; remove the cause, and run it again to continue")
+            throw error
+        }
+        return totals
+    }
+
+    private func refuseConflicts(_ totals: Totals, _ state: String) throws {
+        guard onConflict == .fail, totals.conflicts > 0 else { return }
+        printError(
+            "aviaryctl: \(totals.conflicts) znodes differ from the source; \(state); pass --on-conflict keep or "
+                + "overwrite, or restore --into another path")
+        throw ExitCode(1)
+    }
+
+    /// Describes a conflict, and in a dry run also a missing znode, in the format of `snapshot diff`.
+    private func line(_ znode: SavedZnode, _ difference: SubtreeComparison.Difference) -> String? {
+        let parts: [String]
+        switch difference {
+        case .missing where dryRun: parts = []
+        case .missing, .same: return nil
+        case .changed(_, let data, let acl): parts = (data ? ["data"] : []) + (acl ? ["access"] : [])
+        case .ephemeral: parts = ["kind"]
+        }
+        guard json else {
+            let path = shown(znode.path.utf8)
+            return parts.isEmpty ? "+ \(path)" : "~ \(path)  \(parts.joined(separator: ", "))"
+        }
+        return jsonObject([
+            ("change", .text(parts.isEmpty ? "added" : "changed")), ("path", .text(znode.path)),
+            ("parts", .list(parts.map { .text($0) })),
+        ])
+    }
+
+    private func report(_ totals: Totals) {
+        let overwritten = onConflict == .overwrite ? totals.changed : 0
+        let counts = [
+            ("created", totals.missing), ("overwritten", overwritten), ("kept", totals.conflicts - overwritten),
+            ("unchanged", totals.same),
+        ]
+        if json { return print(jsonObject([("restored", .flag(!dryRun))] + counts.map { ($0.0, .number($0.1)) })) }
+        print((dryRun ? "dry run: " : "") + counts.map { "\($0.1) \($0.0)" }.joined(separator: ", "))
+    }
+}
