@@ -38,7 +38,8 @@ struct AviaryControl: AsyncParsableCommand {
                     ImportCommand.self, EditCommand.self,
                     RecoverQuorumCommand.self,
                 ]),
-            CommandGroup(name: "Snapshot", subcommands: [SnapshotCommand.self, RestoreCommand.self, RestoreSubtreeCommand.self]),
+            CommandGroup(
+                name: "Snapshot", subcommands: [SnapshotCommand.self, RestoreCommand.self, RestoreSubtreeCommand.self]),
             CommandGroup(
                 name: "ZooKeeper", subcommands: [ImportZooKeeperCommand.self, ExportZooKeeperCommand.self]),
             CommandGroup(

@@ -162,7 +162,8 @@ struct ChangeOptions: ParsableArguments {
             """
     )
     var riskOutage = false
-    @Option(help: "Seconds to wait for servers to catch up, and again for the change to complete; 0 returns at once.") var wait: UInt32 = 600
+    @Option(help: "Seconds to wait for servers to catch up, and again for the change to complete; 0 returns at once.")
+    var wait: UInt32 = 600
     @Flag(help: "Print one JSON object with the steps and the resulting cluster.") var json = false
 
     func make(_ numbers: [UInt64], observers: Bool) async throws {

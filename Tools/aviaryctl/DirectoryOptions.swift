@@ -25,7 +25,9 @@ struct ArchiveOptions: ParsableArguments {
 struct MomentOptions: ParsableArguments {
     @Option(name: .customLong("to-zxid"), help: "Stop after this zxid, given in decimal or with 0x.")
     var lastZxid: SessionNumber?
-    @Option(name: .customLong("to-time"), help: "Stop at this time, such as 2026-03-01T04:05:06 (UTC) or 2026-03-01T06:05:06+02:00.")
+    @Option(
+        name: .customLong("to-time"),
+        help: "Stop at this time, such as 2026-03-01T04:05:06 (UTC) or 2026-03-01T06:05:06+02:00.")
     var lastTime: TimeText?
 
     var point: PointInTime {

@@ -73,7 +73,8 @@ struct LogCommand: ParsableCommand {
             let history: CommandHistory
             do throws(EngineError) {
                 let directory = try StoppedDirectory.history(
-                    at: place.directory, logDirectory: place.logDirectory, archive: past.archive, scratch: scratch.prefix)
+                    at: place.directory, logDirectory: place.logDirectory, archive: past.archive,
+                    scratch: scratch.prefix)
                 history = try CommandHistory(directory, filter, withResults: withResults, scratch: scratch.prefix)
                 try body(history)
             } catch {

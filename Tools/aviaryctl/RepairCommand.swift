@@ -107,7 +107,8 @@ struct RepairCommand: ParsableCommand {
     private func text(_ step: DirectoryRepair.Step) -> String {
         switch step {
         case .restoreIdentity: "restore the identity file from its copy"
-        case .restoreHeaders: "restore the corrupt or truncated segment headers from their copies; no record is affected"
+        case .restoreHeaders:
+            "restore the corrupt or truncated segment headers from their copies; no record is affected"
         case .setAsideSnapshot(let file): "move \(file) aside"
         case .setAsideSegments(let files, let first):
             "move \(files.count) obsolete segments aside, with the history before slot \(first.rawValue)"

@@ -112,10 +112,13 @@ struct RestoreCommand: ParsableCommand {
         try target.refuseContents()
         let work = try ScratchDirectory(target.workBeginning)
         let stopped = try StoppedDirectory.history(
-            at: source, logDirectory: sourceLogDirectory, archive: past.archive.archive, scratch: work.path.appending("source"))
+            at: source, logDirectory: sourceLogDirectory, archive: past.archive.archive,
+            scratch: work.path.appending("source"))
         guard !stopped.isRunning || past.moment.point != .end else {
             throw EngineError(
-                .directoryInUse, "\(source) is in use, so its next writes would be lost; stop the server, or give --to-time or --to-zxid")
+                .directoryInUse,
+                "\(source) is in use, so its next writes would be lost; stop the server, or give --to-time or --to-zxid"
+            )
         }
         _ = try past.write(stopped, to: snapshotPath(in: work))
         return work
@@ -131,7 +134,9 @@ struct RestoreCommand: ParsableCommand {
             if let base { members += [("first_zxid", .number(base.zxid.rawValue + 1)), ("base", .text(base.text))] }
             return print(jsonObject(members))
         }
-        print("\(source): intact; \(found.znodeCount) znodes up to zxid 0x\(String(found.zxid.rawValue, radix: 16)), \(found.time.utcText)")
+        print(
+            "\(source): intact; \(found.znodeCount) znodes up to zxid 0x\(String(found.zxid.rawValue, radix: 16)), \(found.time.utcText)"
+        )
         guard let base else { return print("\(directory): can be restored; nothing was changed") }
         print(
             "\(directory): restored; ready to start; base \(base.text), which must match on every server of a cluster")

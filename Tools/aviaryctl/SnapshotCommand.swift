@@ -96,7 +96,8 @@ struct CreateSnapshot: AsyncParsableCommand {
         do throws(EngineError) {
             let target = FilePath(path ?? "")
             let source = try StoppedDirectory.history(
-                at: directory, logDirectory: place.logDirectory, archive: past.archive.archive, scratch: FilePath("\(target).scratch"))
+                at: directory, logDirectory: place.logDirectory, archive: past.archive.archive,
+                scratch: FilePath("\(target).scratch"))
             let written = try past.write(source, to: target)
             guard written.slot.rawValue >= slot else {
                 throw EngineError(

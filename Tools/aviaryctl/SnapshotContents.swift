@@ -109,7 +109,10 @@ struct DiffSnapshots: ParsableCommand {
         var (lines, count, isMissing) = (LineBuffer(), 0, false)
         do throws(EngineError) {
             let trees = (
-                try ZnodeSource(path: old, scratch: scratch, logDirectory: logDirectory, archive: archive.archive, moment: moment.point).open(),
+                try ZnodeSource(
+                    path: old, scratch: scratch, logDirectory: logDirectory, archive: archive.archive,
+                    moment: moment.point
+                ).open(),
                 try ZnodeSource(path: new, scratch: scratch, logDirectory: new == old ? logDirectory : nil).open()
             )
             let places = (try trees.0.znode(at: Array(path.utf8)), try trees.1.znode(at: Array(path.utf8)))

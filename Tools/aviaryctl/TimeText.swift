@@ -18,15 +18,16 @@ struct TimeText: ExpressibleByArgument {
         let parts = rest.split(separator: rest.contains("T") ? "T" : " ", maxSplits: 1)
         guard let day = parts.first?.split(separator: "-", omittingEmptySubsequences: false).map({ Int32($0) }),
             day.count == 3, let year = day[0], let month = day[1], let monthDay = day[2], (1...12).contains(month),
-            (1...31).contains(monthDay)
-        , (0...9_999).contains(year)
+            (1...31).contains(monthDay), (0...9_999).contains(year)
         else { return nil }
         var time = tm()
         (time.tm_year, time.tm_mon, time.tm_mday) = (year - 1900, month - 1, monthDay)
         var thousandths: Int64 = 0
         if parts.count == 2 {
             let sign = parts[1].firstIndex { "+-".contains($0) } ?? parts[1].endIndex
-            guard let offset = Self.offsetMinutes(parts[1][sign...]), offset == 0 || text.last != "Z" else { return nil }
+            guard let offset = Self.offsetMinutes(parts[1][sign...]), offset == 0 || text.last != "Z" else {
+                return nil
+            }
             thousandths = -offset * 60_000
             let clock = parts[1][..<sign].split(separator: ":", omittingEmptySubsequences: false)
             guard (2...3).contains(clock.count), let hour = Int32(clock[0]), let minute = Int32(clock[1]),
@@ -49,7 +50,8 @@ struct TimeText: ExpressibleByArgument {
         var digits = text.dropFirst()
         if digits.count == 5, digits.dropFirst(2).first == ":" { digits = digits.prefix(2) + digits.suffix(2) }
         if digits.count == 2 { digits += "00" }
-        guard digits.count == 4, digits.allSatisfy(\.isNumber), let number = Int64(digits), number < 2_400, number % 100 < 60
+        guard digits.count == 4, digits.allSatisfy(\.isNumber), let number = Int64(digits), number < 2_400,
+            number % 100 < 60
         else { return nil }
         let minutes = number / 100 * 60 + number % 100
         return text.first == "-" ? -minutes : minutes

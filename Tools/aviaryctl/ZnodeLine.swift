@@ -58,14 +58,16 @@ struct ZnodeLine: Decodable {
             let decoder = JSONDecoder()
             decoder.keyDecodingStrategy = .convertFromSnakeCase
             let checked = try decoder.decode(Checked.self, from: Data(line.utf8))
-            guard let found = checked.unknown.map({ "the field \(shown($0.utf8)) is unknown" }) ?? checked.line.flaw else {
+            guard let found = checked.unknown.map({ "the field \(shown($0.utf8)) is unknown" }) ?? checked.line.flaw
+            else {
                 return checked.line
             }
             flaw = found
         } catch {
             flaw = reason(for: error)
         }
-        throw EngineError(.damaged, "\(place): invalid znode: \(flaw); expected the format of \"aviaryctl store dump --json\"")
+        throw EngineError(
+            .damaged, "\(place): invalid znode: \(flaw); expected the format of \"aviaryctl store dump --json\"")
     }
 
     /// Describes a value that an import would drop.

@@ -24,13 +24,15 @@ struct ZnodeSource {
         if isComplete { return tree }
         throw EngineError(
             .damaged,
-            "\(path): slot \(tree.slotToRead.rawValue) of the transaction log is corrupt on this server; the other servers have it")
+            "\(path): slot \(tree.slotToRead.rawValue) of the transaction log is corrupt on this server; the other servers have it"
+        )
     }
 
     /// Like `open`, but a stopped server's tree may end before a corrupt slot that its peers have.
     func openAvailable() throws(EngineError) -> (tree: StoppedTree, isComplete: Bool) {
         guard isDirectory else { return (try openSnapshot(), true) }
-        let directory = try StoppedDirectory.history(at: path, logDirectory: logDirectory, archive: archive, scratch: scratch.prefix)
+        let directory = try StoppedDirectory.history(
+            at: path, logDirectory: logDirectory, archive: archive, scratch: scratch.prefix)
         if directory.hasStore, moment == .end {
             let tree = try directory.openTree()
             return (tree, try tree.advance())
@@ -43,7 +45,8 @@ struct ZnodeSource {
     func requireNoHistory() throws(EngineError) {
         guard moment != .end else { return }
         throw EngineError(
-            .directoryNotUsable, "\(path) has no history; to choose a point in time, give a data directory or an archive")
+            .directoryNotUsable,
+            "\(path) has no history; to choose a point in time, give a data directory or an archive")
     }
 
     private func openSnapshot() throws(EngineError) -> StoppedTree {
@@ -59,13 +62,16 @@ struct ZnodeSource {
 struct SourceOptions: ParsableArguments {
     @Argument(help: "The data directory of a stopped or running server, an archive or a snapshot file.")
     var source: String
-    @Option(name: .customLong("log-dir"), help: "The transaction log directory (dataLogDir), if it is separate from the data directory.")
+    @Option(
+        name: .customLong("log-dir"),
+        help: "The transaction log directory (dataLogDir), if it is separate from the data directory.")
     var logDirectory: String?
     @OptionGroup var moment: MomentOptions
     @OptionGroup var archive: ArchiveOptions
     @OptionGroup var scratch: ScratchOptions
 
     var znodes: ZnodeSource {
-        ZnodeSource(path: source, scratch: scratch, logDirectory: logDirectory, archive: archive.archive, moment: moment.point)
+        ZnodeSource(
+            path: source, scratch: scratch, logDirectory: logDirectory, archive: archive.archive, moment: moment.point)
     }
 }

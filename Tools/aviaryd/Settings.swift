@@ -59,7 +59,9 @@ struct Settings {
         if let count = file?.commandsPerCheckpointMax { engine.commandsPerCheckpointMax = count }
         engine.log.groupWaitMicroseconds = file?.groupWaitMicroseconds.map(UInt64.init)
         engine.log.archive = (place.archiveDir ?? file?.archiveDirectory).map { FilePath($0) }
-        if let seconds = file?.archiveIntervalSeconds { engine.log.archiveIntervalMilliseconds = UInt64(seconds) * 1_000 }
+        if let seconds = file?.archiveIntervalSeconds {
+            engine.log.archiveIntervalMilliseconds = UInt64(seconds) * 1_000
+        }
         if let days = file?.archiveRetentionDays, days > 0 {
             engine.log.archiveRetentionMilliseconds = UInt64(days) * 86_400_000
         }

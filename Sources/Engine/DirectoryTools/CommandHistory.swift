@@ -22,7 +22,13 @@ package final class CommandHistory {
         func wants(_ command: LoggedCommand) -> Bool {
             if let session, command.session != session { return false }
             if !kinds.isEmpty, !kinds.contains(where: command.includes) { return false }
-            if let path, !command.operations.contains(where: { Self.isAt($0.path, path) || $0.isRecursive && Self.isAt(path, $0.path) }) { return false }
+            if let path,
+                !command.operations.contains(where: {
+                    Self.isAt($0.path, path) || $0.isRecursive && Self.isAt(path, $0.path)
+                })
+            {
+                return false
+            }
             if let text, !command.operations.contains(where: { $0.path.firstRange(of: text) != nil }) { return false }
             return true
         }
@@ -60,7 +66,9 @@ package final class CommandHistory {
     /// - Parameters:
     ///   - withResults: whether to replay the commands to obtain their results.
     ///   - scratch: the path prefix of the temporary store for that replay.
-    package init(_ directory: StoppedDirectory, _ filter: Filter, withResults: Bool, scratch: FilePath = "/tmp/aviary-replay") throws(EngineError) {
+    package init(
+        _ directory: StoppedDirectory, _ filter: Filter, withResults: Bool, scratch: FilePath = "/tmp/aviary-replay"
+    ) throws(EngineError) {
         guard directory.hasLog else {
             throw EngineError(
                 .directoryNotUsable,

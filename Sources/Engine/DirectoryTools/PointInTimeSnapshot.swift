@@ -37,7 +37,8 @@ package struct PointInTimeSnapshot {
         of directory: StoppedDirectory, at moment: PointInTime, from base: FilePath?, to target: FilePath,
         survivors: [StoppedDirectory] = [], isLossy: Bool = false, usesStore: Bool = true
     ) {
-        state = PointInTimeTree(of: directory, at: moment, from: base, survivors: survivors, isLossy: isLossy, usesStore: usesStore)
+        state = PointInTimeTree(
+            of: directory, at: moment, from: base, survivors: survivors, isLossy: isLossy, usesStore: usesStore)
         self.target = target
     }
 
@@ -59,7 +60,8 @@ package struct PointInTimeSnapshot {
         try tree.writeCheckpoint()
         onStep("writing \(target)")
         let lostSlots = (tree.source as? OwnLog)?.lostSlots ?? []
-        let doubt = state.isLossy && (tree.source as? OwnLog)?.isEndDoubtful == true ? "the end of the log is corrupt" : nil
+        let doubt =
+            state.isLossy && (tree.source as? OwnLog)?.isEndDoubtful == true ? "the end of the log is corrupt" : nil
         // The snapshot keeps the cluster's ID only if it is exactly a state that the cluster had, from which the
         // cluster's log can continue. A state with skipped, lost or merged slots gets a random cluster ID, so that it
         // is never mistaken for a state of this cluster.

@@ -39,7 +39,8 @@ package struct PointInTimeTree {
 
     func identity() throws(EngineError) -> DirectoryIdentity {
         if case .founded(let identity) = directory.state { return identity }
-        throw EngineError(.directoryNotUsable, "\(directory.name): the directory was never started, so it has no history")
+        throw EngineError(
+            .directoryNotUsable, "\(directory.name): the directory was never started, so it has no history")
     }
 
     /// - Parameter onStep: called with a description of each step before it starts.

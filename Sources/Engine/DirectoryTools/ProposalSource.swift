@@ -57,7 +57,8 @@ final class OwnLog: ProposalSource {
 
     func moveOn(to slot: Slot) throws(EngineError) {
         while slot > lastSlot, log.hasMore {
-            let next = try directory.openLog(firstSlotNeeded: slot, segmentCountMax: segmentCount, tolerance: .salvaging)
+            let next = try directory.openLog(
+                firstSlotNeeded: slot, segmentCountMax: segmentCount, tolerance: .salvaging)
             // The newly opened range of segments ends at the same segment as the previous one, so it brought no new
             // slots. Open twice as many segments next time.
             if next.segments.last?.path == log.segments.last?.path { segmentCount *= 2 }
@@ -87,7 +88,9 @@ final class OwnLog: ProposalSource {
         let entry = next < recovered.accepted.count ? recovered.accepted[next] : nil
         let found = try EngineError.ofLog { () throws(LogError) in try reader.read(slot, into: proposal) }
         guard let entry, entry.slot == slot, isUsable(entry), found.map(isUsable) == true else {
-            if let oldest = log.segments.last(where: { $0.highestSlotBefore < slot }) { try directory.requireRetained(oldest) }
+            if let oldest = log.segments.last(where: { $0.highestSlotBefore < slot }) {
+                try directory.requireRetained(oldest)
+            }
             // The record is unusable. Stop here without an error if the server could still resolve the slot at its next
             // start: other voters have the value, or the record was torn by a crash and that start decides whether to
             // keep it.

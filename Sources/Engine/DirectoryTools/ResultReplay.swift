@@ -45,7 +45,7 @@ final class ResultReplay {
 
     /// Returns nil if no earlier state leads to the record, or if it is not known to be chosen.
     func results(of record: StoppedLog.WrittenRecord) throws(EngineError) -> Results? {
-        while try !advance(to: record.slot) {
+        while try advance(to: record.slot) == false {
             guard let index = origins.lastIndex(where: { $0.slot < record.slot }) else { break }
             let origin = origins.remove(at: index).origin
             tree = try EngineError.unlessCorrupt { () throws(EngineError) in try open(origin) }

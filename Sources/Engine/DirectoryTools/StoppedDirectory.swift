@@ -42,7 +42,8 @@ package final class StoppedDirectory {
     /// - Throws: `.directoryInUse` if a process has the directory open; `.directoryNotUsable` if it is not a data
     ///   directory.
     package convenience init(_ path: String, logDirectory: String?, archive: String? = nil) throws(EngineError) {
-        try self.init(try DataDirectory.existing(path, logDirectory: logDirectory), archive: archive, isArchiveOnly: false)
+        try self.init(
+            try DataDirectory.existing(path, logDirectory: logDirectory), archive: archive, isArchiveOnly: false)
     }
 
     /// Opens any source of history: the data directory of a stopped or running server, or an archive.
@@ -53,7 +54,8 @@ package final class StoppedDirectory {
     ) throws(EngineError) -> StoppedDirectory {
         guard try DataDirectory.exists(at: FilePath(path)) else {
             guard archive == nil else {
-                throw EngineError(.directoryNotUsable, "--archive cannot be used, because \(path) is not a data directory")
+                throw EngineError(
+                    .directoryNotUsable, "--archive cannot be used, because \(path) is not a data directory")
             }
             return try StoppedDirectory(archive: path, logDirectory: logDirectory, in: try ScratchDirectory(scratch))
         }
@@ -63,7 +65,8 @@ package final class StoppedDirectory {
             guard error.kind == .directoryInUse else { throw error }
         }
         let directory = try DataDirectory(
-            FilePath(path), logDirectory: logDirectory.map { FilePath($0) }, fileSystem: RealFileSystem(), access: .unlocked)
+            FilePath(path), logDirectory: logDirectory.map { FilePath($0) }, fileSystem: RealFileSystem(),
+            access: .unlocked)
         return try StoppedDirectory(directory, archive: archive, isArchiveOnly: false)
     }
 
@@ -76,7 +79,8 @@ package final class StoppedDirectory {
         self.directory = directory
         do throws(EngineError) {
             guard let state = try directory.readState(findsLastVoter: true) else {
-                throw EngineError(.directoryNotUsable, "\(directory.path): not a data directory: it has no file \"identity\"")
+                throw EngineError(
+                    .directoryNotUsable, "\(directory.path): not a data directory: it has no file \"identity\"")
             }
             self.state = state
             self.archive = try archive.map { place throws(EngineError) in
@@ -108,7 +112,9 @@ package final class StoppedDirectory {
         } catch {
             throw EngineError(file: error, purpose: "the archive cannot be read")
         }
-        try self.init(try DataDirectory.existing(path.string, logDirectory: logDirectory), archive: folder.string, isArchiveOnly: true)
+        try self.init(
+            try DataDirectory.existing(path.string, logDirectory: logDirectory), archive: folder.string,
+            isArchiveOnly: true)
         self.scratch = scratch
     }
 
@@ -173,7 +179,9 @@ package final class StoppedDirectory {
     /// - Parameters:
     ///   - segmentCountMax: the maximum number of segments to read, starting at `firstSlotNeeded`.
     ///   - tolerance: a caller that salvages must check `RecoveredLog.lostEnd`.
-    package func openLog(firstSlotNeeded: Slot, segmentCountMax: Int = .max, tolerance: SegmentTolerance = .lossless) throws(EngineError) -> StoppedLog {
+    package func openLog(firstSlotNeeded: Slot, segmentCountMax: Int = .max, tolerance: SegmentTolerance = .lossless)
+        throws(EngineError) -> StoppedLog
+    {
         let log = try EngineError.ofLog { () throws(LogError) in
             do throws(LogError) {
                 return try readLog(state.policy, firstSlotNeeded, segmentCountMax, tolerance)
@@ -212,7 +220,8 @@ package final class StoppedDirectory {
         func read() throws(LogError) -> StoppedLog {
             try StoppedLog(
                 fileSystem: directory.fileSystem, directory: directory.logPath, policy: policy,
-                firstSlotNeeded: firstSlotNeeded, archive: archive, segmentCountMax: segmentCountMax, tolerance: tolerance)
+                firstSlotNeeded: firstSlotNeeded, archive: archive, segmentCountMax: segmentCountMax,
+                tolerance: tolerance)
         }
         // A running server may write a group or retire a segment during the scan, which looks like corruption. Real
         // corruption is the same in every scan.

@@ -225,9 +225,9 @@ package final class StoppedTree {
             let proposal = proposal
             let header = try? ProposalHeader(proposal.bytes)
             if let header, moment.isBefore(header.time) {
-nextTime = header.time
-return true
-}
+                nextTime = header.time
+                return true
+            }
             if case .zxid(let last) = moment, let header,
                 tree.lastZxid.rawValue + UInt64(header.commandCount) > last.rawValue
             {

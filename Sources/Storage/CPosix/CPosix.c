@@ -125,9 +125,13 @@ static void inherit_owner(int parent, const char *name, const struct stat *owner
 void aviary_inherit_owner(const char *directory, const char *name, const char *model) {
     struct stat owner;
     if (geteuid() != 0 || stat(model, &owner) != 0 || owner.st_uid == 0) return;
-    int parent = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int parent = open(directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int is_link = parent < 0;
+    if (is_link) parent = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (parent < 0) return;
-    inherit_owner(parent, name, &owner, 3);
+    // The new owner may have made the link, so follow it only into a directory that is already theirs.
+    struct stat status;
+    if (!is_link || (fstat(parent, &status) == 0 && status.st_uid == owner.st_uid)) inherit_owner(parent, name, &owner, 3);
     close(parent);
 }
 

@@ -47,7 +47,9 @@ extension DurableLog {
         var count = 0
         for segment in try LogFiles(fileSystem, directory, isSyncing: false, tolerance: .salvaging).segments {
             let end = Layout.groupsEnd(segmentByteCount: segment.header.segmentByteCount)
-            guard let offset = segment.wrongSize?.part == .unusedSpace ? end : segment.damagedHeaderOffset else { continue }
+            guard let offset = segment.wrongSize?.part == .unusedSpace ? end : segment.damagedHeaderOffset else {
+                continue
+            }
             count += 1
             try LogError.mapping { () throws(FileError) in
                 let block = AlignedBuffer(byteCount: Layout.blockByteCount)
@@ -74,7 +76,8 @@ extension DurableLog {
         fileSystem: any FileSystem, directory: FilePath, options: LogOptions = LogOptions(), after checkpoint: Slot
     ) throws(LogError) -> FilePath {
         try LogOpening(
-            fileSystem: fileSystem, directory: directory, options: options, firstSlotNeeded: checkpoint.next, onProgress: {}
+            fileSystem: fileSystem, directory: directory, options: options, firstSlotNeeded: checkpoint.next,
+            onProgress: {}
         ).startSegment()
     }
 

@@ -129,7 +129,7 @@ package struct LogDamage: Hashable, Sendable, CustomStringConvertible {
         case .oneSegmentHeader: "one of two copies of the segment header is corrupt"
         case .segmentHeader: "both copies of the segment header are corrupt"
         case .fileSize: "the file size differs from the size in its header"
-        case .unusedSpace: "the file is truncated after its last record, which aviaryctl repair corrects without loss"
+        case .unusedSpace: "the file was truncated after its last record; aviaryctl repair restores its size"
         case .missingSegment: "the segment is missing"
         case .groups(let first, let last) where first == last: "group \(first) is corrupt"
         case .groups(let first, let last): "groups \(first) to \(last) are corrupt"

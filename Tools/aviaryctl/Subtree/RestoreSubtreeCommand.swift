@@ -53,7 +53,8 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
     func validate() throws {
         for path in [path, into ?? path] where path != "/" {
             guard path.hasPrefix("/"), !path.hasSuffix("/"), !path.isInSubtree("/zookeeper") else {
-                throw ValidationError("\(shown(path.utf8)): give an absolute path outside /zookeeper, without a final slash")
+                throw ValidationError(
+                    "\(shown(path.utf8)): give an absolute path outside /zookeeper, without a final slash")
             }
         }
     }
@@ -90,7 +91,8 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
             progress.note("comparing", totals.all, of: nil, "znodes")
         }
         guard totals.all > 0 else {
-            printError("aviaryctl: \(shown(path.utf8)) is not in the source; choose a point in time before its deletion")
+            printError(
+                "aviaryctl: \(shown(path.utf8)) is not in the source; choose a point in time before its deletion")
             throw ExitCode(66)
         }
         return totals

@@ -22,10 +22,12 @@ struct SavedZnode: Sendable {
         self.data = data
         self.acl = acl.map { entry in
             AccessRule(
-                .init(rawValue: Int32(entry.permissions.rawValue)), scheme: String(decoding: entry.scheme, as: UTF8.self),
+                .init(rawValue: Int32(entry.permissions.rawValue)),
+                scheme: String(decoding: entry.scheme, as: UTF8.self),
                 identity: String(decoding: entry.id, as: UTF8.self))
         }
-        mode = owner.isContainer ? .container : owner.ttlMilliseconds.map { .timeToLive(milliseconds: $0) } ?? .persistent
+        mode =
+            owner.isContainer ? .container : owner.ttlMilliseconds.map { .timeToLive(milliseconds: $0) } ?? .persistent
         sequenceNumber = Int(createCount)
     }
 
@@ -74,7 +76,8 @@ struct SavedSubtree {
         var walk = try ZnodeWalk(tree, from: Array(root.utf8))
         return {
             while let place = try walk.next() {
-                guard !place.node.owner.isEphemeral, let path = moved(String(decoding: place.path, as: UTF8.self)) else { continue }
+                guard !place.node.owner.isEphemeral, let path = moved(String(decoding: place.path, as: UTF8.self))
+                else { continue }
                 return SavedZnode(
                     path, try tree.contents(of: place.path).data, try tree.acl(of: place.path), place.node.owner,
                     createCount: place.node.createCount)
@@ -92,7 +95,9 @@ struct SavedSubtree {
                 let place = "\(file), line \(number)"
                 let line = try ZnodeLine.read(text, at: place)
                 guard line.session == nil, let path = moved(line.path) else { continue }
-                return SavedZnode(path, try line.bytes(at: place), line.aclEntries, line.owner, createCount: line.stat?.createCount ?? 0)
+                return SavedZnode(
+                    path, try line.bytes(at: place), line.aclEntries, line.owner,
+                    createCount: line.stat?.createCount ?? 0)
             }
             return nil
         }

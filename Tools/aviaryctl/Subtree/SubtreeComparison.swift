@@ -57,7 +57,9 @@ struct SubtreeComparison {
 
 extension Collection where Element: Sendable {
     /// Transforms all elements at once, so that their requests are pipelined.
-    func concurrentMap<Value: Sendable>(_ transform: @escaping @Sendable (Element) async throws -> Value) async throws -> [Value] {
+    func concurrentMap<Value: Sendable>(_ transform: @escaping @Sendable (Element) async throws -> Value) async throws
+        -> [Value]
+    {
         try await withThrowingTaskGroup(of: (Int, Value).self) { group in
             for (index, element) in enumerated() { group.addTask { (index, try await transform(element)) } }
             var results: [(Int, Value)] = []

@@ -37,7 +37,9 @@ struct SubtreeWriter {
         }
         try await commit(transaction)
         _ = try await server.timed { [client] in
-            try await acls.concurrentMap { try await client.setAccess($0.znode.path, $0.znode.acl, version: $0.version) }
+            try await acls.concurrentMap {
+                try await client.setAccess($0.znode.path, $0.znode.acl, version: $0.version)
+            }
         }
     }
 
@@ -47,7 +49,9 @@ struct SubtreeWriter {
     /// read can see. This must follow all pages, because it would let an empty container expire.
     func raiseSequenceCounters() async throws {
         for page in counters.pages(of: 500) {
-            let stats = try await server.timed { [client] in try await page.concurrentMap { try await client.exists($0.path) } }
+            let stats = try await server.timed { [client] in
+                try await page.concurrentMap { try await client.exists($0.path) }
+            }
             for case (let counter, let stat?) in zip(page, stats) {
                 // `cversion` is creations plus deletions, and the child count is creations minus deletions.
                 let present = Int(UInt32(truncatingIfNeeded: Int(stat.childrenVersion) + stat.childCount) / 2)

@@ -124,6 +124,10 @@ package struct DirectoryRepair {
         }
         if case .resetForNewCluster? = plan.steps.last { return plan }
         if isStoreDamaged, plan.obstacles.isEmpty { try planStore(directory, &plan) }
+        // Never report a directory as intact that `verify` calls corrupt.
+        if plan.steps.isEmpty, plan.obstacles.isEmpty, plan.notices.isEmpty {
+            plan.notices = damaged.map { "\($0.part): \($0.text); start and stop the server, then repair it again" }
+        }
         // Move the step that truncates the log to the end of the plan, after any rebuild of the store. The store's
         // checkpoint determines which slots the log must have.
         if let place = plan.steps.firstIndex(where: { if case .cutLog = $0 { true } else { false } }) {
@@ -228,7 +232,13 @@ package struct DirectoryRepair {
             // Earlier segments are obsolete, so corrupt ones among them can be moved aside.
             let needed = log.segments.lastIndex { $0.highestSlotBefore <= checkpoint } ?? 0
             let damaged = try damagedSegments(directory)
-            if let last = log.segments[..<needed].lastIndex(where: { damaged.contains($0.path) }), !isStoreDamaged,
+            // A cluster member starts despite corruption before its checkpoint, but could not rebuild its store.
+            if !isStoreDamaged, log.segments[needed...].contains(where: { damaged.contains($0.path) }),
+                let restart = try? LogRestart(directory)
+            {
+                plan.steps.append(.restartLog(restart.lastSlot.next))
+            } else if let last = log.segments[..<needed].lastIndex(where: { damaged.contains($0.path) }),
+                !isStoreDamaged,
                 !isCut
             {
                 let first = log.segments[last + 1].highestSlotBefore.next
@@ -275,7 +285,8 @@ package struct DirectoryRepair {
             fileSystem: fileSystem, directory: place, policy: .alone, firstSlotNeeded: checkpoint.next,
             tolerance: .skippingFront)
         guard let log, log.recovered.reachedSlot >= checkpoint, let first = log.segments.first,
-            first.highestSlotBefore <= checkpoint, let front = try? directory.segments(before: first.path), !front.isEmpty
+            first.highestSlotBefore <= checkpoint, let front = try? directory.segments(before: first.path),
+            !front.isEmpty
         else { return nil }
         let needsHeaders = log.recovered.report.damages.contains(where: \.isRepairableInPlace)
         return (needsHeaders ? [.restoreHeaders] : []) + [.setAsideSegments(front, first.highestSlotBefore.next)]

@@ -12,7 +12,8 @@ package enum StoreCatchUp {
     /// - Returns: the size of the store.
     package static func run(_ directory: StoppedDirectory) throws(EngineError) -> Int {
         let store = try StoppedTree.openStore(in: directory.directory.storePath, isReadOnly: false)
-        try applyLog(to: try StoppedTree(directory, store, isScratch: true), isStandalone: directory.state.policy == .alone)
+        try applyLog(
+            to: try StoppedTree(directory, store, isScratch: true), isStandalone: directory.state.policy == .alone)
         return try EngineError.ofStore { () throws(StoreError) in
             while true {
                 if let report = try store.maintain(compacts: true) { return report.byteCount }

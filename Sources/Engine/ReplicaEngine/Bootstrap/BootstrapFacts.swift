@@ -12,7 +12,7 @@ internal import ZooKeeperWire
 /// voters times:
 ///   u8  replica
 /// version 2:
-///   u64 slot, zxid and digest of the base
+///   u64 slot, zxid and digest of the base; the digest is inverted if the base needs a `RestoreEpoch`
 /// the rest: the bootstrap record; empty if there is none
 /// ```
 package struct BootstrapFacts: Hashable, Sendable {
@@ -68,7 +68,8 @@ package struct BootstrapFacts: Hashable, Sendable {
         let voters = bytes[2..<(2 + count)].map { ReplicaID(rawValue: $0) }
         guard zip(voters, voters.dropFirst()).allSatisfy({ $0 < $1 }) else { throw BootstrapDecodingError() }
         let rest = Array(bytes[(2 + count + baseByteCount)...])
-        let base = baseByteCount == 0 ? nil : BootstrapFacts.masked(try BootstrapFacts.base(Array(bytes[(2 + count)...])))
+        let base =
+            baseByteCount == 0 ? nil : BootstrapFacts.masked(try BootstrapFacts.base(Array(bytes[(2 + count)...])))
         self.init(configuredVoters: voters, founding: rest.isEmpty ? nil : try BootstrapRecord(rest), base: base)
     }
 

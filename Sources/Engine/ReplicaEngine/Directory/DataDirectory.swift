@@ -56,7 +56,9 @@ package final class DataDirectory: Sendable {
         self.fileSystem = fileSystem
         self.access = access
         permissions = access == .tool ? DirectoryPermissions(path, logPath: logPath) : nil
-        locks = access == .unlocked ? nil : try DirectoryLocks(path, logPath: logPath, fileSystem, allowsReadOnly: access == .tool)
+        locks =
+            access == .unlocked
+            ? nil : try DirectoryLocks(path, logPath: logPath, fileSystem, allowsReadOnly: access == .tool)
     }
 
     /// Creates and locks a directory for a replica to serve. A directory without an identity must pass the checks of

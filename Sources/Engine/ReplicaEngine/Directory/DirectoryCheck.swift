@@ -67,7 +67,8 @@ package struct DirectoryCheck {
         do throws(SnapshotError) {
             slots = try snapshots.slots()
         } catch {
-            findings.append(Finding(part: "snapshots", isWhole: false, text: try corruption(EngineError(snapshot: error))))
+            findings.append(
+                Finding(part: "snapshots", isWhole: false, text: try corruption(EngineError(snapshot: error))))
         }
         for slot in slots {
             let name = snapshots.path(of: slot).lastComponent?.string ?? "snapshot"
@@ -155,7 +156,8 @@ package struct DirectoryCheck {
         }
     }
 
-    private func store(_ onProgress: @escaping @Sendable (UInt64, UInt64) -> Void) throws(EngineError) -> (Bool, String) {
+    private func store(_ onProgress: @escaping @Sendable (UInt64, UInt64) -> Void) throws(EngineError) -> (Bool, String)
+    {
         guard ZnodeStore.isThere(in: directory.storePath, directory.fileSystem) else {
             return (false, "\(directory.storePath): the file znodes.mdb is missing; run aviaryctl rebuild")
         }

@@ -8,8 +8,11 @@ struct DirectoryPermissions: Sendable {
     private let isLogDirectoryNew: Bool
     private let fileSystem = RealFileSystem()
 
-    private static let ownNames: Set<String> = ["LOCK", "life", "log", "store", "snapshots", "repaired", "damaged"]
-    private static let ownPrefixes = ["identity", "log-", "spare-", "cut-", "damaged-", "replaced-", "repair-snapshot"]
+    private static let ownNames: Set<String> = [
+        "LOCK", "identity", "identity.copy", "life", "log", "store", "snapshots", "repaired",
+    ]
+    /// Segments and the folders that a repair sets aside. Both directories can hold them.
+    private static let ownPrefixes = ["log-0", "spare-0", "cut-0", "damaged", "replaced-"]
 
     /// Call this before the log's directory is created.
     init(_ path: FilePath, logPath: FilePath) {
@@ -20,7 +23,8 @@ struct DirectoryPermissions: Sendable {
 
     /// Throws unless this user may read every file that holds data.
     func requireReadable() throws(EngineError) {
-        let files = entries(in: logPath) { $0.hasPrefix("log-") }
+        let files =
+            entries(in: logPath) { $0.hasPrefix("log-") }
             + entries(in: path.appending("snapshots")) { $0.hasPrefix("snapshot-") && !$0.contains(".") }
         for file in files + [path.appending("store/znodes.mdb")] {
             do throws(FileError) {
@@ -36,8 +40,9 @@ struct DirectoryPermissions: Sendable {
     /// `myid`, keep their owner.
     func restoreOwner() {
         var files = isLogDirectoryNew ? [logPath] : []
+        files += entries(in: path, where: Self.ownNames.contains)
         for directory in [path, logPath] {
-            files += entries(in: directory) { Self.ownNames.contains($0) || Self.ownPrefixes.contains(where: $0.hasPrefix) }
+            files += entries(in: directory) { Self.ownPrefixes.contains(where: $0.hasPrefix) }
         }
         // These two may be symbolic links to another disk.
         files += entries(in: path.appending("store")) { $0.hasPrefix("znodes.mdb") }

@@ -45,7 +45,9 @@ struct SnapshotArchiver: ArchiveSupplement {
     ) throws {
         guard let retentionMilliseconds else { return }
         let (slots, limit) = (try archived.slots(), wallClock().rawValue - Int64(retentionMilliseconds))
-        guard let first = slots.first(where: { $0 <= newest && time(of: $0, in: archived) ?? .max <= limit }) else { return }
+        guard let first = slots.first(where: { $0 <= newest && time(of: $0, in: archived) ?? .max <= limit }) else {
+            return
+        }
         let obsolete = slots.filter { $0 < first }.map(archived.path(of:)) + (try archive.segments(through: first))
         guard !obsolete.isEmpty else { return }
         try withoutActuallyEscaping(shouldContinue) { shouldContinue in

@@ -37,7 +37,8 @@ package struct RestoreEpoch: Equatable, Sendable {
     func begin(in tree: inout ZnodeTree, _ store: any EngineStore, after base: RestoredBase) throws(EngineError) {
         let zxid = lastZxid(after: base)
         if zxid == tree.lastZxid { return }
-        guard zxid > tree.lastZxid, tree.resetForNewCluster(skippingZxids: zxid.rawValue - tree.lastZxid.rawValue) else {
+        guard zxid > tree.lastZxid, tree.resetForNewCluster(skippingZxids: zxid.rawValue - tree.lastZxid.rawValue)
+        else {
             throw EngineError(
                 .directoryNotUsable,
                 "cannot choose the first zxid: the clock went back after an interrupted first start; correct the "

@@ -120,7 +120,6 @@ extension EngineStatus {
             ("state_age_ms", "\(unconfirmedMilliseconds)"),
             ("log_stalls", "\(log.stallCount)"),
             ("log_short_of_space", log.isShortOfSpace ? "1" : "0"),
-            ("archive_lag_ms", "\(log.archiveLagMilliseconds)"),
             ("cnt_fsynctime", "\(sync.count)"),
             ("p50_fsynctime_us", microseconds(0.5)),
             ("p99_fsynctime_us", microseconds(0.99)),
@@ -129,6 +128,8 @@ extension EngineStatus {
             ("startup_replay_time_ms", "\(replay.replayNanoseconds / 1_000_000)"),
             ("dbinittime_ms", "\(replay.openNanoseconds / 1_000_000)"),
             ("maintenance_trouble", trouble ?? "none"),
-        ] + storeMetrics
+        ] + archiveMetrics + storeMetrics
     }
+
+    private var archiveMetrics: [(key: String, value: String)] { [("archive_lag_ms", "\(log.archiveLagMilliseconds)")] }
 }

@@ -37,7 +37,9 @@ struct ArchiveSource {
     /// Returns nil if cancelled. A read error in `copy` counts as a difference.
     func relation(of copy: any File, while shouldContinue: () -> Bool) throws(FileError) -> Relation? {
         guard try file.byteCount() == (try? copy.byteCount()) else { return .different }
-        let (own, archived) = (AlignedBuffer(byteCount: Self.pieceByteCount), AlignedBuffer(byteCount: Self.pieceByteCount))
+        let (own, archived) = (
+            AlignedBuffer(byteCount: Self.pieceByteCount), AlignedBuffer(byteCount: Self.pieceByteCount)
+        )
         let zeros = AlignedBuffer(byteCount: Layout.blockByteCount)
         var relation = Relation.same
         for piece in try pieces() {

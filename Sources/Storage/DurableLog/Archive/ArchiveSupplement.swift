@@ -5,7 +5,7 @@ package protocol ArchiveSupplement: Sendable {
     /// Called on the archiver thread, each time after the log was copied.
     ///
     /// - Parameters:
-    ///   - logStart: the archived log is complete only after this slot, so a restore needs a snapshot that is not older.
+    ///   - logStart: the archived log is known to be complete only after this slot, so a snapshot must cover it.
     ///   - snapshot: the slot of the replica's newest verified snapshot, or `none`.
     ///   - shouldContinue: must be polled often; false cancels the work.
     /// - Throws: if the archive cannot be restored. The call is repeated.

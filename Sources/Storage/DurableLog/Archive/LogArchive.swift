@@ -30,17 +30,23 @@ package struct LogArchive: Sendable {
     }
 
     /// Copies a segment, with zeros in place of the last `unusedByteCount` bytes of its area for groups.
-    func keep(_ segment: LiveSegment, unusedByteCount: UInt64, while shouldContinue: () -> Bool) throws(FileError) -> Bool {
+    func keep(_ segment: LiveSegment, unusedByteCount: UInt64, while shouldContinue: () -> Bool) throws(FileError)
+        -> Bool
+    {
         let end = Layout.groupsEnd(segmentByteCount: segment.header.segmentByteCount)
         let source = ArchiveSource(file: segment.file, unused: end - unusedByteCount..<end)
         return try keep(source, as: SegmentName.log(segment.ordinal).string, while: shouldContinue)
     }
 
-    private func keep(_ source: ArchiveSource, as name: String, while shouldContinue: () -> Bool) throws(FileError) -> Bool {
+    private func keep(_ source: ArchiveSource, as name: String, while shouldContinue: () -> Bool) throws(FileError)
+        -> Bool
+    {
         let target = folder.appending(name)
         if try fileSystem.exists(target) {
             var relation: ArchiveSource.Relation? = .different
-            if let copy = try? fileSystem.open(target, []) { relation = try source.relation(of: copy, while: shouldContinue) }
+            if let copy = try? fileSystem.open(target, []) {
+                relation = try source.relation(of: copy, while: shouldContinue)
+            }
             switch relation {
             case nil: return false
             case .same?: return true

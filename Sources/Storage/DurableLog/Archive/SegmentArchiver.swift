@@ -21,10 +21,19 @@ final class SegmentArchiver: Sendable {
         var synchronized: (group: UInt64?, tick: Tick) = (nil, MonotonicClock.tick)
         /// The last group in the archived copy of the active segment.
         var copiedGroup: UInt64?
+        /// The slot after which this process has copied the log without a gap, and the segment that continues it. An
+        /// earlier segment may be in the archive only in part, if it left the log before its last copy.
+        var run: (start: Slot, nextOrdinal: UInt64) = (.none, 0)
         var segmentFailure: String?
         var synchronizationFailure: String?
         /// Rises as long as the archive's file system responds.
         var progress: UInt64 = 0
+
+        mutating func noteCopy(of segment: LiveSegment, isFull: Bool) {
+            if segment.ordinal != run.nextOrdinal { run.start = segment.highestSlotBefore }
+            run.nextOrdinal = segment.ordinal + (isFull ? 1 : 0)
+            segmentFailure = nil
+        }
     }
 
     private static let retryMilliseconds: UInt64 = 1_000
@@ -111,7 +120,7 @@ final class SegmentArchiver: Sendable {
             return false
         }
         shared.locked { shared.archivedOrdinal = max(shared.archivedOrdinal, segment.ordinal) }
-        state.withLock { $0.segmentFailure = nil }
+        state.withLock { $0.noteCopy(of: segment, isFull: true) }
         shared.preparerWake.signal()
         return true
     }
@@ -130,7 +139,7 @@ final class SegmentArchiver: Sendable {
         }
         do {
             if let active, try copyLog(through: active, unusedByteCount, group) {
-                let logStart = max(base, try archive.logStart(before: active))
+                let logStart = max(base, state.withLock { $0.run.start }, try archive.logStart(before: active))
                 try supplement?.update(archive, logStart: logStart, snapshot: snapshot, while: proceed)
                 return state.withLock { ($0.synchronized, $0.synchronizationFailure) = ((group, start), nil) }
             }
@@ -141,15 +150,22 @@ final class SegmentArchiver: Sendable {
     }
 
     /// Copies the full segments before `active`, and then its durable groups. Returns false if that must be retried.
-    private func copyLog(through active: LiveSegment, _ unusedByteCount: UInt64, _ group: UInt64) throws(FileError) -> Bool {
+    private func copyLog(through active: LiveSegment, _ unusedByteCount: UInt64, _ group: UInt64) throws(FileError)
+        -> Bool
+    {
         while let next = shared.locked({ shared.catalog.firstFull(after: shared.archivedOrdinal) }),
             next.ordinal < active.ordinal
         {
             guard step() else { return false }
         }
         if state.withLock({ $0.copiedGroup }) == group, try archive.contains(active) { return true }
-        guard try archive.keep(active, unusedByteCount: unusedByteCount, while: { isWanted(active) }) else { return false }
-        state.withLock { $0.copiedGroup = group }
+        guard try archive.keep(active, unusedByteCount: unusedByteCount, while: { isWanted(active) }) else {
+            return false
+        }
+        state.withLock {
+            $0.copiedGroup = group
+            $0.noteCopy(of: active, isFull: false)
+        }
         return true
     }
 

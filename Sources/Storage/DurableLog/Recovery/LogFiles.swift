@@ -88,7 +88,9 @@ struct LogFiles {
     private mutating func add(
         _ fileSystem: any FileSystem, _ directory: FilePath, _ path: FilePath, _ ordinal: UInt64, _ isSyncing: Bool
     ) throws(LogError) {
-        if let last = segments.last?.header.ordinal, case let next = max(last, faults.last?.ordinal ?? 0) + 1, ordinal != next {
+        if let last = segments.last?.header.ordinal, case let next = max(last, faults.last?.ordinal ?? 0) + 1,
+            ordinal != next
+        {
             let missing = directory.appending(SegmentName.log(next).string)
             try tolerate(LogDamage(path: missing, offset: 0, part: .missingSegment, wasDurable: false), next)
         }
@@ -109,7 +111,8 @@ struct LogFiles {
 
     private mutating func tolerate(_ damage: LogDamage, _ ordinal: UInt64) throws(LogError) {
         switch (tolerance, damage.part) {
-        case (.salvaging, _), (.lossless, .unusedSpace), (.skippingFront, .unusedSpace): faults.append((ordinal, damage))
+        case (.salvaging, _), (.lossless, .unusedSpace), (.skippingFront, .unusedSpace):
+            faults.append((ordinal, damage))
         case (.skippingFront, _): (segments, faults) = ([], [])
         case (_, .missingSegment): throw .missingSegment(path: damage.path)
         default: throw .damaged(damage)
@@ -134,8 +137,10 @@ struct LogFiles {
         }
         guard header.segmentByteCount == byteCount else {
             var scan = SegmentScan(file, path, header)
-            let isHarmless = try LogError.mapping { () throws(FileError) in try scan.endsBefore(truncationAt: byteCount) }
-            let damage = LogDamage(path: path, offset: byteCount, part: isHarmless ? .unusedSpace : .fileSize, wasDurable: !isHarmless)
+            let isHarmless = try LogError.mapping { () throws(FileError) in try scan.endsBefore(truncationAt: byteCount)
+            }
+            let damage = LogDamage(
+                path: path, offset: byteCount, part: isHarmless ? .unusedSpace : .fileSize, wasDurable: !isHarmless)
             return Segment(header: header, path: path, file: file, wrongSize: damage)
         }
         return Segment(header: header, path: path, file: file, damagedHeaderOffset: damagedOffset)

@@ -25,7 +25,8 @@ struct LogOpening {
         if let flaw = options.flaw { throw .options(flaw) }
         let start = MonotonicClock.nanoseconds
         var random = LogRandom(seed: options.randomSeed)
-        let files = try LogFiles(fileSystem, directory, isSyncing: options.syncMode != .unsafeNoSync, tolerance: .strict)
+        let files = try LogFiles(
+            fileSystem, directory, isSyncing: options.syncMode != .unsafeNoSync, tolerance: .strict)
         let owner = try Self.owner(of: files, expected: identity) ?? LogIdentity(using: &random)
         var recovery = LogRecovery(
             policy: options.policy, firstSlotNeeded: firstSlotNeeded, identity: owner)
