@@ -15,6 +15,7 @@ import subprocess
 import pytest
 
 from support.clients import kazoo
+from support.control import UNPRIVILEGED, aviaryctl
 from support.server import Aviary
 
 BLOCK = 4096
@@ -90,7 +91,7 @@ def harm(folder: pathlib.Path, generator: random.Random) -> str:
                     file.seek(places[1])
                     file.write(block[: len(other)])
     elif kind == "truncate":
-        os.truncate(path, generator.randrange(size + 1))
+        os.truncate(path, generator.randrange(generator.choice([size, used]) + 1))
     elif kind == "remove":
         path.unlink()
     elif kind == "double":
@@ -113,6 +114,7 @@ def try_one(origin: Origin, place: pathlib.Path, seed: int) -> str:
     try:
         faults = [harm(folder, generator) for _ in range(generator.randint(1, 5))]
         context = f"seed {seed}: {faults}"
+        repair_without_permission(folder, generator, context)
         found = run("verify", folder)
         assert found.returncode in (GOOD, DAMAGED, UNUSABLE), f"{context}: {found}"
         run("inspect", folder), run("log", "dump", folder)
@@ -122,6 +124,17 @@ def try_one(origin: Origin, place: pathlib.Path, seed: int) -> str:
         return repair(folder, origin.znodes[number], context, generator)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
+
+
+def repair_without_permission(folder: pathlib.Path, generator: random.Random, context: str):
+    """Whatever else is wrong, a repair never continues without a file that it merely may not read."""
+    names = sorted(folder.rglob("*"))
+    files = [path for path in names if path.name.startswith(("log-", "snapshot-")) or path.name == "znodes.mdb"]
+    for file in generator.sample(files, min(len(files), 1)):
+        file.chmod(0)
+        aviaryctl("repair", folder, "--lossy", status=UNUSABLE, wrapper=UNPRIVILEGED)
+        file.chmod(0o600)
+        assert sorted(folder.rglob("*")) == names, context
 
 
 def repair(folder: pathlib.Path, znodes: dict, context: str, generator: random.Random) -> str:

@@ -70,7 +70,7 @@ def test_terminals_are_safe_from_paths(server):
 
 def test_the_past_comes_back(server, tmp_path):
     """Somebody deleted /config: who, when, and what it held."""
-    found = aviaryctl("log", "grep", "/config", server.data, "--operation", "delete").splitlines()
+    *found, _ = aviaryctl("log", "grep", "/config", server.data, "--operation", "delete").splitlines()
     assert [re.search(r"delete (\S+)", line)[1] for line in found] == ["/config/database", "/config"]
     first = json.loads(
         aviaryctl("log", "grep", "/config", server.data, "--operation", "delete", "--json").splitlines()[0]

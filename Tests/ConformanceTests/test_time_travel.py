@@ -69,12 +69,11 @@ def test_every_moment_comes_back(tmp_path, request, report):
             aviaryctl("snapshot", server.data, "--archive", archive, "--to", file, *wanted)
             assert state(file) == there, f"change {index}, {wanted}"
         check_restored(tmp_path, history, (server.data, "--archive", archive), len(history) // 2)
-        # The machine is gone, and the archive is left: but for the segments that were not full yet.
+        # The machine is gone, and the archive is left.
         data = server.data.rename(tmp_path / "gone")
-        zxid = history[len(history) // 3][0]
         check_restored(tmp_path, history, (archive,), len(history) // 3)
         last = aviaryctl_json("restore", archive, tmp_path / "last")
-        assert zxid < last["zxid"] <= history[-1][0]
+        assert last["zxid"] == aviaryctl_json("inspect", data)["last_zxid"]
         data.rename(server.data)
 
 
@@ -94,7 +93,7 @@ def check_restored(tmp_path, history, source, index):
 
 
 def test_the_archive_of_a_quiet_server(tmp_path):
-    """It has a snapshot, and no segment of the log yet."""
+    """It has a snapshot, and no full segment of the log yet."""
     archive = tmp_path / "archive"
     with Aviary(tmp_path / "server") as server:
         server.settings["aviary.archiveDir"] = archive

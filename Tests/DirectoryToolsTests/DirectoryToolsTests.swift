@@ -91,7 +91,7 @@ struct DirectoryToolsTests {
             #expect(seven.last?.result?.zxid?.wireValue == written.zxids["/a/7 again"])
             #expect(seven.last?.operations.first?.byteCount == 3)
             let deletes = try commands { $0.kinds = [.delete] }
-            #expect(deletes.map(\.result?.error) == [.noNode, .ok])
+            #expect(deletes.map(\.result?.error) == [.noNode, .badVersion, .ok], "the second is inside a multi")
             let multi = try commands { $0.kinds = [.multi] }
             #expect(multi.map(\.result?.error) == [.badVersion])
             #expect(multi.first?.operations.map(\.name) == ["create", "delete"])
@@ -137,7 +137,7 @@ struct DirectoryToolsTests {
                 for _ in 0..<30 {
                     let offset = Int(random.next() % UInt64(usedCount))
                     try write(bytes[offset] ^ UInt8(1 << (random.next() % 8)), at: offset, to: file)
-                    look(at: written.path)
+                    try look(at: written.path)
                     try write(bytes[offset], at: offset, to: file)
                 }
             }
@@ -151,7 +151,7 @@ struct DirectoryToolsTests {
         try file.write(contentsOf: [byte])
     }
 
-    private func look(at path: String) {
+    private func look(at path: String) throws {
         guard let directory = try? StoppedDirectory(path, logDirectory: nil) else { return }
         let summary = try DirectorySummary(directory)
         guard summary.problems.isEmpty, let tree = try? directory.openTree(), (try? tree.advance()) != nil else {

@@ -102,6 +102,24 @@ struct ArchiveTests {
         #expect(try bytes(archived, fixture) == bytes(original, fixture))
     }
 
+    @Test("the archive has every durable slot after each synchronization, also from recycled files")
+    func activeSegment() throws {
+        let fixture = try makeFixture()
+        let (log, recovered) = try fixture.open()
+        let archive = LogArchive(Self.place, recovered.identity.incarnation, fileSystem: fixture.fileSystem)
+        for slot in UInt64(1)...40 {
+            try write(slot...slot, log)
+            #expect(log.status.archiveLagMilliseconds > 0)
+            log.stepArchiver()
+            #expect(log.status.archiveLagMilliseconds == 0)
+            let found = try DurableLog.inspect(
+                fileSystem: fixture.fileSystem, directory: archive.folder, policy: .alone, firstSlotNeeded: .none)
+            #expect(found.accepted.map(\.slot.rawValue) == Array(1...slot) && found.report.damages.isEmpty)
+        }
+        #expect(log.status.recycledSegmentCount > 0)
+        #expect(try fixture.fileSystem.list(archive.folder).allSatisfy { !$0.contains(".") })
+    }
+
     private func bytes(_ path: FilePath, _ fixture: LogFixture) throws -> [UInt8] {
         let file = try fixture.fileSystem.open(path, [])
         let buffer = AlignedBuffer(byteCount: Int(try file.byteCount()))

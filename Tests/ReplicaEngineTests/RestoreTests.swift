@@ -79,6 +79,35 @@ struct RestoreTests {
         #expect(error?.kind == .damagedStore && error?.description.contains("aviaryctl restore") == true)
     }
 
+    @Test("a first start that crashed after it moved the zxid is repeated")
+    func interruptedEpoch() throws {
+        let base = try restore(to: "new")
+        let epoch = RestoreEpoch(at: WallClockTime(rawValue: WallClock.now.rawValue - 60_000))
+        let directory = try DataDirectory.existing(path("new"), logDirectory: nil)
+        let store = try DiskStore(directory, byteCountMax: 1 << 30)
+        var tree = try ZnodeTree.open(store)
+        try epoch.begin(in: &tree, store, after: base)
+        tree.close()
+        store.close()
+        directory.release()
+        let client = try RealClient(path("new"))
+        #expect(client.engine.appliedZxid > epoch.lastZxid(after: base) && client.byteCount("/n0") == 2_000)
+        try client.engine.close()
+    }
+
+    @Test("a cluster ID carries its epoch in a fixed encoding")
+    func epochEncoding() {
+        let cluster = RestoreEpoch(at: WallClockTime(rawValue: 1_767_225_600_005)).clusterID(
+            from: Identifier128(high: 7, low: .max))
+        #expect(cluster.value == Identifier128(high: 7, low: 0xFFFF_F000_0000_0005))
+        for (zxid, first) in [(0x1_0000_0000_0009, 0x2_0000_0000_1400), (9, 9)] as [(UInt64, UInt64)] {
+            let base = RestoredBase(slot: Slot(rawValue: 1), zxid: Zxid(rawValue: zxid), digest: 0)
+            #expect(RestoreEpoch(of: cluster).lastZxid(after: base).rawValue == first)
+            let bytes = BootstrapFacts(configuredVoters: [], founding: nil, base: base).bytes
+            #expect(bytes.last == (zxid == first ? 0 : 0xFF), "a release without epochs must see another digest")
+        }
+    }
+
     @Test("equal files give equal states")
     func equal() throws {
         #expect(try restore(to: "one") == restore(to: "two"))

@@ -18,6 +18,13 @@ struct ConfigurationFileTests {
         return []
     }
 
+    @Test("the archive's interval and retention are read and validated")
+    func archive() throws {
+        let file = try read("aviary.archiveIntervalSeconds=5\naviary.archiveRetentionDays=30")
+        #expect(file.archiveIntervalSeconds == 5 && file.archiveRetentionDays == 30)
+        #expect(problems("aviary.archiveIntervalSeconds=0\naviary.archiveRetentionDays=-1").count == 2)
+    }
+
     @Test("ZooKeeper's sample file is accepted, with warnings for the ignored keys")
     func sample() throws {
         let file = try read(

@@ -329,7 +329,8 @@ struct ClusterBootstrapTests {
             #expect(try BootstrapFacts(facts.bytes) == facts)
         }
         let restored = facts([1], base: Self.base(7)).bytes
-        #expect(restored == [2, 1, 1, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 7, 0, 0, 0, 0, 0, 0, 0])
+        let invertedDigest: [UInt8] = [248, 255, 255, 255, 255, 255, 255, 255]
+        #expect(restored == [2, 1, 1, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0] + invertedDigest)
         for count in restored.indices {
             #expect(throws: BootstrapDecodingError.self) { try BootstrapFacts(Array(restored.prefix(count))) }
         }

@@ -1,0 +1,132 @@
+"""An archive can always be restored or says why not, and a restore reaches exactly the requested point."""
+
+import datetime
+import shutil
+
+import pytest
+
+from support.clients import kazoo
+from support.cluster import Cluster
+from support.control import aviaryctl, aviaryctl_json, aviaryctl_lines, znodes
+from support.server import Aviary, wait_until
+from support.wire import Op, Wire, create_body
+
+UNUSABLE = 73
+
+
+@pytest.fixture
+def archive(tmp_path):
+    return tmp_path / "archive"
+
+
+@pytest.fixture
+def server(tmp_path, archive):
+    with Aviary(tmp_path / "server") as own:
+        own.settings["aviary.archiveDir"] = archive
+        yield own
+
+
+def create(server, path: str):
+    with kazoo(server) as client:
+        return client.create(path, include_data=True)[1]
+
+
+def wait_until_archived(server):
+    wait_until(lambda: server.figure("archive_lag_ms") == 0, 60, "the archive is complete")
+
+
+def test_a_clean_stop_completes_the_archive(server, archive, tmp_path):
+    for name in ("first", "second"):
+        create(server.start(), f"/{name}")
+        assert server.stop() == 0
+        aviaryctl("restore", archive, tmp_path / name)
+        assert znodes(tmp_path / name) == znodes(server.data)
+    assert list(archive.glob("*/log-*.former*")) == []
+
+
+def test_a_failing_archive_is_reported_and_catches_up(server, archive):
+    server.settings["aviary.archiveIntervalSeconds"] = 1
+    archive.touch()
+    create(server.start(), "/first")
+    wait_until(lambda: "cannot archive" in aviaryctl("status", server.data), 30, "the failure is reported")
+    assert server.figure("archive_lag_ms") > 0
+    assert server.stop() == 74 and "the archive is incomplete" in server.output
+    server.start()
+    archive.unlink()
+    wait_until_archived(server)
+    create(server, "/second")
+    wait_until_archived(server)
+    server.kill()
+    assert {"/first", "/second"} <= set(znodes(archive))
+
+
+def test_a_snapshot_from_a_peer_is_archived(server, tmp_path):
+    create(server.start(), "/precious")
+    backup = aviaryctl_json("snapshot", server.data)["file"]
+    with Cluster(tmp_path, 3) as cluster:
+        # A restored cluster has no log from the first slot, so the empty server needs a snapshot.
+        for number in (1, 2):
+            aviaryctl("restore", backup, cluster[number].data)
+        cluster[1].options = ["--initialize"]
+        cluster[3].settings["aviary.archiveDir"] = tmp_path / "third"
+        cluster.start()
+        create(cluster[3], "/later")
+        assert cluster[3].figure("snapshots_installed") > 0 and cluster[3].stop() == 0
+    aviaryctl("restore", tmp_path / "third", tmp_path / "new")
+    assert {"/precious", "/later"} <= set(znodes(tmp_path / "new"))
+
+
+def test_a_time_must_be_inside_the_history(server, archive, tmp_path):
+    stat = create(server.start(), "/a")
+    server.stop()
+    for source in (server.data, archive):
+        for time, words in (("2001-01-01", "history begins at"), ("2201-01-01", "ends at zxid 0x3, 20")):
+            assert words in aviaryctl("restore", source, tmp_path / "new", "--to-time", time, status=UNUSABLE)
+    moment = datetime.datetime.fromtimestamp(0, datetime.UTC) + datetime.timedelta(milliseconds=stat.ctime)
+    for minutes in (0, 120, -570):
+        local = moment.astimezone(datetime.timezone(datetime.timedelta(minutes=minutes))).isoformat()
+        said = aviaryctl("restore", archive, tmp_path / "new", "--to-time", local, "--dry-run")
+        assert moment.isoformat(timespec="milliseconds").replace("+00:00", "Z") in said
+    for time in ("2026-02-30", "2026-03-01T04:05+25:00", "2026-03-01T04:05+2"):
+        aviaryctl("restore", archive, tmp_path / "new", "--to-time", time, status=64)
+
+
+def test_a_zxid_inside_a_batch_keeps_quota_refusals(server, tmp_path):
+    with kazoo(server.start()) as client, Wire(server.port) as wire:
+        client.create("/q")
+        client.create("/zookeeper/quota/q/zookeeper_limits", b"countHardLimit=3", makepath=True)
+        client.create("/zookeeper/quota/q/zookeeper_stats")
+        wire.connect()
+        wire.submit_together(*((Op.CREATE, create_body(f"/q/{number}")) for number in range(20)))
+        replies = [wire.receive() for _ in range(20)]
+    server.stop()
+    assert [bool(reply.error) for reply in replies] == [False] * 2 + [True] * 18
+    *_, inside, last = aviaryctl_lines("log", "dump", server.data, "--path", "/q")
+    assert inside["slot"] == last["slot"]
+    aviaryctl("restore", server.data, tmp_path / "new", "--to-zxid", replies[-2].zxid)
+    assert list(znodes(tmp_path / "new", "/q")) == ["/q", "/q/0", "/q/1"]
+
+
+@pytest.mark.parametrize("is_clustered", [False, True])
+def test_each_restore_has_higher_zxids(server, tmp_path, is_clustered):
+    server.start()
+    for name in ("older", "newer"):
+        last = create(server, f"/{name}").czxid
+        aviaryctl("snapshot", server.data, "--to", tmp_path / name)
+    server.kill()
+    with Cluster(tmp_path, 3) as cluster:
+        group, servers = (cluster, list(cluster)) if is_clustered else (server, [server])
+        for name in ("newer", "newer", "older"):
+            for each in servers:
+                shutil.rmtree(each.data, ignore_errors=True)
+                aviaryctl("restore", tmp_path / name, each.data)
+            group.start()
+            token = create(servers[0], "/token").czxid
+            assert token > last
+            for each in servers:
+                with kazoo(each) as client:
+                    client.sync("/")
+                    assert client.exists("/token").czxid == token
+                    last = client.last_zxid
+            for each in servers:
+                each.kill()
