@@ -113,6 +113,11 @@ def try_one(origin: Origin, place: pathlib.Path, seed: int) -> str:
     (folder / "control").is_dir() and shutil.rmtree(folder / "control")
     try:
         faults = [harm(folder, generator) for _ in range(generator.randint(1, 5))]
+        if seed % 40 == 0:
+            # Random faults rarely make a directory irreparable.
+            for name in ("identity", "identity.copy"):
+                (folder / name).write_bytes(b"")
+                faults.append(f"empty {name}")
         context = f"seed {seed}: {faults}"
         repair_without_permission(folder, generator, context)
         found = run("verify", folder)
