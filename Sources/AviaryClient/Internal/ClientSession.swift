@@ -384,7 +384,9 @@ final class ClientSession: @unchecked Sendable {
             switch step {
             case .send(let call): connection?.send([call])
             case .authenticated: checkHistory(isNew: isNew, on: channel)
-            case .failed(let reason) where hasAttached: lost(channel, "SASL authentication failed: \(reason)")
+            // One server with outdated credentials must not end a session that others would accept.
+            case .failed(let reason) where hasAttached, .rejected(let reason) where hasAttached:
+                lost(channel, "SASL authentication failed: \(reason)")
             case .failed(let reason), .rejected(let reason):
                 logger.error("SASL authentication failed", metadata: ["reason": "\(reason)"])
                 end(.unauthenticated(reason))
