@@ -44,6 +44,23 @@ def test_a_clean_stop_completes_the_archive(server, archive, tmp_path):
     assert list(archive.glob("*/log-*.former*")) == []
 
 
+def test_the_archive_follows_an_old_copy_that_was_put_back(server, archive, tmp_path):
+    create(server.start(), "/first")
+    assert server.stop() == 0
+    shutil.copytree(server.data, tmp_path / "copy")
+    with kazoo(server.start()) as client:
+        for number in range(40):
+            client.create(f"/undone-{number}", bytes(1_000_000))
+    aviaryctl("snapshot", server.data)
+    assert server.stop() == 0
+    shutil.rmtree(server.data)
+    shutil.copytree(tmp_path / "copy", server.data)
+    create(server.start(), "/second")
+    assert server.stop() == 0
+    assert znodes(archive) == znodes(server.data)
+    assert list(archive.glob("*/snapshot-*.former"))
+
+
 def test_a_failing_archive_is_reported_and_catches_up(server, archive):
     server.settings["aviary.archiveIntervalSeconds"] = 1
     archive.touch()

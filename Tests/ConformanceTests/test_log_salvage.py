@@ -87,6 +87,20 @@ def test_corruption_before_the_checkpoint_loses_only_history(server, end):
     assert "history before slot" in repair_without_loss(server, before)
 
 
+def test_a_sole_voter_with_a_truncated_log_is_not_told_to_start_empty(tmp_path):
+    with Cluster(tmp_path, 1) as cluster:
+        server = cluster[1].start(["--initialize"])
+        with kazoo(server) as client:
+            for path in PATHS:
+                client.create(path)
+        server.kill()
+        server.segment = min(server.data.glob("log/log-*"))
+        os.truncate(server.segment, offset(server, PATHS[15]))
+        assert "empty directory" not in aviaryctl("repair", server.data, status=LOSSY)
+        aviaryctl("repair", server.data, "--lossy")
+        assert [path for path in znodes(server.data) if path in PATHS] == PATHS[:15]
+
+
 def test_a_sole_voter_also_loses_only_history(tmp_path):
     with Cluster(tmp_path, 1) as cluster:
         server = cluster[1].start(["--initialize"])

@@ -29,7 +29,7 @@ struct ArchiveRetentionTests {
         let day: Int64 = 86_400_000
         func files(afterDays days: Int64) throws -> [String] {
             let archiver = SnapshotArchiver(
-                identity: directory.identityCopyPath, snapshots: directory.snapshots,
+                identity: directory.identityCopyPath, snapshots: directory.snapshots, lastSlot: slot,
                 retentionMilliseconds: UInt64(7 * day),
                 wallClock: { WallClockTime(rawValue: WallClock.now.rawValue + days * day) })
             try archiver.update(archive, logStart: .none, snapshot: slot) { true }

@@ -58,9 +58,12 @@ struct PointInTimeOptions: ParsableArguments {
 
     /// Writes a snapshot of the selected point in time, and prints which writes are missing from it because they were
     /// lost or are not known to be committed.
-    func write(_ directory: StoppedDirectory, to file: FilePath) throws(EngineError) -> PointInTimeSnapshot.Written {
-        let past = PointInTimeSnapshot(
+    func write(_ directory: StoppedDirectory, to file: FilePath, through slot: Slot = .none) throws(EngineError)
+        -> PointInTimeSnapshot.Written
+    {
+        var past = PointInTimeSnapshot(
             of: directory, at: moment.point, from: base.map { FilePath($0) }, to: file, isLossy: lossy)
+        past.requiredSlot = slot
         let written = try past.run { printError($0) }
         if written.laterSlotCount > 0 {
             printError(

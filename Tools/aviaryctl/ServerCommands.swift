@@ -7,23 +7,23 @@ import ToolOutput
 /// exit code.
 ///
 /// - Parameter seconds: how long to repeat a request that is refused only because servers are catching up.
-func ask(_ question: ControlMessage, _ directory: String, waiting seconds: UInt32 = 0) async throws -> ControlMessage {
+func ask(_ request: ControlMessage, _ directory: String, waiting seconds: UInt32 = 0) async throws -> ControlMessage {
     let deadline = ContinuousClock.now + .seconds(seconds)
-    var (answer, retryCount) = (try await send(question, directory), 0)
+    var (answer, retryCount) = (try await send(request, directory), 0)
     while answer["retry"] != nil, ContinuousClock.now < deadline {
         if retryCount % 10 == 0 { printError("waiting: the new voters are catching up; nothing has been changed yet") }
         retryCount += 1
         try await Task.sleep(for: .milliseconds(200))
-        answer = try await send(question, directory)
+        answer = try await send(request, directory)
     }
     guard let failure = answer["failure"] else { return answer }
     printError("aviaryctl: \(failure)")
     throw ExitCode(1)
 }
 
-private func send(_ question: ControlMessage, _ directory: String) async throws -> ControlMessage {
+private func send(_ request: ControlMessage, _ directory: String) async throws -> ControlMessage {
     do throws(ControlClient.NoServer) {
-        return try await ControlClient.ask(question, in: directory)
+        return try await ControlClient.ask(request, in: directory)
     } catch {
         printError(
             """
@@ -88,9 +88,9 @@ struct LeaderCommand: AsyncParsableCommand {
         func run() async throws { try await Self.move(directory, to: to) }
 
         static func move(_ directory: String, to: UInt64?) async throws {
-            var question = ControlMessage(("command", "move-lead"))
-            if let to { question = ControlMessage(("command", "move-lead"), ("to", "\(to)")) }
-            guard let leader = try await ask(question, directory)["leader"] else {
+            var request = ControlMessage(("command", "move-lead"))
+            if let to { request = ControlMessage(("command", "move-lead"), ("to", "\(to)")) }
+            guard let leader = try await ask(request, directory)["leader"] else {
                 return print("the server has stepped down; no new leader is elected yet")
             }
             guard to == nil || leader == "\(to ?? 0)" else {

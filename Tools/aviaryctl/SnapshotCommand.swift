@@ -55,14 +55,14 @@ struct CreateSnapshot: AsyncParsableCommand {
 
     func run() async throws {
         if past.isGiven { return try readDirectory() }
-        var question = ControlMessage(("command", "snapshot"))
-        if let path { question = ControlMessage(("command", "snapshot"), ("path", absolute(path))) }
-        guard question.isWritable else { throw ValidationError("--to must not contain line breaks") }
+        var request = ControlMessage(("command", "snapshot"))
+        if let path { request = ControlMessage(("command", "snapshot"), ("path", absolute(path))) }
+        guard request.isWritable else { throw ValidationError("--to must not contain line breaks") }
         let waiting = Task { try await reportElapsedTime("the server is writing the snapshot") }
         defer { waiting.cancel() }
         let answer: ControlMessage
         do throws(ControlClient.NoServer) {
-            answer = try await ControlClient.ask(question, in: directory)
+            answer = try await ControlClient.ask(request, in: directory)
         } catch {
             waiting.cancel()
             if path != nil, access(directory, F_OK) == 0 { return try readDirectory() }
@@ -98,13 +98,7 @@ struct CreateSnapshot: AsyncParsableCommand {
             let source = try StoppedDirectory.history(
                 at: directory, logDirectory: place.logDirectory, archive: past.archive.archive,
                 scratch: FilePath("\(target).scratch"))
-            let written = try past.write(source, to: target)
-            guard written.slot.rawValue >= slot else {
-                throw EngineError(
-                    .diskFull,
-                    "\(target) lacks the newest writes: the log ends at slot \(written.slot.rawValue), but the server "
-                        + "has applied slot \(slot); try again, or take the backup on another server")
-            }
+            let written = try past.write(source, to: target, through: Slot(rawValue: slot))
             guard json else { return print(path ?? "") }
             print(
                 jsonObject([

@@ -26,6 +26,8 @@ package struct PointInTimeSnapshot {
         package var laterSlotCount: UInt64 = 0
     }
 
+    /// If the log ends before this slot, `run` fails and leaves the target unchanged.
+    package var requiredSlot = Slot.none
     private let state: PointInTimeTree
     private let target: FilePath
     private let fileSystem = RealFileSystem()
@@ -56,6 +58,12 @@ package struct PointInTimeSnapshot {
         }
         let scratch = try ScratchDirectory(FilePath(target.string + ".scratch"))
         let tree = try state.build(in: scratch, onStep: onStep)
+        guard tree.tree.appliedSlot >= requiredSlot else {
+            throw EngineError(
+                .diskFull,
+                "\(target) was not written: the log ends at slot \(tree.tree.appliedSlot.rawValue), but the server has "
+                    + "applied slot \(requiredSlot.rawValue); try again, or take the backup on another server")
+        }
         onState(tree)
         try tree.writeCheckpoint()
         onStep("writing \(target)")

@@ -20,11 +20,13 @@ extension DurableLog {
     }
 
     /// Returns the newest membership in the log, reading only as many segments as necessary. Returns nil if the log has
-    /// none, or if a record that may hold a newer one is corrupt.
+    /// none, or if a record that may hold a newer one is corrupt. Of a log with missing or truncated
+    /// segments, on which no server starts, it returns the newest membership that is left.
     package static func newestMembership(
         fileSystem: any FileSystem, directory: FilePath
     ) throws(LogError) -> [UInt8]? {
-        for segment in try LogFiles(fileSystem, directory, isSyncing: false).segments.reversed() {
+        for segment in try LogFiles(fileSystem, directory, isSyncing: false, tolerance: .salvaging).segments.reversed()
+        {
             var scan = SegmentScan(segment.file, segment.path, segment.header)
             do throws(FileError) { try scan.scan() } catch { throw .file(error) }
             for change in scan.groups.reversed().flatMap({ $0.stateChanges.reversed() }) {
@@ -37,6 +39,12 @@ extension DurableLog {
             }
         }
         return nil
+    }
+
+    /// Syncs all segments. A killed server may have left records that are readable but not durable, and a checkpoint
+    /// must never be ahead of the durable log.
+    package static func sync(fileSystem: any FileSystem, directory: FilePath) throws(LogError) {
+        _ = try LogFiles(fileSystem, directory, isSyncing: true, tolerance: .salvaging)
     }
 
     /// Each segment stores its header twice. Rewrites every corrupt copy from the intact one. Also restores the size of

@@ -26,7 +26,7 @@ struct RestoreSubtreeCommand: AsyncParsableCommand {
     @Argument(help: "The root of the subtree in the source.") var path: String
     @Option(help: "Restore the subtree at this path instead. Its parent must exist.") var into: String?
     @Option(help: "What to do if a znode exists with other data or another ACL.") var onConflict = ConflictPolicy.fail
-    @Flag(help: "Do not raise sequence counters, which takes one step for each child that was ever deleted.")
+    @Flag(help: "Do not raise sequence counters, which is faster. New sequential names may collide.")
     var skipCounters = false
     @Flag(help: "Print the differences, \"+\" for a missing znode and \"~\" for a conflict, and change nothing.")
     var dryRun = false

@@ -180,10 +180,10 @@ package struct DirectoryRepair {
         } catch {
             plan.obstacles.append(
                 """
-                \(error): this server may have lost promises that it made; start it with an empty directory, \
-                and it 
-                """
-                    + "copies all data from its peers")
+                \(error): this server may have lost promises that it made; if the other voters have a quorum, move \
+                this directory aside and start it with an empty directory, and it copies all data from its peers; \
+                otherwise keep it, because it may hold the only copy
+                """)
             return
         }
         if others.isEmpty {

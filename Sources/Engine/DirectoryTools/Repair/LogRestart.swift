@@ -3,6 +3,7 @@ internal import DurableLog
 internal import PosixIO
 internal import ReplicaEngine
 internal import SystemPackage
+internal import ZnodeStore
 internal import ZnodeTree
 
 /// Makes a sole voter's corrupt log obsolete, if its intact store already holds the writes of all corrupt records.
@@ -36,7 +37,7 @@ struct LogRestart {
     /// - Returns: the segments that are now obsolete, oldest first.
     func run() throws(EngineError) -> [FilePath] {
         let (logPath, fileSystem) = (directory.directory.logPath, directory.directory.fileSystem)
-        let store = try StoppedTree.openStore(in: directory.directory.storePath, isReadOnly: false)
+        let store = try directory.openStoreForCheckpoints()
         let tree = try StoppedTree(directory, store, isScratch: true)
         try tree.advance()
         try tree.writeCheckpoint()
@@ -48,6 +49,16 @@ struct LogRestart {
 }
 
 extension StoppedDirectory {
+    /// Makes the log durable, and opens the store so that the log can be applied to it.
+    func openStoreForCheckpoints() throws(EngineError) -> ZnodeStore {
+        if hasLog {
+            try EngineError.ofLog { () throws(LogError) in
+                try DurableLog.sync(fileSystem: directory.fileSystem, directory: directory.logPath)
+            }
+        }
+        return try StoppedTree.openStore(in: directory.storePath, isReadOnly: false)
+    }
+
     /// The files of the log that precede a segment, oldest first.
     func segments(before first: FilePath) throws(EngineError) -> [FilePath] {
         do throws(FileError) {

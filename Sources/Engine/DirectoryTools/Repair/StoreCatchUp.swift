@@ -11,7 +11,7 @@ package enum StoreCatchUp {
     ///
     /// - Returns: the size of the store.
     package static func run(_ directory: StoppedDirectory) throws(EngineError) -> Int {
-        let store = try StoppedTree.openStore(in: directory.directory.storePath, isReadOnly: false)
+        let store = try directory.openStoreForCheckpoints()
         try applyLog(
             to: try StoppedTree(directory, store, isScratch: true), isStandalone: directory.state.policy == .alone)
         return try EngineError.ofStore { () throws(StoreError) in

@@ -2,24 +2,46 @@ internal import CoreTypes
 internal import DurableLog
 internal import PosixIO
 internal import SnapshotFile
+internal import Synchronization
 internal import SystemPackage
 
 /// Adds the identity and snapshots to the log archive, and removes the history that is past its retention.
 ///
 /// Invariant: after a successful update, the archive has a snapshot from which its log continues, unless that log
 /// starts at the first slot. It does not matter whether this replica wrote the snapshot or received it.
-struct SnapshotArchiver: ArchiveSupplement {
+final class SnapshotArchiver: ArchiveSupplement {
     let identity: FilePath
     let snapshots: SnapshotDirectory
     let retentionMilliseconds: UInt64?
     let wallClock: @Sendable () -> WallClockTime
+    /// Until the first update: the last slot that the replica had at startup. Archived snapshots of later slots belong
+    /// to a history that was undone, because an old copy of the data directory was put back.
+    private let lastSlotAtStart: Mutex<Slot?>
+    /// The last failed verification, which is repeated only after `retryMilliseconds`.
+    private let failure = Mutex<(slot: Slot, time: Int64, error: any Error)?>(nil)
 
     /// The time between archived snapshots, which bounds the log that a restore replays.
     private static let intervalMilliseconds: Int64 = 86_400_000
+    private static let retryMilliseconds: Int64 = 600_000
+
+    init(
+        identity: FilePath, snapshots: SnapshotDirectory, lastSlot: Slot, retentionMilliseconds: UInt64?,
+        wallClock: @escaping @Sendable () -> WallClockTime
+    ) {
+        self.identity = identity
+        self.snapshots = snapshots
+        self.retentionMilliseconds = retentionMilliseconds
+        self.wallClock = wallClock
+        lastSlotAtStart = Mutex(lastSlot)
+    }
 
     func update(_ archive: LogArchive, logStart: Slot, snapshot: Slot, while shouldContinue: () -> Bool) throws {
         guard try archive.keep(identity, while: shouldContinue) else { return }
         let archived = SnapshotDirectory(archive.folder, fileSystem: snapshots.fileSystem)
+        if let last = lastSlotAtStart.withLock({ $0 }) {
+            try archive.setAside(try archived.slots().filter { $0 > last }.map(archived.path(of:)))
+            lastSlotAtStart.withLock { $0 = nil }
+        }
         var newest = try archived.slots().first { time(of: $0, in: archived) != nil } ?? .none
         if snapshot > newest, newest < logStart || isDue(snapshot, after: time(of: newest, in: archived)) {
             guard try archive.keep(snapshots.path(of: snapshot), while: shouldContinue) else { return }
@@ -50,8 +72,17 @@ struct SnapshotArchiver: ArchiveSupplement {
         }
         let obsolete = slots.filter { $0 < first }.map(archived.path(of:)) + (try archive.segments(through: first))
         guard !obsolete.isEmpty else { return }
-        try withoutActuallyEscaping(shouldContinue) { shouldContinue in
-            try archived.verify(first) { _ in shouldContinue() }
+        let now = wallClock().rawValue
+        if let last = failure.withLock({ $0 }), last.slot == first, now < last.time + Self.retryMilliseconds {
+            throw last.error
+        }
+        do {
+            try withoutActuallyEscaping(shouldContinue) { shouldContinue in
+                try archived.verify(first) { _ in shouldContinue() }
+            }
+        } catch {
+            failure.withLock { $0 = (first, now, error) }
+            throw error
         }
         for file in obsolete where shouldContinue() { try archived.fileSystem.remove(file) }
         try archived.fileSystem.syncDirectory(archive.folder)

@@ -405,6 +405,7 @@ struct EngineOpening {
         engine.checkpointer.replaceMissingSnapshot(logBase: recovered.baseSlot)
         let archiver = SnapshotArchiver(
             identity: directory.identityCopyPath, snapshots: directory.snapshots,
+            lastSlot: max(recovered.highestSlot, appliedSlot),
             retentionMilliseconds: options.log.archiveRetentionMilliseconds, wallClock: wallClock)
         log.archive(with: archiver, snapshot: parts.snapshotSlot)
         if options.cluster == nil { try engine.lead() } else { engine.follow() }

@@ -77,6 +77,12 @@ package struct LogArchive: Sendable {
         return true
     }
 
+    /// Renames archived files that belong to a history that was undone, so that no restore uses them. Durable on return.
+    package func setAside(_ files: [FilePath]) throws(FileError) {
+        for file in files { try fileSystem.rename(file, to: try formerName(file.lastComponent?.string ?? "")) }
+        if !files.isEmpty { try fileSystem.syncDirectory(folder) }
+    }
+
     /// Returns an unused name for an archived file that must make way for a different file of the same name.
     private func formerName(_ name: String) throws(FileError) -> FilePath {
         var (path, number) = (folder.appending(name + ".former"), 2)
@@ -111,6 +117,11 @@ package struct LogArchive: Sendable {
             count = place
         }
         return ordinals.prefix(count).map(path)
+    }
+
+    /// Returns the archived segments that follow the log's active one.
+    func segments(after active: LiveSegment) throws(LogError) -> [FilePath] {
+        try ordinals().filter { $0 > active.ordinal }.map(path)
     }
 
     private func path(of ordinal: UInt64) -> FilePath { folder.appending(SegmentName.log(ordinal).string) }

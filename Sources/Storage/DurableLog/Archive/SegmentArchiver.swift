@@ -139,6 +139,7 @@ final class SegmentArchiver: Sendable {
         }
         do {
             if let active, try copyLog(through: active, unusedByteCount, group) {
+                try archive.setAside(try archive.segments(after: active))
                 let logStart = max(base, state.withLock { $0.run.start }, try archive.logStart(before: active))
                 try supplement?.update(archive, logStart: logStart, snapshot: snapshot, while: proceed)
                 return state.withLock { ($0.synchronized, $0.synchronizationFailure) = ((group, start), nil) }
