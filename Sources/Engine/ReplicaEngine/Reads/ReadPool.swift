@@ -59,7 +59,7 @@ final class ReadPool {
         if let idle { return idle.signal() }
         guard threads.count < threadCountMax else { return }
         threads.append(
-            DedicatedThread(name: name, niceness: 5) { [queue, onProgress] in
+            DedicatedThread(name: name, niceness: 10) { [queue, onProgress] in
                 let signal = WakeSignal()
                 while let number = queue.runNext(signal) {
                     queue.finished.withLock { $0.append(number) }
