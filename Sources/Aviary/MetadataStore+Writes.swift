@@ -74,7 +74,7 @@ extension MetadataStore {
         return try stat(body)
     }
 
-    // MARK: Inside
+    // MARK: Internals
 
     func create(
         _ path: String, _ data: [UInt8]?, mode: NodeMode, access: [AccessRule], in session: LocalSession

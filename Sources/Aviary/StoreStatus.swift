@@ -52,7 +52,7 @@ extension StoreStatus {
             deltaByteCount: status.deltaByteCount,
             checkpointCount: status.counters.checkpoints, storeByteCount: status.storeByteCount,
             replayedSlotCount: status.replay.slotCount, openNanoseconds: status.replay.openNanoseconds,
-            notices: status.recoveryNotices, trouble: status.trouble ?? "",
+            notices: status.recoveryNotices, trouble: status.healthWarning ?? "",
             stopReason: status.stopReason, cluster: cluster)
     }
 }

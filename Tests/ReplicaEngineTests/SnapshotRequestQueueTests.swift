@@ -48,17 +48,17 @@ struct SnapshotGivingTests {
         let traffic = Traffic()
         cluster.loses = traffic.note
         cluster.isolated = []
-        var taking: Set<TransferStatus.Step> = []
-        var giving: Set<TransferStatus.Step> = []
+        var receiving: Set<TransferStatus.Step> = []
+        var sending: Set<TransferStatus.Step> = []
         cluster.wait("the snapshot", milliseconds: 200_000) {
-            taking.insert(away.engine?.status.taking.step ?? .none)
-            for replica in cluster.replicas { giving.insert(replica.engine?.status.giving.step ?? .none) }
+            receiving.insert(away.engine?.status.receiving.step ?? .none)
+            for replica in cluster.replicas { sending.insert(replica.engine?.status.sending.step ?? .none) }
             return away.has("/n499") && away.engine?.isInstalling == false
         }
         #expect(traffic.words > 10)
         #expect(traffic.askedReplicas.count == 1, "it went on to another donor")
-        #expect(taking.isSuperset(of: [.asking, .waiting, .receiving]), "\(taking)")
-        #expect(giving.isSuperset(of: [.verifying, .sending]), "\(giving)")
+        #expect(receiving.isSuperset(of: [.asking, .waiting, .receiving]), "\(receiving)")
+        #expect(sending.isSuperset(of: [.verifying, .sending]), "\(sending)")
         #expect(away.engine?.takeNotices().contains { $0.contains("waiting, ") } == true)
         // Verifying the file again for each request would make the receiver wait each time.
         let read = cluster.replicas.compactMap { $0.engine?.counters.verifiedSnapshotByteCount }.reduce(0, +)

@@ -136,7 +136,7 @@ struct StoreRebuildTests {
         let findings = client.engine.counters.scrubFindings
         #expect(
             findings.contains { $0.contains("snapshot-") } && findings.contains { $0.contains("log-") }, "\(findings)")
-        #expect(client.engine.status.trouble == findings.first)
+        #expect(client.engine.status.healthWarning == findings.first)
         try client.engine.close()
     }
 

@@ -146,7 +146,7 @@ final class EmbeddedReplica {
             text = "\(time), the cluster has not bootstrapped: its first start needs all voters"
             if !member.missingVoters.isEmpty { text += "; missing: \(configuration.names(of: member.missingVoters))" }
         }
-        if let trouble = member.trouble { text += "; \(trouble)" }
+        if let lastError = member.lastError { text += "; \(lastError)" }
         return AviaryError(.notReady, text)
     }
 }

@@ -12,7 +12,7 @@ final class StoreReporter {
     private let directory: String
     private var gauges: [String: Gauge] = [:]
     private var tick = Tick(rawValue: 0)
-    private var trouble: String?
+    private var healthWarning: String?
     private var stopReason: String?
 
     private static let periodMilliseconds: UInt64 = 1_000
@@ -40,9 +40,9 @@ final class StoreReporter {
         tick = now.adding(milliseconds: Self.periodMilliseconds)
         for notice in engine.takeNotices() { logger.notice("\(directory): \(notice)") }
         let status = engine.status
-        if status.trouble != trouble {
-            trouble = status.trouble
-            if let trouble { logger.error("\(directory): \(trouble)") }
+        if status.healthWarning != healthWarning {
+            healthWarning = status.healthWarning
+            if let healthWarning { logger.error("\(directory): \(healthWarning)") }
         }
         if status.stopReason != stopReason {
             stopReason = status.stopReason

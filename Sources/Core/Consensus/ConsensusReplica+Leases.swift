@@ -90,8 +90,8 @@ extension ConsensusReplica {
     }
 
     mutating func receiveLease(_ token: ReadToken, ballot: Ballot, floor: Slot) {
-        guard let question = leaseRequest, question.token == token, ballot == promised else { return }
-        lease = HeldLease(floor: floor, since: question.tick)
+        guard let request = leaseRequest, request.token == token, ballot == promised else { return }
+        lease = HeldLease(floor: floor, since: request.tick)
     }
 
     // MARK: The leader

@@ -258,7 +258,7 @@ package struct ConnectionStateMachine {
         queue.removeAll()
     }
 
-    // MARK: Inside
+    // MARK: Internals
 
     private mutating func submit(_ header: RequestHeader, at now: Int64) -> RequestAction {
         let sequence = nextSequence

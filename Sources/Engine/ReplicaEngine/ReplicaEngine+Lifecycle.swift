@@ -99,17 +99,17 @@ extension ReplicaEngine {
         receiver.cancel()
         maintenance.stop()
         processMaintenance()
-        var trouble = stopReason
-        if trouble == nil { trouble = lastCheckpoint() }
-        if !options.log.runsOwnThreads { log.stepMark(isCleanStop: trouble == nil) }
+        var failure = stopReason
+        if failure == nil { failure = lastCheckpoint() }
+        if !options.log.runsOwnThreads { log.stepMark(isCleanStop: failure == nil) }
         log.close()
-        if trouble == nil { trouble = log.failure?.description }
-        if trouble == nil { trouble = log.status.archiveFailure.map { "the archive is incomplete: \($0)" } }
+        if failure == nil { failure = log.failure?.description }
+        if failure == nil { failure = log.status.archiveFailure.map { "the archive is incomplete: \($0)" } }
         stopReason = stopReason ?? Self.closedReason
         shared.withLock { $0.close() }
         store.close()
         directory.release()
-        if let trouble { throw EngineError(.stopped, trouble) }
+        if let failure { throw EngineError(.stopped, failure) }
     }
 
     package static let closedReason = "the store is closed"

@@ -62,7 +62,7 @@ package final class ClusterMember {
     /// Called once with the engine; nil afterwards.
     private var onOpened: ((Result<ReplicaEngine, any Error>) -> Void)?
     /// The last reason why this replica refused a peer; nil if there is none.
-    package private(set) var trouble: String?
+    package private(set) var lastError: String?
 
     /// The host of a server that is not in the list, but that a client is trying to add.
     package func nominatedHost(of replica: ReplicaID) -> String? { engine?.nominatedHost(of: replica) }
@@ -194,7 +194,7 @@ package final class ClusterMember {
     ) -> String? {
         let id = id ?? ServerID(peer.replica)
         if let refusal = refusal(of: peer, as: id, commandVersion: version) {
-            trouble = refusal
+            lastError = refusal
             return refusal
         }
         (peerIDs[peer.replica], checkedListVersion) = (id, nil)
@@ -205,7 +205,7 @@ package final class ClusterMember {
         // Reject an incompatible peer before anything is sent to it.
         if let refusal = engine?.refusal(of: peer.replica, commandVersion: version) {
             connected.removeAll { $0.replica == peer.replica }
-            trouble = refusal
+            lastError = refusal
             return refusal
         }
         perform { formation, effects in formation.connected(peer, into: &effects) }
@@ -312,7 +312,7 @@ package final class ClusterMember {
         let initialIDs = formation.founding?.serverIDs.extended ?? []
         let text = refusal.description(with: ServerIDTable(initialIDs + configuredIDs.extended + peerIDs.values))
         if refusal.isFatal { return fail(EngineError(.directoryNotUsable, text)) }
-        trouble = text
+        lastError = text
         logger.warning("\(text)")
         if let peer = refusal.peer { network?.disconnect(peer, reason: text) }
     }
@@ -345,7 +345,7 @@ package final class ClusterMember {
             self.engine = engine
             wasMember = !engine.isLeftOut
             followServers()
-            trouble = nil
+            lastError = nil
             onOpened?(.success(engine))
             onOpened = nil
         } catch {

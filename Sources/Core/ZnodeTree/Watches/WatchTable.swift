@@ -141,7 +141,7 @@ package struct WatchTable: Sendable {
         fired.settle()
     }
 
-    // MARK: Inside
+    // MARK: Internals
 
     private static func kinds(of type: WatcherType) -> [WatchKind] {
         switch type {

@@ -45,7 +45,7 @@ final class SnapshotOffers: Sendable {
     private struct State {
         /// The newest last.
         var offers: [Offer] = []
-        var underWay: (reader: SnapshotReader, file: any File)?
+        var inProgress: (reader: SnapshotReader, file: any File)?
     }
 
     private let snapshots: SnapshotDirectory
@@ -66,27 +66,27 @@ final class SnapshotOffers: Sendable {
     }
 
     /// Reads the requested piece, or verifies the next portion of the file if it is not verified yet.
-    func answer(_ question: PieceRequest) -> Answer {
+    func answer(_ request: PieceRequest) -> Answer {
         state.withLock { state in
             do {
-                if question.name != .none {
-                    guard let place = state.offers.lastIndex(where: { $0.name == question.name }) else { return .none }
-                    return piece(of: &state.offers[place], for: question)
+                if request.name != .none {
+                    guard let place = state.offers.lastIndex(where: { $0.name == request.name }) else { return .none }
+                    return piece(of: &state.offers[place], for: request)
                 }
-                guard let newest = try snapshots.slots().first, newest > question.after else { return .none }
+                guard let newest = try snapshots.slots().first, newest > request.after else { return .none }
                 if let place = state.offers.indices.last, state.offers[place].name.slot == newest {
-                    if state.offers[place].receivers.contains(question.receiver) {
+                    if state.offers[place].receivers.contains(request.receiver) {
                         state.offers[place].isDoubted = true
                     }
-                    if !state.offers[place].isDoubted { return piece(of: &state.offers[place], for: question) }
+                    if !state.offers[place].isDoubted { return piece(of: &state.offers[place], for: request) }
                 }
                 // Finish a verification that has started, even if a newer snapshot exists by now.
-                if state.underWay.map({ $0.reader.header.slot <= question.after }) ?? true {
-                    state.underWay = try open(newest)
+                if state.inProgress.map({ $0.reader.header.slot <= request.after }) ?? true {
+                    state.inProgress = try open(newest)
                 }
-                return try verify(&state, for: question)
+                return try verify(&state, for: request)
             } catch {
-                state.underWay = nil
+                state.inProgress = nil
                 return .none
             }
         }
@@ -106,8 +106,8 @@ final class SnapshotOffers: Sendable {
         return (reader, file)
     }
 
-    private func verify(_ state: inout State, for question: PieceRequest) throws -> Answer {
-        guard let (reader, file) = state.underWay else { return .none }
+    private func verify(_ state: inout State, for request: PieceRequest) throws -> Answer {
+        guard let (reader, file) = state.inProgress else { return .none }
         let before = reader.readByteCount
         if try reader.verifyNext(byteCount: pieceByteCount * Self.piecesPerPortion) {
             return .verifying(
@@ -116,24 +116,24 @@ final class SnapshotOffers: Sendable {
         }
         let name = SnapshotName(
             slot: reader.header.slot, byteCount: reader.fileByteCount, checksum: reader.checksum)
-        state.underWay = nil
+        state.inProgress = nil
         state.offers.removeAll { $0.name == name }
         state.offers.append(Offer(name: name, file: file))
         if state.offers.count > Self.offerCountMax { state.offers.removeFirst() }
-        return piece(of: &state.offers[state.offers.count - 1], for: question)
+        return piece(of: &state.offers[state.offers.count - 1], for: request)
     }
 
-    private func piece(of offer: inout Offer, for question: PieceRequest) -> Answer {
-        guard question.offset < offer.name.byteCount else { return .none }
-        let leftByteCount = offer.name.byteCount - question.offset
+    private func piece(of offer: inout Offer, for request: PieceRequest) -> Answer {
+        guard request.offset < offer.name.byteCount else { return .none }
+        let leftByteCount = offer.name.byteCount - request.offset
         let count = Int(min(leftByteCount, UInt64(pieceByteCount)))
         let buffer = AlignedBuffer(byteCount: count)
         var target = buffer.mutableBytes(0..<count)
-        guard (try? offer.file.read(into: &target, at: question.offset)) == count else {
+        guard (try? offer.file.read(into: &target, at: request.offset)) == count else {
             offer.isDoubted = true
             return .none
         }
-        if UInt64(count) == leftByteCount { offer.receivers.insert(question.receiver) }
+        if UInt64(count) == leftByteCount { offer.receivers.insert(request.receiver) }
         return .piece(offer.name, [UInt8](copying: buffer.bytes(0..<count)))
     }
 }

@@ -5,7 +5,7 @@ internal import SnapshotFile
 ///
 /// It holds one request per peer, and passes one at a time to the transfer thread, so a repeated request adds no work.
 struct SnapshotRequestQueue {
-    private var questions: [SnapshotOffers.PieceRequest] = []
+    private var requests: [SnapshotOffers.PieceRequest] = []
     /// When the transfer thread was given its current request; nil if it has none.
     private var workTick: Tick?
     /// The earliest time for the next read. The rate limit leaves disk and network bandwidth for other work.
@@ -17,7 +17,7 @@ struct SnapshotRequestQueue {
     private var lastStatus = TransferStatus()
     /// When a peer last sent a request; nil if none has since the snapshot files kept open for peers were last
     /// released.
-    private var questionTick: Tick?
+    private var requestTick: Tick?
     private var notice = ProgressNotice()
 
     /// A request that makes no progress for this long is abandoned. Either the disk hangs, or the transfer thread is
@@ -33,21 +33,21 @@ struct SnapshotRequestQueue {
     ///
     /// - Returns: whether the peer has repeated a request that is still queued. If so, the caller should send it a
     ///   progress report.
-    mutating func take(_ question: SnapshotOffers.PieceRequest) -> Bool {
-        guard let index = questions.firstIndex(where: { $0.receiver == question.receiver }) else {
-            questions.append(question)
+    mutating func take(_ request: SnapshotOffers.PieceRequest) -> Bool {
+        guard let index = requests.firstIndex(where: { $0.receiver == request.receiver }) else {
+            requests.append(request)
             return false
         }
-        defer { questions[index] = question }
-        return questions[index] == question
+        defer { requests[index] = request }
+        return requests[index] == request
     }
 
     /// Records that a peer has sent a request.
-    mutating func heard(now: Tick) { questionTick = now }
+    mutating func heard(now: Tick) { requestTick = now }
 
     /// Returns the request to pass to the transfer thread now, if any.
     mutating func next(now: Tick) -> SnapshotOffers.PieceRequest? {
-        guard workTick == nil, now >= restTick, let first = questions.first else { return nil }
+        guard workTick == nil, now >= restTick, let first = requests.first else { return nil }
         workTick = now
         return first
     }
@@ -55,14 +55,14 @@ struct SnapshotRequestQueue {
     /// Records that the transfer thread has read `byteCount` bytes for a request.
     ///
     /// - Parameter isAnswered: if false, the request moves to the end of the queue.
-    mutating func worked(on question: SnapshotOffers.PieceRequest, byteCount: Int, isAnswered: Bool, now: Tick) {
+    mutating func worked(on request: SnapshotOffers.PieceRequest, byteCount: Int, isAnswered: Bool, now: Tick) {
         workTick = nil
         let pause = limit.pause(after: byteCount, nowNanoseconds: now.rawValue * 1_000_000)
         restTick = now.adding(milliseconds: pause / 1_000_000)
         // The peer may have replaced its request meanwhile.
-        guard let index = questions.firstIndex(of: question) else { return }
-        questions.remove(at: index)
-        if !isAnswered { questions.append(question) }
+        guard let index = requests.firstIndex(of: request) else { return }
+        requests.remove(at: index)
+        if !isAnswered { requests.append(request) }
     }
 
     /// Whether the transfer thread has held one request for so long that peers should stop waiting.
@@ -78,7 +78,7 @@ struct SnapshotRequestQueue {
 
     /// The progress of the current transfer; none if no peer has sent a request recently.
     func status(now: Tick) -> TransferStatus {
-        guard let questionTick, now < questionTick.adding(milliseconds: Self.hangMilliseconds) else {
+        guard let requestTick, now < requestTick.adding(milliseconds: Self.hangMilliseconds) else {
             return TransferStatus()
         }
         return lastStatus
@@ -86,8 +86,8 @@ struct SnapshotRequestQueue {
 
     /// Whether no peer has sent a request for a long time. Returns true only once per idle period.
     mutating func isOver(now: Tick) -> Bool {
-        guard let tick = questionTick, now >= tick.adding(milliseconds: Self.silenceMilliseconds) else { return false }
-        questionTick = nil
+        guard let tick = requestTick, now >= tick.adding(milliseconds: Self.silenceMilliseconds) else { return false }
+        requestTick = nil
         return true
     }
 }

@@ -49,7 +49,7 @@ extension EngineStatus {
 
     /// The current health warning: corruption found by the scrub, or a failure of background work. Nil if there is
     /// none.
-    package var trouble: String? {
+    package var healthWarning: String? {
         if let finding = counters.scrubFindings.first { return finding }
         if let failure = log.archiveFailure {
             return "cannot archive the transaction log: \(failure)"
@@ -59,9 +59,7 @@ extension EngineStatus {
 
     /// The metrics, most important first. Keys are lower case with underscores, and end with their unit.
     package var figures: [(key: String, value: String)] {
-        let sync = log.syncTime
-        func microseconds(_ quantile: Double) -> String { "\(sync.nanoseconds(quantile: quantile) / 1_000)" }
-        return [
+        [
             ("applied_slot", "\(appliedSlot.rawValue)"),
             ("checkpoint_slot", "\(checkpointSlot.rawValue)"),
             ("snapshot_slot", "\(snapshotSlot.rawValue)"),
@@ -94,18 +92,26 @@ extension EngineStatus {
             ("last_installation_ms", "\(counters.lastInstallationMilliseconds)"),
             ("snapshot_bytes_received", "\(counters.installedByteCount)"),
             ("snapshot_bytes_sent", "\(counters.sentSnapshotByteCount)"),
-            ("snapshot_taking", taking.step.rawValue),
-            ("snapshot_taking_done_bytes", "\(taking.doneByteCount)"),
-            ("snapshot_taking_total_bytes", "\(taking.byteCount)"),
-            ("snapshot_giving", giving.step.rawValue),
-            ("snapshot_giving_done_bytes", "\(giving.doneByteCount)"),
-            ("snapshot_giving_total_bytes", "\(giving.byteCount)"),
+            ("snapshot_taking", receiving.step.rawValue),
+            ("snapshot_taking_done_bytes", "\(receiving.doneByteCount)"),
+            ("snapshot_taking_total_bytes", "\(receiving.byteCount)"),
+            ("snapshot_giving", sending.step.rawValue),
+            ("snapshot_giving_done_bytes", "\(sending.doneByteCount)"),
+            ("snapshot_giving_total_bytes", "\(sending.byteCount)"),
             ("voting", isVoting ? "1" : "0"),
             ("lease_held", holdsLease ? "1" : "0"),
             ("readmissions", "\(counters.readmissions)"),
             ("refused_admissions", "\(counters.refusedAdmissions)"),
             ("stale_sessions_expired", "\(counters.expiredSessions)"),
             ("reaped_znodes", "\(counters.reapedNodes)"),
+        ] + logMetrics + archiveMetrics + storeMetrics
+    }
+
+    /// The metrics of the transaction log, of startup and of unsafe settings.
+    private var logMetrics: [(key: String, value: String)] {
+        let sync = log.syncTime
+        func microseconds(_ quantile: Double) -> String { "\(sync.nanoseconds(quantile: quantile) / 1_000)" }
+        return [
             ("log_mode", logMode),
             ("unsafe_no_sync", isUnsafeNoSync ? "1" : "0"),
             ("skip_acl", acls.isSkipping ? "1" : "0"),
@@ -127,8 +133,8 @@ extension EngineStatus {
             ("startup_slots_replayed", "\(replay.slotCount)"),
             ("startup_replay_time_ms", "\(replay.replayNanoseconds / 1_000_000)"),
             ("dbinittime_ms", "\(replay.openNanoseconds / 1_000_000)"),
-            ("maintenance_trouble", trouble ?? "none"),
-        ] + archiveMetrics + storeMetrics
+            ("maintenance_trouble", healthWarning ?? "none"),
+        ]
     }
 
     private var archiveMetrics: [(key: String, value: String)] { [("archive_lag_ms", "\(log.archiveLagMilliseconds)")] }

@@ -23,9 +23,9 @@ package struct EngineStatus: Sendable {
     package var watchCount: Int
     package var storeByteCount: Int
     package var storeMetrics: [(key: String, value: String)]
-    /// The progress of receiving a snapshot (`taking`) and of sending one (`giving`).
-    package var taking: TransferStatus
-    package var giving: TransferStatus
+    /// The progress of receiving a snapshot and of sending one.
+    package var receiving: TransferStatus
+    package var sending: TransferStatus
     /// Commands that wait for a slot, in bytes.
     package var pendingByteCount: Int
     package var isCongested: Bool
@@ -54,7 +54,7 @@ extension ReplicaEngine {
                 znodeCount: Int(tree.nodeCount), ephemeralCount: tree.ephemeralCount, sessionCount: tree.sessionCount,
                 approximateByteCount: Int(clamping: tree.approximateByteCount), deltaByteCount: tree.deltaByteCount,
                 watchCount: watches.count, storeByteCount: store.byteCount, storeMetrics: store.figures,
-                taking: receiver.status, giving: snapshotSender.status(now: now),
+                receiving: receiver.status, sending: snapshotSender.status(now: now),
                 pendingByteCount: proposals.byteCount, isCongested: proposals.isCongested,
                 unconfirmedMilliseconds: unconfirmedMilliseconds ?? 0, isDiskBehind: records.isDiskBehind,
                 isVoting: isVoting, holdsLease: consensus.leasedSlot(at: now) != nil,

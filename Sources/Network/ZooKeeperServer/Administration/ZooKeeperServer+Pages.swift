@@ -11,7 +11,9 @@ extension ZooKeeperServer {
         let (status, replica) = (engine.status, replicaSummary())
         var page = Page()
         if let outage { page.paragraph(html: "Not ready: " + Page.escaped("\(outage)"), kind: "trouble") }
-        if let trouble = status.trouble { page.paragraph(html: Page.escaped(trouble), kind: "trouble") }
+        if let healthWarning = status.healthWarning {
+            page.paragraph(html: Page.escaped(healthWarning), kind: "trouble")
+        }
         if let shortage = status.shortage { page.paragraph(html: Page.escaped(shortage), kind: "trouble") }
         page.figures([
             ("Writes per second", "\(activity.writesPerSecond)"), ("Reads per second", "\(activity.readsPerSecond)"),

@@ -34,7 +34,7 @@ final class SocketEnd: ChannelDuplexHandler, RelayReceiver, @unchecked Sendable 
     private var relayed: RelayedChannel?
     private var weightAhead = 0
     private var isReadHeld = false
-    private var question: EventLoopPromise<Void>?
+    private var pendingRequest: EventLoopPromise<Void>?
 
     init(_ channel: any Channel, _ line: ClientLoops.Line) throws {
         self.channel = channel
@@ -54,7 +54,7 @@ final class SocketEnd: ChannelDuplexHandler, RelayReceiver, @unchecked Sendable 
     /// pauses meanwhile.
     func heard() -> EventLoopFuture<Void> {
         let promise = channel.eventLoop.makePromise(of: Void.self)
-        question = promise
+        pendingRequest = promise
         send(.ask)
         return promise.futureResult
     }
@@ -70,7 +70,7 @@ final class SocketEnd: ChannelDuplexHandler, RelayReceiver, @unchecked Sendable 
             weightAhead -= weight
             if isReadHeld { read(context: context) }
         case .heard:
-            question.take()?.succeed()
+            pendingRequest.take()?.succeed()
             if isReadHeld { read(context: context) }
         case .close(let mode):
             context.close(mode: mode, promise: nil)
@@ -93,7 +93,7 @@ final class SocketEnd: ChannelDuplexHandler, RelayReceiver, @unchecked Sendable 
     }
 
     func read(context: ChannelHandlerContext) {
-        isReadHeld = weightAhead >= Self.weightAheadMax || question != nil
+        isReadHeld = weightAhead >= Self.weightAheadMax || pendingRequest != nil
         if !isReadHeld { context.read() }
     }
 
@@ -106,7 +106,7 @@ final class SocketEnd: ChannelDuplexHandler, RelayReceiver, @unchecked Sendable 
 
     /// Also called for a channel that closes before it became active.
     func handlerRemoved(context: ChannelHandlerContext) {
-        question.take()?.fail(ChannelError.alreadyClosed)
+        pendingRequest.take()?.fail(ChannelError.alreadyClosed)
         send(.closed)
         relayed = nil
         self.context = nil

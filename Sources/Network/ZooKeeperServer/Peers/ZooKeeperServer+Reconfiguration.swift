@@ -143,10 +143,10 @@ extension ZooKeeperServer {
 
     /// Handles a membership change from `aviaryctl`. A request without a version only returns the plan for the change.
     /// A request with the version of the server list on which that plan was based executes the change.
-    func changeCluster(_ question: ControlMessage) -> EventLoopFuture<ControlMessage> {
-        var change = ServerChange(joining: question.values("joining"), leaving: question.values("leaving"))
-        change.risksOutage = question["risk"] == "outage"
-        change.fromVersion = question["version"].flatMap { UInt64($0) }
+    func changeCluster(_ request: ControlMessage) -> EventLoopFuture<ControlMessage> {
+        var change = ServerChange(joining: request.values("joining"), leaving: request.values("leaving"))
+        change.risksOutage = request["risk"] == "outage"
+        change.fromVersion = request["version"].flatMap { UInt64($0) }
         let plan: ServerChangePlan
         do throws(ServerChangeRefusal) {
             plan = try engine.plan(change)
