@@ -2,6 +2,7 @@
 
 import datetime
 import shutil
+import time
 
 import pytest
 
@@ -91,6 +92,24 @@ def test_a_snapshot_from_a_peer_is_archived(server, tmp_path):
         assert cluster[3].figure("snapshots_installed") > 0 and cluster[3].stop() == 0
     aviaryctl("restore", tmp_path / "third", tmp_path / "new")
     assert {"/precious", "/later"} <= set(znodes(tmp_path / "new"))
+
+
+def test_a_slowly_committed_last_write_is_archived(tmp_path):
+    with Cluster(tmp_path, 2, settings={"aviary.archiveIntervalSeconds": 1}) as cluster:
+        for replica in cluster:
+            replica.settings["aviary.archiveDir"] = replica.folder / "archive"
+        cluster.start()
+        leader, (follower,) = cluster.leader(), cluster.followers()
+        with Wire(leader.port, seconds=30) as wire:
+            wire.connect(timeout=40_000)
+            wait_until_archived(leader)
+            follower.pause()
+            wire.submit(Op.CREATE, create_body("/slow"))
+            # The leader's log becomes idle before the write is committed.
+            time.sleep(0.2)
+            follower.resume()
+            assert wire.receive().error == 0
+            wait_until(lambda: "/slow" in znodes(leader.folder / "archive"), 15, "the write is archived", pause=0.5)
 
 
 def test_a_time_must_be_inside_the_history(server, archive, tmp_path):

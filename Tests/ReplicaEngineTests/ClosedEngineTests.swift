@@ -1,6 +1,8 @@
 import CoreTypes
+import DurableLog
 import PosixIO
 import SystemPackage
+import TestDoubles
 import TestSupport
 import Testing
 
@@ -8,6 +10,19 @@ import Testing
 
 @Suite("A closed engine")
 struct ClosedEngineTests {
+    @Test("has recorded every applied slot as chosen, so that its log alone restores them")
+    func recordsChosen() throws {
+        let cluster = try TestCluster.serving()
+        cluster[1].create("/last")
+        cluster.settle()
+        #expect(cluster[1].has("/last"))
+        let applied = cluster[1].engine?.appliedSlot
+        try cluster[1].close()
+        let log = try DurableLog.inspect(
+            fileSystem: cluster[1].disk, directory: "/data/log", policy: .cluster, firstSlotNeeded: .none)
+        #expect(log.chosenThrough == applied)
+    }
+
     @Test("ignores the wake-ups, timers and requests that outlive its close")
     func lateCalls() async throws {
         let scratch = try ScratchDirectory("closed")

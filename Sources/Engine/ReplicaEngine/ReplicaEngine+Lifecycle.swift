@@ -101,6 +101,8 @@ extension ReplicaEngine {
         processMaintenance()
         var failure = stopReason
         if failure == nil { failure = lastCheckpoint() }
+        // A restore from the log or its archive ends at the last slot that is recorded as chosen.
+        if failure == nil, isClustered, isAppliedDurable { _ = try? log.append(chosenThrough: appliedSlot) }
         if !options.log.runsOwnThreads { log.stepMark(isCleanStop: failure == nil) }
         log.close()
         if failure == nil { failure = log.failure?.description }

@@ -122,7 +122,8 @@ package final class DurableLog: @unchecked Sendable {
         shared.chosenThrough = max(shared.chosenThrough, slot)
         guard let group = isUrgent ? shared.openGroup(for: 0) : shared.pending.last else {
             // No group is pending, and no caller waits for this slot number to be durable. Leave it to the header of
-            // the next group or mark.
+            // the next group or mark. The writer may have written its last mark already, so wake it.
+            shared.writerWake.signal()
             return shared.lastSequence
         }
         group.chosenThrough = max(group.chosenThrough, slot)
