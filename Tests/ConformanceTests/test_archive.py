@@ -2,7 +2,7 @@
 
 import datetime
 import shutil
-import time
+from time import sleep
 
 import pytest
 
@@ -106,7 +106,7 @@ def test_a_slowly_committed_last_write_is_archived(tmp_path):
             follower.pause()
             wire.submit(Op.CREATE, create_body("/slow"))
             # The leader's log becomes idle before the write is committed.
-            time.sleep(0.2)
+            sleep(0.2)
             follower.resume()
             assert wire.receive().error == 0
             wait_until(lambda: "/slow" in znodes(leader.folder / "archive"), 15, "the write is archived", pause=0.5)

@@ -67,7 +67,8 @@ def test_a_permission_error_is_not_corruption(data, tmp_path, pattern):
 
 def test_a_lack_of_descriptors_is_not_corruption(data):
     before, outputs = znodes(data), []
-    for limit in range(5, 16):
+    # The Swift runtime traps at startup unless it can open four descriptors of its own.
+    for limit in range(8, 20):
         wrapper = ["prlimit", f"--nofile={limit}"]
         outputs.append(aviaryctl("repair", data, "--lossy", status=(0, UNUSABLE), wrapper=wrapper))
     assert "Too many open files" in outputs[0] and "nothing to repair" in outputs[-1]
