@@ -132,6 +132,15 @@ def test_a_wiped_server_rejoins_next_to_a_steady_client(bench):
     assert bounds(document) == [138]
 
 
+@pytest.mark.parametrize("selection, count", [("--places standalone", 10), ("--places leader,follower --rows quota", 2)])
+def test_a_bystander_is_measured_in_every_row(bench, selection, count):
+    document = bench(f"bystander --servers aviaryd --size 1500 --seconds 0.05 {selection}")
+    assert document["findings"]["notes"] == []
+    for name in ["longest get", "longest set", "p99 set", "duration", "peak memory"]:
+        assert [value > 0 for value in figures(document, name).values()] == [True] * count
+    assert len(figures(document, "leader changes")) == count
+
+
 def test_a_crowd_goes_into_history_and_report(bench, tmp_path):
     kept = "--report report --history runs.jsonl"
     document = bench(f"crowd --servers <b>={Aviary.executable} --connections 5,50 --rounds 1 --label first {kept}")

@@ -49,6 +49,8 @@ def failure(folder, line, status=1, meanwhile=lambda process: None):
     ("scale znodes --replicas 3", "apply only to large-tree"),
     ("scale rejoin --servers zookeeper", "is not supported"),
     ("scale cold-store --workload get/1x1", "has its own workloads"),
+    ("bystander --rows list,lost", "unknown value 'lost' in --rows"),
+    ("bystander --size 0", "--size must be"),
     ("crowd --connections 0", "--connections must be"),
     ("timeline --replicas 2", "--replicas must be"),
     ("slow-disk --writers 0", "--writers must be"),

@@ -1,0 +1,135 @@
+import Glibc
+import ToolOutput
+
+/// The large operations of the bystander benchmark on one server or cluster, and the znodes that they need.
+final class LargeOperations {
+    private let server: MeasuredServer
+    /// The number of children and of ephemerals.
+    private let size: Int
+    private let nanoseconds: UInt64
+    private let keys: KeySpace
+    private var parentCount = 0
+    /// The writes per second in the last `saturate` row.
+    private(set) var writeRate = 0.0
+
+    private static let quota = "/zookeeper/quota/wide"
+    private static let value = [UInt8](repeating: 120, count: 1_000_000)
+    private static let countOperation: Int32 = 104
+
+    /// Creates the znodes that the rows share.
+    init(on server: MeasuredServer, rows: [BystanderRow], size: Int, nanoseconds: UInt64) throws {
+        (self.server, self.size, self.nanoseconds) = (server, size, nanoseconds)
+        keys = try KeySpace(root: "bench-hot", keyCount: 1000)
+        try BulkChange.create(keys, valueByteCount: 100, on: server)
+        let client = try BulkClient(server.addresses[0])
+        try client.call(Self.request(.create, QuietClient.path))
+        try client.call(Self.request(.create, "/large", Self.value))
+        try client.call(Self.request(.create, "/wide"))
+        if rows.contains(where: \.needsDirectory) { try fill("/wide", isEphemeral: false, client) }
+        try client.close()
+    }
+
+    /// Prepares a row, and returns the operation to time. It ends by closing its session only in the `session` row.
+    func prepare(_ row: BystanderRow, at address: ServerAddress) throws -> () throws -> Void {
+        let client = try BulkClient(address)
+        try client.call(SessionFrames.sync)
+        switch row {
+        case .nothing: return { usleep(UInt32(self.nanoseconds / 1000)) }
+        case .list: return { try self.checkSize(client.call(Self.request(.list, "/wide"))) }
+        case .count:
+            var builder = FrameBuilder(operation: Self.countOperation, xid: 1)
+            builder.append(buffer: Array("/wide".utf8))
+            let frame = builder.finished()
+            return { try self.checkSize(client.call(frame)) }
+        case .manyLists:
+            let clients = try (0..<100).map { _ in try BulkClient(address) }
+            return { try self.listConcurrently(clients) }
+        case .quota: return try prepareQuota(client, at: address)
+        case .multi:
+            let frame = Self.creates(0..<scaled(15_000), in: try makeParent(client), isEphemeral: false)
+            return { try client.call(frame) }
+        case .bigGets:
+            let frame = Self.request(.get, "/large")
+            return { try client.pipeline(self.scaled(2000), window: 2000) { _ in frame } }
+        case .bigSets:
+            let frame = Self.request(.set, "/large", Self.value)
+            return { try client.pipeline(self.scaled(500), window: 100) { _ in frame } }
+        case .saturate:
+            var plan = try Workload(.set, 1, 1000).plan(addresses: [address], keySpace: keys)
+            (plan.valueByteCount, plan.durationNanoseconds) = (100, nanoseconds)
+            return { self.writeRate = try self.server.run(plan).rate }
+        case .session:
+            try fill(makeParent(client), isEphemeral: true, client)
+            return { try client.close() }
+        }
+    }
+
+    /// Reduces a count in proportion if the size is below a million.
+    private func scaled(_ count: Int) -> Int { max(1, count * min(size, 1_000_000) / 1_000_000) }
+
+    private func checkSize(_ count: Int) throws {
+        guard count == size else { throw BenchmarkError("wrong reply: expected \(size) children, got \(count)") }
+    }
+
+    private func prepareQuota(_ client: BulkClient, at address: ServerAddress) throws -> () throws -> Void {
+        let znodes = [
+            (Self.quota, ""), ("\(Self.quota)/zookeeper_limits", "count=2000000000,bytes=-1"),
+            ("\(Self.quota)/zookeeper_stats", "count=0,bytes=0"),
+        ]
+        // Remove the quota of an earlier round.
+        let cleaner = try SimpleClient(address)
+        for (path, _) in znodes.reversed() { _ = try cleaner.request(.delete, path: path) }
+        try cleaner.close()
+        return { try client.pipeline(3, window: 3) { Self.request(.create, znodes[$0].0, Array(znodes[$0].1.utf8)) } }
+    }
+
+    private func listConcurrently(_ clients: [BulkClient]) throws {
+        final class Outcome { var error: (any Error)? }
+        let outcomes = clients.map { _ in Outcome() }
+        let threads = try zip(clients, outcomes).map { client, outcome in
+            try WorkerThread {
+                do { try self.checkSize(client.call(Self.request(.list, "/wide"))) } catch { outcome.error = error }
+            }
+        }
+        for thread in threads { thread.join() }
+        if let error = outcomes.compactMap(\.error).first { throw error }
+    }
+
+    private func makeParent(_ client: BulkClient) throws -> String {
+        parentCount += 1
+        try client.call(Self.request(.create, "/p\(parentCount)"))
+        return "/p\(parentCount)"
+    }
+
+    private func fill(_ parent: String, isEphemeral: Bool, _ client: BulkClient) throws {
+        var progress = ProgressReporter()
+        try client.pipeline((size + 999) / 1000, window: 4) { batch in
+            progress.note("creating on \(server.name)", UInt64(batch * 1000), of: UInt64(size), "znodes")
+            return Self.creates(batch * 1000..<min(size, batch * 1000 + 1000), in: parent, isEphemeral: isEphemeral)
+        }
+    }
+
+    private static func request(_ operation: Operation, _ path: String, _ value: [UInt8] = []) -> [UInt8] {
+        SessionFrames.request(operation, xid: 1, path: path, value: value)
+    }
+
+    /// Returns a multi that creates empty children with names of 11 bytes.
+    private static func creates(_ numbers: Range<Int>, in parent: String, isEphemeral: Bool) -> [UInt8] {
+        var part = FrameBuilder()
+        part.appendMultiHeader(.create)
+        part.append(buffer: Array("\(parent)/n0000000000".utf8))
+        let digitOffset = part.bytes.count - ReplyLayout.lengthByteCount - 8
+        part.append(buffer: [])
+        part.appendOpenACL()
+        part.append((isEphemeral ? 1 : 0) as Int32)
+        var bytes = Array(part.bytes.dropFirst(ReplyLayout.lengthByteCount))
+        var frame = FrameBuilder(operation: Operation.multi.rawValue, xid: 1)
+        for number in numbers {
+            let digits = DecimalDigits.eight(UInt32(number)).littleEndian
+            bytes.withUnsafeMutableBytes { $0.storeBytes(of: digits, toByteOffset: digitOffset, as: UInt64.self) }
+            frame.append(raw: bytes)
+        }
+        frame.appendMultiHeader(nil)
+        return frame.finished()
+    }
+}
