@@ -172,6 +172,23 @@ public final class ZooKeeperClient: Sendable {
         }
     }
 
+    /// Returns the names of a znode's children in pages, ordered by their first 486 bytes of UTF-8.
+    ///
+    /// A child that is created or deleted during the iteration may or may not appear. Every other child appears exactly
+    /// once. If the server cannot page the list, the last page has all remaining names.
+    public func childPages(of path: String) -> ChildNamePages { ChildNamePages(client: self, path: path) }
+
+    /// Returns nil if the server cannot page this list.
+    func childPage(of path: String, after: [UInt8], limit: Int32) async throws(AviaryError) -> ChildPage? {
+        if CallLimit.isOver { throw CallLimit.error(path.short) }
+        let bytes = ByteBuilder()
+        ChildPageRequest(path: Array(try chroot.serverPath(path).utf8), after: after, limit: limit).encode(into: bytes)
+        let outcome = await session.call(.childPage, isRead: true, [UInt8](copying: bytes.bytes))
+        if case .reply(.throttledOperation, _, _) = outcome { return nil }
+        if outcome.isUnsupported { return nil }
+        return try outcome.body(path).decode(path) { reader throws(JuteError) in try ChildPage(from: &reader) }
+    }
+
     /// Returns the ACL of a znode.
     ///
     /// - Throws: the same errors as `get`.
@@ -378,11 +395,21 @@ extension ZooKeeperClient: CoordinationStore {
     /// Always true, because the connected server can lag behind other clients' writes.
     public var readsMayBeOld: Bool { true }
 
-    /// Returns the first `limit` child names of a znode, in sorted order. The server still sends all names.
+    /// Returns the first `limit` child names of a znode, in sorted order. With a limit of up to 1,000, an Aviary server
+    /// usually sends only those names.
     ///
     /// - Throws: the errors of `children`, and `badArguments` if `limit` is less than 1.
     public func childNames(of path: String, limit: Int) async throws(AviaryError) -> [String] {
         guard limit > 0 else { throw AviaryError(.badArguments, "invalid page limit \(limit): it must be at least 1") }
+        // The server's order is that of `String` only for short ASCII names.
+        func isPlain(_ name: [UInt8]) -> Bool {
+            name.count < ChildPage.orderedByteCount && name.allSatisfy { $0 < 0x80 }
+        }
+        if limit <= ChildPageRequest.countMax, let page = try await childPage(of: path, after: [], limit: Int32(limit)),
+            page.isLast || page.names.count == limit && page.names.allSatisfy(isPlain)
+        {
+            return page.names.map { String(decoding: $0, as: UTF8.self) }.sorted()
+        }
         return Array(try await children(of: path).prefix(limit))
     }
 }

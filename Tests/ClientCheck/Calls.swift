@@ -8,6 +8,7 @@ struct Calls {
     func run() async throws {
         try await writesAndReads()
         try await errors()
+        try await firstChildren()
         try await transactions()
         try await watches()
         try await sessions()
@@ -33,6 +34,17 @@ struct Calls {
         try check(try await client.access(of: "\(root)/null") == [.open, .readable], "access")
         try await client.sync()
         try await client.delete("\(root)/null", version: 0)
+    }
+
+    private func firstChildren() async throws {
+        // In the order of `String`. In the order of bytes, the last two are swapped.
+        let (parent, names) = ("\(root)/first", ["a", "b", "z", "e\u{301}"])
+        for name in names { try await client.create("\(parent)/\(name)", "", withParents: true) }
+        for limit in 1...5 {
+            let found = try await client.childNames(of: parent, limit: limit)
+            try check(found == Array(names.prefix(limit)), "\(found)")
+        }
+        try await client.deleteTree(parent)
     }
 
     private func errors() async throws {

@@ -111,9 +111,20 @@ struct ListCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ls", abstract: "List a znode's children on a running server.")
     @Argument(help: "The path of the znode.") var path = "/"
+    @Flag(help: "Print each page as it arrives. Children that change meanwhile may or may not appear.") var paged =
+        false
     @OptionGroup var server: ServerOptions
 
+    private func printPages(_ client: ZooKeeperClient) async throws {
+        var (lines, pages) = (LineBuffer(), client.childPages(of: path).makeAsyncIterator())
+        while lines.isOpen, let names = try await server.timed({ try await pages.next() }) {
+            for name in names where !lines.add(shown(name.utf8)) { break }
+            lines.flush()
+        }
+    }
+
     func run() async throws {
+        if paged { return try await server.run(printPages) }
         try await server.ask { client in
             var lines = LineBuffer()
             for name in try await client.children(of: path).sorted() where !lines.add(shown(name.utf8)) { break }

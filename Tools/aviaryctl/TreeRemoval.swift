@@ -29,7 +29,16 @@ struct TreeRemoval {
     }
 
     private mutating func deleteChildren(of path: String) async throws {
-        let names = try await server.timed { [client] in try await client.children(of: path) }
+        var pages = client.childPages(of: path).makeAsyncIterator()
+        // Stop after as many children as there were at the start, in case another client keeps appending.
+        var leftCount = Int(try await server.timed { [client] in try await client.exists(path) }?.childCount ?? 0)
+        while leftCount > 0, let names = try await server.timed({ try await pages.next() }) {
+            try await delete(names, in: path)
+            leftCount -= names.count
+        }
+    }
+
+    private mutating func delete(_ names: [String], in path: String) async throws {
         let longest = path.utf8.count + (names.lazy.map(\.utf8.count).max() ?? 0)
         for batch in names.pages(of: max(Self.batchByteCount / (longest + 20), 1)) {
             let paths = batch.map { (path == "/" ? "/" : path + "/") + $0 }

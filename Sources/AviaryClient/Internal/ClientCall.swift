@@ -11,6 +11,8 @@ struct ClientCall: Sendable {
     var isRead = false
     /// The number of times that the request has been sent.
     var sentCount = 0
+    /// Whether a request for the server's extensions was sent in place of this request, which follows its reply.
+    var awaitsProbe = false
     /// Called once, on the event loop. Nil if the caller has stopped waiting.
     var completion: (@Sendable (CallOutcome) -> Void)?
 
@@ -41,4 +43,7 @@ enum CallOutcome: Sendable {
     case unauthenticated(String)
     /// The client was closed.
     case closed
+
+    /// Whether the server lacks the operation.
+    var isUnsupported: Bool { if case .reply(.unimplemented, _, _) = self { true } else { false } }
 }

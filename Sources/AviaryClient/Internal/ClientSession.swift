@@ -358,6 +358,11 @@ final class ClientSession: @unchecked Sendable {
                 guard connection.pending.first?.xid == header.xid, let (_, sentAt, call) = connection.pending.popFirst()
                 else { return false }
                 if phase == .attached { confirm(sentAt) }
+                if call.awaitsProbe {
+                    connection.extensions.update(from: body)
+                    if call.completion != nil { connection.send([call]) }
+                    break
+                }
                 call.completion?(.reply(header.error, ResultBody(copying: body), zxid: header.zxid))
             }
             return true

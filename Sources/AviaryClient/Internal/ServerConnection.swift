@@ -1,3 +1,4 @@
+internal import AviaryCommon
 internal import CoreTypes
 internal import DequeModule
 internal import NIOCore
@@ -16,6 +17,7 @@ final class ServerConnection {
     var pending: Deque<(xid: Int32, sentAt: NIODeadline, call: ClientCall)> = []
     /// The send times of the unanswered pings.
     var pings: Deque<NIODeadline> = []
+    var extensions = KnownExtensions()
     private var nextXid: Int32 = 1
     private let frames = ByteBuilder(capacity: 4_096)
 
@@ -29,10 +31,19 @@ final class ServerConnection {
     func send(_ calls: [ClientCall]) {
         let now = NIODeadline.now()
         for var call in calls {
-            call.sentCount += 1
-            appendRequest(nextXid, call.operation) { frames.append(call.body.span.bytes) }
-            // Only reads are resent, so a write's body can be freed.
-            if !call.isRead { call.body = [] }
+            let isSupported = extensions.supports(call.operation, at: now)
+            guard isSupported != false else {
+                call.completion?(.reply(.unimplemented, ResultBody(copying: RawSpan()), zxid: 0))
+                continue
+            }
+            call.awaitsProbe = isSupported == nil
+            let body = call.awaitsProbe ? KnownExtensions.probe : call.body
+            appendRequest(nextXid, call.awaitsProbe ? .getData : call.operation) { frames.append(body.span.bytes) }
+            if !call.awaitsProbe {
+                call.sentCount += 1
+                // Only reads are resent, so a write's body can be freed.
+                if !call.isRead { call.body = [] }
+            }
             pending.append((nextXid, now, call))
             nextXid = nextXid == .max ? 1 : nextXid + 1
         }

@@ -353,6 +353,7 @@ package enum RequestKind: Equatable {
             .addWatch, .checkWatches, .removeWatches, .getEphemerals, .getAllChildrenNumber, .whoAmI, .filteredList,
             .filteredListWithData, .listRecursive, .checkNotExists, .checkStat:
             self = .local
+        case .childPage, .administer: self = .local
         case .sync: self = .barrier
         case .closeSession: self = .closeSession
         case .auth: self = .auth
@@ -368,6 +369,7 @@ extension OpCode {
         case .getData, .exists, .getChildren, .getChildren2, .getACL, .multiRead, .getEphemerals, .getAllChildrenNumber,
             .filteredList, .filteredListWithData, .listRecursive, .checkNotExists, .checkStat:
             true
+        case .childPage: true
         default: false
         }
     }

@@ -129,7 +129,7 @@ extension OpCode {
         case .getData: .data
         case .setData, .exists, .getACL, .setACL, .check, .checkNotExists, .checkStat: .row
         case .getChildren, .getChildren2, .filteredList, .filteredListWithData, .getAllChildrenNumber, .listRecursive,
-            .removeRecursive:
+            .removeRecursive, .childPage:
             .children
         default: changesParent ? .row : nil
         }

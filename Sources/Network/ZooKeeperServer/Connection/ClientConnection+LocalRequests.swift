@@ -62,6 +62,7 @@ extension ClientConnection {
             case .getAllChildrenNumber: return try getAllChildrenNumber(body, into: bytes)
             case .checkNotExists: return try checkNotExists(body)
             case .checkStat: return try checkStat(body)
+            case .childPage: return try childPage(ChildPageRequest(from: &reader), into: bytes)
             case .whoAmI: return whoAmI(into: bytes)
             case .setWatches: return try setWatches(body, hasPersistent: false)
             case .setWatches2: return try setWatches(body, hasPersistent: true)
@@ -160,6 +161,7 @@ extension ClientConnection {
     @inline(__always)
     static func hasSyntheticReply(_ path: RawSpan) -> Bool {
         path.equals(KeeperFeatures.path) || path.equals(KeeperFeatures.versionPath) || path.equals("/zookeeper/config")
+            || path.equals(ExtensionList.path)
     }
 
     /// If `path` is `/zookeeper/config` and no reconfiguration has stored a server list there yet, rewrites the reply
@@ -170,8 +172,9 @@ extension ClientConnection {
 
     /// The data of the virtual znode at `path` from which ClickHouse Keeper's clients read the feature flags or the API
     /// version. A real znode at the same path takes precedence. Returns nil for other paths, and until all servers
-    /// support Keeper's operations.
+    /// support Keeper's operations. The list of Aviary's own extensions is served in the same way.
     private func features(at path: RawSpan) -> [UInt8]? {
+        if path.equals(ExtensionList.path) { return server.extensions.data }
         let isOfVersion = path.equals(KeeperFeatures.versionPath)
         guard isOfVersion || path.equals(KeeperFeatures.path), engine.begins(version: CommandVersion.second)
         else {
@@ -218,6 +221,12 @@ extension ClientConnection {
             try tree.countBelow(path, identities: identities)
         }
         bytes.append(bigEndian: Int32(clamping: count))
+        return .body
+    }
+
+    private func childPage(_ request: ChildPageRequest, into bytes: ByteBuilder) throws -> LocalAnswer {
+        try withTree { tree, identities throws(TreeFailure) in try ChildPage(request, identities: identities, &tree) }
+            .encode(into: bytes)
         return .body
     }
 
