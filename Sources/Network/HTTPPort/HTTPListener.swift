@@ -111,6 +111,7 @@ private final class HTTPConnection: ChannelInboundHandler {
         guard
             var request = HTTPRequest(target: head.uri, authorization: head.headers.first(name: "authorization"))
         else { return end(context, with: .text("bad request: invalid path\n", status: 400)) }
+        request.closed = context.channel.closeFuture
         request.client = context.remoteAddress
         request.isOverLoopback = Self.isLoopback(context.localAddress) && Self.isLoopback(context.remoteAddress)
         // No timeout applies while the response is being produced.
@@ -190,9 +191,9 @@ private final class HTTPConnection: ChannelInboundHandler {
     }
 
     private func end(_ context: ChannelHandlerContext, with answer: HTTPResponse) {
-        writeHead(context, of: answer, byteCount: answer.body.utf8.count)
+        writeHead(context, of: answer, byteCount: answer.body.readableBytes)
         if !isHead {
-            context.write(wrapOutboundOut(.body(.byteBuffer(ByteBuffer(string: answer.body)))), promise: nil)
+            context.write(wrapOutboundOut(.body(.byteBuffer(answer.body))), promise: nil)
         }
         writeEnd(context)
     }

@@ -13,6 +13,8 @@ package struct HTTPRequest: Sendable, Equatable {
     /// Whether both ends of the connection have loopback addresses. The client's address alone is not enough, because a
     /// sidecar proxy forwards remote requests from a loopback address.
     package var isOverLoopback = false
+    /// Completes when the connection has closed.
+    package var closed: EventLoopFuture<Void>?
 
     /// Fails if the target is not a path or has invalid escapes.
     ///
@@ -62,7 +64,7 @@ package struct HTTPRequest: Sendable, Equatable {
 package struct HTTPResponse: Sendable {
     package var status: Int
     package var contentType: String
-    package var body: String
+    package var body: ByteBuffer
     /// A file to send as the response body, instead of `body`.
     package var file: File?
     package var headers: [(name: String, value: String)] = []
@@ -81,7 +83,7 @@ package struct HTTPResponse: Sendable {
     package init(status: Int = 200, contentType: String, body: String) {
         self.status = status
         self.contentType = contentType
-        self.body = body
+        self.body = ByteBuffer(string: body)
     }
 
     package static func text(_ body: String, status: Int = 200) -> HTTPResponse {
@@ -97,6 +99,13 @@ package struct HTTPResponse: Sendable {
 
     package static func json(_ body: String, status: Int = 200) -> HTTPResponse {
         HTTPResponse(status: status, contentType: "application/json", body: body)
+    }
+
+    /// A response that shares the memory of `body`.
+    package static func json(_ body: ByteBuffer) -> HTTPResponse {
+        var answer = json("")
+        answer.body = body
+        return answer
     }
 
     package static func html(_ body: String, status: Int = 200) -> HTTPResponse {

@@ -183,11 +183,6 @@ package final class RunningServer: Sendable {
         }.get()
     }
 
-    /// The response to a four-letter word.
-    package func answer(to word: FourLetterWord) async throws -> String {
-        try await eventLoop.submit { [server] in server.value.answer(to: word) }.get()
-    }
-
     /// The facts for the startup log line.
     package func startSummary() async throws -> StartSummary {
         try await eventLoop.submit { [server] in server.value.startSummary() }.get()

@@ -67,6 +67,7 @@ package final class ZooKeeperServer {
     var resuming: [ClientConnection] = [] {
         didSet { engine.isSlotEndAwaited = !resuming.isEmpty }
     }
+    let listings = ListingQueue()
     let directReads = DirectReads()
     let heavyClients = HeavyClients()
     private let wideWrite = WideWrite<ClientConnection>()
@@ -474,6 +475,7 @@ package final class ZooKeeperServer {
         endWait(nil)
         admissionControl.stop()
         wideWrite.end()
+        listings.stop()
         writeNotices(isLast: true)
         try engine.close()
     }

@@ -20,7 +20,7 @@ package struct WatchTable: Sendable {
     /// A hash table from a watched path to its index in `sets`. The table holds only the index and compares against the
     /// path in the `WatchSet`, so that each of possibly millions of paths is stored once.
     private var paths = HashTable<UInt32, Void>()
-    private var sets: [WatchSet] = []
+    package private(set) var sets = WatchSets()
     private var freeSets: [Int] = []
     /// For each watcher, its number of watches and the indexes in `sets` of the paths that it may be watching.
     private var watchers = HashTable<AttachmentID, WatcherEntry>()
@@ -53,16 +53,6 @@ package struct WatchTable: Sendable {
     /// The number of watches of one attachment.
     package func count(of watcher: AttachmentID) -> Int {
         watchers.value(hash: hash(watcher), matches: { $0 == watcher })?.count ?? 0
-    }
-
-    /// Every watched path with its distinct watchers. The time is proportional to the total number of watches.
-    package var watched: [(path: [UInt8], watchers: [AttachmentID])] {
-        sets.compactMap { set in
-            var all = FiredWatches()
-            for kind in WatchKind.allCases { all.add(present(set[kind])) }
-            all.settle()
-            return all.isEmpty ? nil : (set.path, all.watchers)
-        }
     }
 
     /// Sets a watch. Does nothing if the watch is already set.
@@ -232,7 +222,7 @@ package struct WatchTable: Sendable {
 
     /// Compacts a watcher's list of `WatchSet` indexes by removing duplicates and the sets that no longer contain the
     /// watcher.
-    private static func clean(_ list: inout [Int], _ watcher: AttachmentID, _ sets: [WatchSet]) {
+    private static func clean(_ list: inout [Int], _ watcher: AttachmentID, _ sets: WatchSets) {
         list.sort()
         var kept: [Int] = []
         for index in list where kept.last != index {

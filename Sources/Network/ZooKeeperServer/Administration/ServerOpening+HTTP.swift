@@ -7,7 +7,15 @@ import ReplicaEngine
 /// Routes HTTP requests, including those that arrive before the replica is open.
 extension ServerOpening {
     func respond(to request: HTTPRequest, on eventLoop: any EventLoop) -> EventLoopFuture<HTTPResponse> {
-        ["/commands/snapshot", "/commands/snap"].contains(request.path)
+        if let server = serving, let kind = Listing.Kind(named: String(request.path.trimmingPrefix("/commands/"))) {
+            let promise = eventLoop.makePromise(of: HTTPResponse.self)
+            let listing = ListingQueue.Request(kind: kind, isJSON: true, closed: request.closed) { bytes in
+                promise.succeed(bytes.map { .json($0) } ?? Self.json(kind.rawValue, error: Listing.refusal, status: 500))
+            }
+            server.listings.add(listing, server)
+            return promise.futureResult
+        }
+        return ["/commands/snapshot", "/commands/snap"].contains(request.path)
             ? takeSnapshot(for: request, on: eventLoop) : eventLoop.makeSucceededFuture(answer(to: request))
     }
 
@@ -57,9 +65,8 @@ extension ServerOpening {
             return Self.json(name, error: "Unknown command: \(name)", status: 404)
         }
         if command.needsNoReplica { return Self.json(command.rawValue, configuration.members(of: command)) }
-        guard let server = serving else { return Self.json(command.rawValue, error: Self.notServing, status: 500) }
-        guard let members = server.members(of: command) else {
-            return Self.json(command.rawValue, error: ZooKeeperServer.tooManyEntries, status: 500)
+        guard let members = serving?.members(of: command) else {
+            return Self.json(command.rawValue, error: Self.notServing, status: 500)
         }
         return Self.json(command.rawValue, members)
     }

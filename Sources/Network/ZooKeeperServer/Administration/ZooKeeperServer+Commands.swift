@@ -10,14 +10,12 @@ import ZnodeTree
 extension ZooKeeperServer {
     typealias Members = [(name: String, value: JSONValue)]
 
-    /// The JSON members of a command's response; nil if there are too many entries to list.
+    /// The JSON members of a command's response; nil if it is a list, which `ListingQueue` produces.
     func members(of command: AdminCommand) -> Members? {
         switch command {
         case .ruok, .configuration, .environment:
             return configuration.members(of: command)
-        case .serverStats: return serverStatistics()
-        case .stats: return serverStatistics() + connectionLists(isLong: false)
-        case .connections: return connectionLists(isLong: true)
+        case .serverStats: return statisticsMembers()
         case .monitor:
             return metricValues().map { ($0.key, Self.value($0.value)) }
                 + quotaMetrics().map { ("\($0.namespace)_\($0.key)", .signed($0.value)) }
@@ -35,7 +33,7 @@ extension ZooKeeperServer {
                 ("num_paths", .signed(Int64(replica.watchedPathCount))),
                 ("num_total_watches", .signed(Int64(replica.watchCount))),
             ]
-        case .watches, .watchesByPath, .dump: return lists(of: command)
+        case .stats, .connections, .watches, .watchesByPath, .dump: return nil
         case .leader, .observers, .votingView, .zabState: return clusterMembers(of: command)
         case .connectionStatReset:
             resetConnectionStatistics()
@@ -63,37 +61,6 @@ extension ZooKeeperServer {
             }) ?? false
     }
 
-    private func lists(of command: AdminCommand) -> Members? {
-        switch command {
-        case .watches:
-            return watchedPaths().map { lists in
-                let members = lists.map { (name: "\($0.session)", value: JSONValue.list($0.paths.map { .text($0) })) }
-                return [("session_id_to_watched_paths", .object(members))]
-            }
-        case .watchesByPath:
-            return watchingSessions().map { lists in
-                let members = lists.map { (name: $0.path, value: JSONValue.list($0.sessions.map { .number($0) })) }
-                return [("path_to_session_ids", .object(members))]
-            }
-        default:
-            return openSessions().map { sessions in
-                let expiries = Dictionary(grouping: sessions.map(\.session), by: \.timeoutMilliseconds).map {
-                    (
-                        name: "\(now / 1_000_000 + Int64($0.key))",
-                        value: JSONValue.list($0.value.map { .number($0.id.rawValue) })
-                    )
-                }
-                let ephemerals = sessions.filter { !$0.ephemerals.isEmpty }.map {
-                    (name: "\($0.session.id.rawValue)", value: JSONValue.list($0.ephemerals.map { .text($0) }))
-                }
-                return [
-                    ("expiry_time_to_session_ids", .object(expiries)),
-                    ("session_id_to_ephemeral_paths", .object(ephemerals)),
-                ]
-            }
-        }
-    }
-
     private func clusterMembers(of command: AdminCommand) -> Members {
         switch command {
         case .leader:
@@ -119,7 +86,7 @@ extension ZooKeeperServer {
         }
     }
 
-    private func serverStatistics() -> Members {
+    func statisticsMembers() -> Members {
         let replica = replicaSummary()
         let latency = statistics.latency
         return [
@@ -142,13 +109,6 @@ extension ZooKeeperServer {
             ),
             ("node_count", .signed(Int64(replica.znodeCount))),
         ]
-    }
-
-    private func connectionLists(isLong: Bool) -> Members {
-        [("connections", false), ("secure_connections", true)].map { name, isEncrypted in
-            let listed = connections.all.filter { $0.login.isEncrypted == isEncrypted }
-            return (name, .list(listed.map { .object($0.members(isLong: isLong, now: now)) }))
-        }
     }
 
     /// Converts text to a JSON number if it is numeric, and to a JSON string otherwise.

@@ -92,7 +92,7 @@ final class ClientConnection: ChannelDuplexHandler {
     /// Whether reads must see every previously acknowledged write.
     @exclusivity(unchecked) var readsAreLinearizable = false
     /// Whether the output is held back because it contains the reply to a `reconfig` request, which the client must not
-    /// see before the new membership is active.
+    /// see before the new membership is active. It is also held while the response to a four-letter word is prepared.
     @exclusivity(unchecked) var isOutputHeld = false
 
     init(server: ZooKeeperServer, address: SocketAddress?, now: Int64) {

@@ -83,7 +83,11 @@ extension ClientConnection {
             server.noteForeign(self, protocolName: "HTTP")
             answer(text: ClientConnection.answerToHTTP)
         case .word(let word):
-            answer(text: server.answer(to: word))
+            if let text = server.answer(to: word) {
+                answer(text: text)
+            } else if let kind = Listing.Kind(named: word.rawValue) {
+                answer(listing: kind)
+            }
         case .unsupportedWord(let word):
             answer(text: FourLetterWord.refusal(of: word))
         case .tls:
@@ -97,6 +101,20 @@ extension ClientConnection {
     private func answer(text: String) {
         output.append(utf8: text)
         finish()
+    }
+
+    private func answer(listing kind: Listing.Kind) {
+        isOutputHeld = true
+        finish()
+        let request = ListingQueue.Request(kind: kind, isJSON: false, closed: context?.channel.closeFuture) { [self] in
+            guard let context else { return }
+            let response = $0 ?? ByteBuffer(string: Listing.refusal)
+            server.statistics.sentByteCount += UInt64(response.readableBytes)
+            context.write(wrapOutboundOut(response), promise: nil)
+            (isOutputHeld, mayChannelHoldOutput) = (false, true)
+            server.mark(self)
+        }
+        server.listings.add(request, server)
     }
 
     private func finish() {

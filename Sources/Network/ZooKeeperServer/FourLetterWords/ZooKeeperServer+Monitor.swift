@@ -25,10 +25,9 @@ extension ZooKeeperServer {
         }
         return namespaces.sorted { $0.key < $1.key }.flatMap { name, quotas in
             // A nested quota's usage is already included in the outer one.
+            let paths = Set(quotas.map { $0.path[...] })
             let outermost = quotas.filter { quota in
-                !quotas.contains {
-                    $0.path.count < quota.path.count && quota.path.starts(with: $0.path + [UInt8(ascii: "/")])
-                }
+                !quota.path.indices.contains { quota.path[$0] == UInt8(ascii: "/") && paths.contains(quota.path[..<$0]) }
             }
             return [
                 ("quota_count_limit_per_namespace", name, sum(quotas, \.nodeCountMax)),

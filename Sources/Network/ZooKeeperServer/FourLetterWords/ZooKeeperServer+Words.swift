@@ -1,23 +1,20 @@
 import CoreTypes
-import PosixIO
 import ReplicaEngine
 import ZooKeeperWire
 
 /// The four-letter words, in ZooKeeper's formats.
 extension ZooKeeperServer {
-    func answer(to word: FourLetterWord) -> String {
+    /// Returns nil if the response is a list, which `ListingQueue` produces.
+    func answer(to word: FourLetterWord) -> String? {
         guard stopReason == nil, configuration.fourLetterWords.contains(word) else {
             return configuration.answerWithoutReplica(to: word)
         }
         switch word {
         case .ruok, .envi: return configuration.answerWithoutReplica(to: word)
         case .conf: return configuration.answerWithoutReplica(to: word) + ensembleConfiguration()
-        case .srvr: return heading + serverStatistics()
-        case .stat: return stat()
+        case .srvr: return heading + statisticsText()
+        case .stat, .cons, .wchc, .wchp, .dump: return nil
         case .mntr: return monitor()
-        case .cons:
-            return connections.all.map { $0.longDescription(now: now, wallClock: WallClock.now.rawValue) + "\n" }
-                .joined() + "\n"
         case .isro: return readOnlyStatus
         case .dirs:
             let replica = replicaSummary()
@@ -26,9 +23,6 @@ extension ZooKeeperServer {
             let replica = replicaSummary()
             return "\(replica.watchingConnectionCount) connections watching \(replica.watchedPathCount) paths\n"
                 + "Total watches:\(replica.watchCount)\n"
-        case .wchc: return watchesBySession()
-        case .wchp: return watchesByPath()
-        case .dump: return dump()
         case .crst:
             resetConnectionStatistics()
             return "Connection stats reset.\n"
@@ -56,7 +50,7 @@ extension ZooKeeperServer {
             """
     }
 
-    private func serverStatistics() -> String {
+    func statisticsText() -> String {
         let replica = replicaSummary()
         let latency = statistics.latency
         return """
@@ -72,12 +66,7 @@ extension ZooKeeperServer {
             """
     }
 
-    private var heading: String { "Zookeeper version: \(ServerConfiguration.versionLine)\n\(readOnlyBanner)" }
-
-    private func stat() -> String {
-        "\(heading)Clients:\n"
-            + connections.all.map { " \($0.shortDescription)\n" }.joined() + "\n" + serverStatistics()
-    }
+    var heading: String { "Zookeeper version: \(ServerConfiguration.versionLine)\n\(readOnlyBanner)" }
 }
 
 /// The four-letter words that need no replica.

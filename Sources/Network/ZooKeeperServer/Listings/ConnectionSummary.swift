@@ -1,24 +1,43 @@
 import CoreTypes
 import NIOCore
-import PosixIO
 import ZooKeeperWire
 
-/// How `stat` and `cons` describe a connection.
-extension ClientConnection {
+/// A copy of the facts that `stat`, `cons` and `dump` show about a connection.
+struct ConnectionSummary: Sendable {
+    let session: SessionID
+    let attachment: AttachmentID
+    let isEncrypted: Bool
+    private let address: SocketAddress?
+    private let isReadHeld: Bool
+    private let outstandingCount: Int
+    private let timeoutMilliseconds: UInt32
+    private let acceptedAt: Int64
+    private let statistics: ConnectionStatistics
+
+    init(_ connection: ClientConnection) {
+        (session, attachment, address) = (connection.machine.session, connection.attachment, connection.address)
+        (isEncrypted, isReadHeld) = (connection.login.isEncrypted, connection.isReadHeld)
+        outstandingCount = connection.machine.outstandingCount
+        timeoutMilliseconds = connection.machine.timeoutMilliseconds
+        (acceptedAt, statistics) = (connection.acceptedAt, connection.statistics)
+    }
+
+    var endpoint: String { address?.endpoint ?? "local" }
+
     /// `/address:port[interest](queued=,recved=,sent=)`
     var shortDescription: String {
         // 1: the server reads from the connection; 0: reading is paused.
-        "/\(endpoint)[\(isReadHeld ? 0 : 1)](queued=\(machine.outstandingCount),recved=\(statistics.received),"
+        "/\(endpoint)[\(isReadHeld ? 0 : 1)](queued=\(outstandingCount),recved=\(statistics.received),"
             + "sent=\(statistics.sent))"
     }
 
     func longDescription(now: Int64, wallClock: Int64) -> String {
         let short = " \(shortDescription)"
-        guard machine.session != .none else { return short }
+        guard session != .none else { return short }
         let latency = statistics.latency
         var fields = [
-            "sid=\(hexadecimal(machine.session))", "lop=\(statistics.lastOperation?.shortName ?? "NA")",
-            "est=\(wallClock - (now - acceptedAt) / 1_000_000)", "to=\(machine.timeoutMilliseconds)",
+            "sid=\(hexadecimal(session))", "lop=\(statistics.lastOperation?.shortName ?? "NA")",
+            "est=\(wallClock - (now - acceptedAt) / 1_000_000)", "to=\(timeoutMilliseconds)",
         ]
         if statistics.lastOperation != nil {
             fields += [
@@ -32,23 +51,21 @@ extension ClientConnection {
         }
         return short.dropLast() + "," + fields.joined(separator: ",") + ")"
     }
-}
 
-extension ClientConnection {
     /// The connection's JSON members for the admin commands.
-    func members(isLong: Bool, now: Int64) -> ZooKeeperServer.Members {
+    func members(isLong: Bool, now: Int64, wallClock: Int64) -> ZooKeeperServer.Members {
         var members: ZooKeeperServer.Members = [
             ("remote_socket_address", .text("\(endpoint)")), ("interest_ops", .signed(isReadHeld ? 0 : 1)),
-            ("outstanding_requests", .signed(Int64(machine.outstandingCount))),
+            ("outstanding_requests", .signed(Int64(outstandingCount))),
             ("packets_received", .number(statistics.received)), ("packets_sent", .number(statistics.sent)),
         ]
-        guard isLong, machine.session != .none else { return members }
+        guard isLong, session != .none else { return members }
         let latency = statistics.latency
         members += [
-            ("session_id", .number(machine.session.rawValue)),
+            ("session_id", .number(session.rawValue)),
             ("last_operation", .text(statistics.lastOperation?.shortName ?? "NA")),
-            ("established", .signed(WallClock.now.rawValue - (now - acceptedAt) / 1_000_000)),
-            ("session_timeout", .signed(Int64(machine.timeoutMilliseconds))),
+            ("established", .signed(wallClock - (now - acceptedAt) / 1_000_000)),
+            ("session_timeout", .signed(Int64(timeoutMilliseconds))),
             ("last_cxid", .signed(Int64(statistics.lastXid))), ("last_zxid", .signed(statistics.lastZxid)),
             ("last_response_time", .signed(statistics.lastReplyAt / 1_000_000)),
             ("last_latency", .signed(statistics.lastLatencyNanoseconds / 1_000_000)),
@@ -62,7 +79,7 @@ extension ClientConnection {
 
 extension OpCode {
     /// As ZooKeeper's `Request.op2String` names it.
-    fileprivate var shortName: String {
+    var shortName: String {
         switch self {
         case .create: "CREA"
         case .delete: "DELE"
