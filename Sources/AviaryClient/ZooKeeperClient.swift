@@ -321,6 +321,15 @@ public final class ZooKeeperClient: Sendable {
 
     // MARK: Sending requests
 
+    /// Sends a control message that is safe to repeat. Returns the response, or nil if the server lacks the extension.
+    package func administer(_ request: String) async throws(AviaryError) -> String? {
+        let outcome = await session.call(.administer, isRead: true, ClientCall.body(request, watch: nil))
+        if outcome.isUnsupported { return nil }
+        return try outcome.body("admin request").decode("admin request") { reader throws(JuteError) in
+            String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self)
+        }
+    }
+
     private func read(_ operation: OpCode, _ path: String, watch: Bool?) async throws(AviaryError) -> ResultBody {
         if CallLimit.isOver { throw CallLimit.error(path.short) }
         let body = ClientCall.body(try chroot.serverPath(path), watch: watch)

@@ -7,6 +7,7 @@
 //   client-check SERVERS identity       the server is restarted under an authenticated client
 //   client-check SERVERS history        the server is wiped or restored from an old copy
 //   client-check SERVERS outage         the server is down for longer than the session timeout
+//   client-check SERVERS backlog        the server has a low rate limit
 //   client-check SERVERS speed CONNECTIONS TASKS SECONDS
 //   client-check SERVERS through COUNT  writes until standard input is closed and COUNT writes are acknowledged,
 //                                       while servers fail
@@ -73,6 +74,7 @@ do {
     case "sessions": try await Interruptions(client: client).sessions()
     case "identity": try await Reconnection(client: client).identity()
     case "history": try await Reconnection(client: client).lostHistory()
+    case "backlog": try await checkBacklog(client)
     case "outage": try await Reconnection(client: client).outage()
     default: try await Through(client: client, count: Int(arguments[3]) ?? 1_000).run()
     }

@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import http.client
+import re
 import subprocess
 
 import pytest
@@ -63,6 +64,9 @@ def test_monitoring_names_what_anybody_may_see(server, shows_all):
             owner.create(f"/zookeeper/quota{top}/zookeeper_stats", b"count=0,bytes=0")
         told = all_that_is_told(server)
         assert b"/visible/lock" in told and b"/visible/not/yet" in told and b"visible_quota" in told
+        # The status page lists only the busiest paths, and those below /zookeeper/quota are public.
+        assert shows_all == "true" or b"<td>/hidden" not in told
+        told = re.sub(rb"<td>/[^<]*", b"", told)
         assert told.count(b"hidden") == (told.count(b"visible") if shows_all == "true" else 0)
 
 

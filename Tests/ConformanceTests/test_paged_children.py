@@ -22,7 +22,8 @@ def connect(server):
 def fill(wire, parent, names):
     wire.create(parent)
     for start in range(0, len(names), 500):
-        assert wire.multi(*(multi_create(f"{parent}/{name}") for name in names[start : start + 500])).body[0][0] == Op.CREATE
+        creates = [multi_create(f"{parent}/{name}") for name in names[start : start + 500]]
+        assert wire.multi(*creates).body[0][0] == Op.CREATE
 
 
 def page(wire, path, after="", limit=5000):

@@ -24,7 +24,7 @@ struct AviaryControl: AsyncParsableCommand {
             directory of a running server.
 
             Exit status: 0 success; 1 the server refused the request, or the snapshots differ; 64 invalid command \
-            line; 65 corrupt or invalid data; 66 the znode does not exist; 69 no server responded in time, or the \
+            line; 65 corrupt or invalid data; 66 the znode or session does not exist; 69 no server responded in time, or the \
             cluster is unavailable; 73 the directory is in use, or cannot be read or written; 74 repair would \
             lose data.
             """,
@@ -45,6 +45,8 @@ struct AviaryControl: AsyncParsableCommand {
             CommandGroup(
                 name: "Server",
                 subcommands: [StatusCommand.self, ClusterCommand.self, LeaderCommand.self, CompactCommand.self]),
+            CommandGroup(
+                name: "Diagnostic", subcommands: [TopCommand.self, SessionCommand.self, LogLevelCommand.self]),
             CommandGroup(name: "Security", subcommands: [CertificatesCommand.self, UserCommand.self]),
             CommandGroup(
                 name: "Client",

@@ -7,9 +7,11 @@ import ToolOutput
 
 /// The connection options of the client commands.
 struct ServerOptions: ParsableArguments {
+    static let defaultServers = "127.0.0.1:2181"
+
     @Option(
         name: [.customShort("s"), .customLong("server")], help: "The servers, as a comma-separated list of host:port.")
-    var servers = "127.0.0.1:2181"
+    var servers = defaultServers
     @Option(help: "How long to wait for a response, in seconds.")
     var timeout: Double = 10
 

@@ -1,25 +1,40 @@
 import CoreTypes
 import Glibc
 import Logging
+import Synchronization
 import ToolOutput
+import ZooKeeperServer
 
 /// Writes log messages to standard error or to a file, one per line.
-struct LogOutput: LogHandler {
+struct LogOutput: AdjustableLogHandler {
     enum Format: String, Sendable, CaseIterable {
         case text
         case json
     }
 
+    private final class SharedLevel: Sendable {
+        let value = Mutex(Logger.Level.info)
+    }
+
     let format: Format
     let file: AuditFile?
-    var logLevel: Logger.Level
+    private let sharedLevel = SharedLevel()
+    /// Overrides the shared level in this copy.
+    private var ownLevel: Logger.Level?
     var metadata: Logger.Metadata = [:]
 
     init(format: Format, level: Logger.Level, file: AuditFile? = nil) {
         self.file = file
         self.format = format
-        logLevel = level
+        setSharedLevel(level)
     }
+
+    var logLevel: Logger.Level {
+        get { ownLevel ?? sharedLevel.value.withLock { $0 } }
+        set { ownLevel = newValue }
+    }
+
+    func setSharedLevel(_ level: Logger.Level) { sharedLevel.value.withLock { $0 = level } }
 
     subscript(metadataKey key: String) -> Logger.Metadata.Value? {
         get { metadata[key] }

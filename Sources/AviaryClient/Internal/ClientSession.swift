@@ -315,7 +315,9 @@ final class ClientSession: @unchecked Sendable {
         if now - connection.lastReceivedAt >= .microseconds(timeoutMilliseconds * 2_000 / 3) {
             return lost(connection.channel, "the server stopped responding")
         }
-        let idle = now - min(connection.lastSentAt, connection.lastReceivedAt)
+        // Replies to a long backlog confirm only the distant past, so a rate-limited client must ping although it is busy.
+        let backlogStart = connection.pending.first.map { max($0.sentAt, connection.lastPingAt) } ?? now
+        let idle = now - min(connection.lastSentAt, connection.lastReceivedAt, backlogStart)
         if phase == .attached, idle >= .microseconds(timeoutMilliseconds * 1_000 / 4) { connection.ping() }
     }
 
@@ -353,6 +355,8 @@ final class ClientSession: @unchecked Sendable {
                 logger.error("authentication failed: the server rejected the credentials")
                 end(.reply(.authFailed, ResultBody(copying: RawSpan()), zxid: 0))
             case SpecialXid.auth: break
+            // An unsolicited reply does not prove that the server has received a ping.
+            case SpecialXid.ping where header.zxid == -1: break
             case SpecialXid.ping: if let sentAt = connection.pings.popFirst() { confirm(sentAt) }
             default:
                 guard connection.pending.first?.xid == header.xid, let (_, sentAt, call) = connection.pending.popFirst()

@@ -13,6 +13,7 @@ final class ServerConnection {
     let openedAt = NIODeadline.now()
     var lastReceivedAt = NIODeadline.now()
     private(set) var lastSentAt = NIODeadline.now()
+    private(set) var lastPingAt = NIODeadline.distantPast
     /// The requests that await a reply, in the order sent.
     var pending: Deque<(xid: Int32, sentAt: NIODeadline, call: ClientCall)> = []
     /// The send times of the unanswered pings.
@@ -58,7 +59,8 @@ final class ServerConnection {
     }
 
     func ping() {
-        pings.append(.now())
+        lastPingAt = .now()
+        pings.append(lastPingAt)
         appendRequest(SpecialXid.ping, .ping) {}
         flush()
     }

@@ -46,16 +46,16 @@ private final class ControlReply: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
     private let promise: EventLoopPromise<String>
-    private var text = ""
+    private var bytes = ByteBuffer()
 
     init(_ promise: EventLoopPromise<String>) { self.promise = promise }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        text += String(buffer: unwrapInboundIn(data))
-        if text.utf8.count > ControlMessage.byteCountMax { context.close(promise: nil) }
+        bytes.writeImmutableBuffer(unwrapInboundIn(data))
+        if bytes.readableBytes > ControlMessage.byteCountMax { context.close(promise: nil) }
     }
 
-    func channelInactive(context: ChannelHandlerContext) { promise.succeed(text) }
+    func channelInactive(context: ChannelHandlerContext) { promise.succeed(String(buffer: bytes)) }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 }

@@ -1,19 +1,24 @@
-/// Allows one log message per period and counts the suppressed ones, so that remote clients cannot flood the server
+/// Allows a few log messages per period and counts the suppressed ones, so that remote clients cannot flood the server
 /// log.
 struct LogRateLimiter {
     private let periodNanoseconds: Int64
-    private var quietUntil: Int64 = .min
+    private let countPerPeriod: Int
+    private var periodEnd: Int64 = .min
+    private var leftCount = 0
     private var suppressedCount = 0
 
-    init(periodNanoseconds: Int64 = 60_000_000_000) { self.periodNanoseconds = periodNanoseconds }
+    init(periodNanoseconds: Int64 = 60_000_000_000, countPerPeriod: Int = 1) {
+        (self.periodNanoseconds, self.countPerPeriod) = (periodNanoseconds, countPerPeriod)
+    }
 
     /// - Returns: nil if this message must be suppressed; otherwise the number suppressed since the last logged one.
     mutating func admit(at now: Int64) -> Int? {
-        guard now >= quietUntil else {
+        if now >= periodEnd { (periodEnd, leftCount) = (now + periodNanoseconds, countPerPeriod) }
+        guard leftCount > 0 else {
             suppressedCount += 1
             return nil
         }
-        quietUntil = now + periodNanoseconds
+        leftCount -= 1
         defer { suppressedCount = 0 }
         return suppressedCount
     }

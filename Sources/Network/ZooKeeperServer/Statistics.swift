@@ -23,6 +23,8 @@ struct ServerStatistics {
     var connectRequests: UInt64 = 0
     /// Connections that this server dropped for malformed frames, silence or unread replies.
     var droppedConnections: UInt64 = 0
+    var slowRequests: UInt64 = 0
+    var rateLimitDelays: UInt64 = 0
     var failedAuthentications: UInt64 = 0
     /// Completed and failed TLS handshakes.
     var handshakes: UInt64 = 0

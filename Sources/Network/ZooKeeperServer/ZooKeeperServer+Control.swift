@@ -17,10 +17,7 @@ extension ZooKeeperServer {
         case "cluster": return eventLoop.makeSucceededFuture(describeCluster())
         case "change-cluster": return changeCluster(request)
         case "move-lead": return moveLead(to: request["to"])
-        case let command:
-            return eventLoop.makeSucceededFuture(
-                .failure(
-                    "unknown command \(command ?? "(none)"): use the aviaryctl of the same release as the server"))
+        default: return eventLoop.makeSucceededFuture(administration.answer(request, from: "control socket", self))
         }
     }
 

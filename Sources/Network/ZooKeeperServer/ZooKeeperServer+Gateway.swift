@@ -18,6 +18,8 @@ extension ZooKeeperServer: ClientGateway {
         connection(of: event.attachment)?.sessionEvent(event)
     }
 
+    package func sessionExpired(_ event: SessionEvent) { clientLog.expired(event, self) }
+
     package func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID]) {
         for watcher in watchers {
             guard let connection = connection(of: watcher) else { continue }

@@ -67,6 +67,10 @@ package final class ZooKeeperServer {
     var resuming: [ClientConnection] = [] {
         didSet { engine.isSlotEndAwaited = !resuming.isEmpty }
     }
+    let usage: UsageMeter
+    let rateLimits: RateLimits?
+    let clientLog = ClientLog()
+    let administration = ClientAdministration()
     let listings = ListingQueue()
     let directReads = DirectReads()
     let heavyClients = HeavyClients()
@@ -112,6 +116,8 @@ package final class ZooKeeperServer {
         timeoutBounds = configuration.sessionTimeoutMilliseconds
         now = Int64(NIODeadline.now().uptimeNanoseconds)
         startedAt = now
+        usage = UsageMeter(slowMilliseconds: configuration.slowRequestMilliseconds, now: startedAt)
+        rateLimits = RateLimits(configuration.rateLimits, eventLoop: eventLoop)
         end = eventLoop.makePromise()
         readOnlyMode = configuration.allowsReadOnlyMode && engine.isClustered ? ReadOnlyMode(engine) : nil
         admissionControl = AdmissionControl(configuration.security, protection, eventLoop: eventLoop)
@@ -279,6 +285,7 @@ package final class ZooKeeperServer {
             guard now >= connectionCheckAt else { return }
             connectionCheckAt = now + Self.connectionCheckNanoseconds
             activity.note(statistics, at: now)
+            usage.passTime(now)
             admissionControl.passTime(self)
             closeRoot()
             endLateConnections()

@@ -16,6 +16,9 @@ package protocol ClientGateway: AnyObject {
     /// A session of one of this gateway's attachments was opened, attached, refused, closed, expired or moved away.
     func sessionEvent(_ event: SessionEvent)
 
+    /// A session expired, on any replica.
+    func sessionExpired(_ event: SessionEvent)
+
     /// A watch fired. This call precedes the result of the command that triggered the watch.
     ///
     /// - Parameters:
@@ -55,6 +58,9 @@ package protocol ClientGateway: AnyObject {
 extension ClientGateway {
     /// The default for gateways that execute no reads for clients.
     package func slotEnded() {}
+
+    /// The default for gateways that do not log sessions.
+    package func sessionExpired(_ event: SessionEvent) {}
 
     /// The default for gateways that do not track their outstanding commands.
     package func commandsDropped() {}

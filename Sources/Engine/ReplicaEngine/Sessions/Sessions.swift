@@ -105,6 +105,7 @@ final class Sessions {
         case .expired:
             tracker.remove(event.session)
             engine.counters.expiredSessions += 1
+            for gateway in engine.gateways.all { gateway.sessionExpired(event) }
         case .refused, .moved: break
         }
         guard let gateway = engine.gateways[event.attachment] else { return }

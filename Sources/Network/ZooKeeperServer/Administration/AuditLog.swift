@@ -26,6 +26,13 @@ final class AuditLog: ApplyObserver {
         write(["user": "server", "operation": "\(operation)", "result": "\(result)"])
     }
 
+    /// Records an administrator's request to expire a session.
+    func note(expiryOf session: SessionID, by user: String) {
+        write([
+            "session": "\(hexadecimal(session))", "user": "\(user)", "operation": "expireSession", "result": "invoked",
+        ])
+    }
+
     /// Records an authentication attempt of a known user.
     func note(login connection: ClientConnection, scheme: String, user: String, hasSucceeded: Bool) {
         write([

@@ -19,6 +19,8 @@ enum MetricCatalog {
         "connection_request_count": "Connections that asked for a session.",
         "connection_rejected": "Connections refused by a limit or during authentication.",
         "connection_drop_count": "Connections closed by the server for a protocol error, silence or unread responses.",
+        "slow_requests": "Requests that took at least aviary.slowRequestMilliseconds.",
+        "rate_limit_delays": "Times that a connection had to wait for a rate limit.",
         "auth_failed_count": "Failed authentication attempts.",
         "tls_handshake_count": "Completed TLS handshakes on the client ports.",
         "unsuccessful_handshake": "Failed TLS handshakes on the client ports.",

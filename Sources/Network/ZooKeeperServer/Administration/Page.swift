@@ -49,8 +49,8 @@ struct Page {
     mutating func list(_ items: [String]) { body += "<ul>" + items.map { "<li>\($0)</li>\n" }.joined() + "</ul>\n" }
 
     /// - Parameter rows: cells of HTML, which is not escaped.
-    mutating func table(_ titles: [String], rows: [[String]]) {
-        body += "<table><tr>" + titles.map { "<th>\(Self.escaped($0))</th>" }.joined() + "</tr>\n"
+    mutating func table(_ titles: [String], rows: [[String]], kind: String = "") {
+        body += "<table class=\"\(kind)\"><tr>" + titles.map { "<th>\(Self.escaped($0))</th>" }.joined() + "</tr>\n"
         for row in rows { body += "<tr>" + row.map { "<td>\($0)</td>" }.joined() + "</tr>\n" }
         body += "</table>\n"
     }
@@ -86,6 +86,7 @@ struct Page {
         td { overflow-wrap: anywhere; font-variant-numeric: tabular-nums }
         pre { border: 1px solid var(--line); border-radius: .5rem; padding: .75rem; white-space: pre-wrap; overflow-wrap: anywhere }
         ul { columns: 14rem; list-style: none; padding: 0 } li { overflow-wrap: anywhere; padding: .1rem 0 }
+        .usage { table-layout: fixed; margin-bottom: 1rem } .usage th:first-child { width: 50% }
         .trouble { border-left: .25rem solid #c33; padding-left: .75rem }
         """
 }

@@ -10,7 +10,8 @@ extension ServerOpening {
         if let server = serving, let kind = Listing.Kind(named: String(request.path.trimmingPrefix("/commands/"))) {
             let promise = eventLoop.makePromise(of: HTTPResponse.self)
             let listing = ListingQueue.Request(kind: kind, isJSON: true, closed: request.closed) { bytes in
-                promise.succeed(bytes.map { .json($0) } ?? Self.json(kind.rawValue, error: Listing.refusal, status: 500))
+                promise.succeed(
+                    bytes.map { .json($0) } ?? Self.json(kind.rawValue, error: Listing.refusal, status: 500))
             }
             server.listings.add(listing, server)
             return promise.futureResult
@@ -35,7 +36,7 @@ extension ServerOpening {
         case _ where path.hasPrefix("/commands/"): return answer(toCommand: String(path.dropFirst("/commands/".count)))
         case "/":
             guard let server = serving else { return .text("\(reasonNotToServe ?? Self.notServing)\n", status: 503) }
-            return .html(server.overview())
+            return .html(server.overview(by: Usage.Measure(rawValue: request["by"] ?? "") ?? .time))
         case "/tree":
             guard let server = serving else { return .text("\(Self.notServing)\n", status: 503) }
             let page = server.znodePage(request["path"] ?? "/")

@@ -6,8 +6,8 @@ import ZooKeeperWire
 
 /// The HTML status pages.
 extension ZooKeeperServer {
-    /// The overview page: health warnings, request rates, and the role of each server.
-    func overview() -> String {
+    /// The overview page: health warnings, request rates, the role of each server, and the busiest clients.
+    func overview(by measure: Usage.Measure) -> String {
         let (status, replica) = (engine.status, replicaSummary())
         var page = Page()
         if let outage { page.paragraph(html: "Not ready: " + Page.escaped("\(outage)"), kind: "trouble") }
@@ -27,6 +27,7 @@ extension ZooKeeperServer {
             ("Uptime", Self.duration((now - startedAt) / 1_000_000_000)),
         ])
         if engine.isClustered { addServers(to: &page) }
+        addUsage(by: measure, to: &page)
         return page.html(title: title, refreshSeconds: 2)
     }
 
@@ -59,6 +60,29 @@ extension ZooKeeperServer {
                     isOwn ? "" : mode == .leader ? heard : "see the leader's page",
                 ]
             })
+    }
+
+    /// The page needs no authentication, so it hides user names and protected paths unless `aviary.showAllNames` is set.
+    private func addUsage(by measure: Usage.Measure, to page: inout Page) {
+        page.heading("Busiest clients and paths")
+        let links = Usage.Measure.allCases.map { $0 == measure ? "<b>\($0)</b>" : "<a href=\"/?by=\($0)\">\($0)</a>" }
+        page.paragraph(
+            html: "Totals of the last \(usage.milliseconds(at: now) / 1_000) s, by \(links.joined(separator: " · "))")
+        for (subject, table) in usage.tables {
+            let rows: [[String]] = table.busiest(5, by: measure).map { name, total in
+                let isShown =
+                    table === usage.paths
+                    ? shows(earlierPath: name) : table !== usage.users || configuration.security.showsAllNames
+                return [
+                    isShown ? Page.escaped(ClientNames.text(name)) : "<i>not public; see aviaryctl top</i>",
+                    "\(total.requestCount)",
+                    total.byteCount < 10_240 ? "\(total.byteCount) B" : Self.size(total.byteCount),
+                    "\(total.nanoseconds / 1_000_000) ms",
+                ]
+            }
+            let title = subject.prefix(1).uppercased() + subject.dropFirst()
+            if !rows.isEmpty { page.table([title, "Requests", "Bytes", "Time"], rows: rows, kind: "usage") }
+        }
     }
 
     // MARK: Znodes

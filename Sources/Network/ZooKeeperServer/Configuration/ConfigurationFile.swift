@@ -393,6 +393,13 @@ package struct ConfigurationFile: Equatable, Sendable {
         server.metrics = HTTPSettingsParser(values: values).metricsPorts()
         server.allowsReadOnlyMode = values.flag("readonlymode.enabled")
         server.isSnapshotCommandEnabled = values.flag("admin.snapshot.enabled", default: true)
+        server.rateLimits = RateLimitSettings(values)
+        values.number("aviary.slowRequestMilliseconds", 0...86_400_000).map { server.slowRequestMilliseconds = $0 }
+        for key in ["request_throttle_max_requests", "requestThrottleLimit"] {
+            // As in ZooKeeper, only a positive number sets a limit.
+            guard let limit = values.text(key).flatMap({ Int($0) }), limit > 0 else { continue }
+            server.outstandingRequestCountMax = min(limit, server.outstandingRequestCountMax ?? .max)
+        }
         namesAdminAddress = values.text("admin.serverAddress") != nil
         values.finish()
         warnings = (warnings + values.warnings).sorted { $0.line < $1.line }

@@ -29,6 +29,9 @@ package struct ServerConfiguration: Sendable, Equatable {
     package var outstandingRequestCountMax: Int?
     /// With this many outstanding requests on a connection, the server stops reading from it.
     package var outstandingRequestsPerConnectionMax = Limits.outstandingRequestsPerConnectionMax
+    var rateLimits = RateLimitSettings()
+    /// The response time from which a request is logged; 0 logs none.
+    var slowRequestMilliseconds = 500
     /// The maximum number of bytes that a client may leave unread before the server drops its connection.
     package var unreadReplyByteCountMax = Limits.unreadReplyByteCountMax
     /// The number of event loops for client sockets, in addition to the engine's.

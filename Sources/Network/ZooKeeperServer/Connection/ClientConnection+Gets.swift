@@ -18,10 +18,10 @@ extension ClientConnection {
             inPlace(&machine, { $0.executesReadsAtOnce })
         else { return 0 }
         var run = GetRun(zxid: engine.appliedWireZxid, frameByteCountMax: server.configuration.frameByteCountMax)
-        let (output, identities) = (output, encodedIdentities)
+        let (output, identities, usage) = (output, encodedIdentities, server.usage)
         tree.withLock { tree in
             while output.count < Self.outputByteCountPause,
-                run.answerNext(of: bytes, from: &tree, identities: identities.bytes, into: output)
+                run.answerNext(of: bytes, from: &tree, identities: identities.bytes, into: output, usage, self)
             {}
         }
         guard run.count > 0 else { return 0 }
@@ -50,7 +50,8 @@ private struct GetRun {
     /// - Returns: false if the frame must be handled by the general request path instead. The output is then unchanged.
     @inline(__always)
     mutating func answerNext(
-        of bytes: RawSpan, from tree: inout ZnodeTree, identities: RawSpan, into output: ByteBuilder
+        of bytes: RawSpan, from tree: inout ZnodeTree, identities: RawSpan, into output: ByteBuilder,
+        _ usage: UsageMeter, _ connection: ClientConnection
     ) -> Bool {
         let start = offset + FrameLength.byteCount
         guard start <= bytes.byteCount,
@@ -73,7 +74,15 @@ private struct GetRun {
             output.append(replyTo: header.xid, zxid: zxid, error: code, bodyByteCount: 0)
         }
         xid = header.xid
-        answerByteCount += output.endReply(at: replyOffset)
+        let replyByteCount = output.endReply(at: replyOffset)
+        answerByteCount += replyByteCount
+        let totalByteCount = byteCount - RequestHeader.byteCount + replyByteCount
+        let weight = usage.weight(byteCount: totalByteCount, waited: 0)
+        if weight > 0 {
+            usage.record(
+                .getData, path: request.path, byteCount: totalByteCount, receivedAt: connection.server.now,
+                weight: weight, of: connection)
+        }
         offset = start + byteCount
         count += 1
         return true

@@ -15,7 +15,7 @@ extension ClientConnection {
         case .ahead, .connecting, .closing, .closed: return true
         case .served: break
         }
-        if lifecycle.isPaused || login.isBeingChecked { return true }
+        if lifecycle.isPaused || login.isBeingChecked || throttle?.isFull == true { return true }
         let outstanding = inPlace(&machine) { $0.outstandingCount }
         if outstanding == 0 { return isBehindInReading }
         return outstanding >= server.configuration.outstandingRequestsPerConnectionMax || server.isCongested
@@ -132,18 +132,13 @@ extension ClientConnection {
                 if !expect(frameOf: count) { return bytes.byteCount }
                 break
             }
-            hasTaken = true
             if mayBeSlow, postpones(frameAt: offset..<start + count, in: bytes) {
+                hasTaken = true
                 lifecycle.handle(.inputPaused)
                 break
             }
-            expectNothing()
-            let end = cold.examinedByteCount > offset ? min(cold.examinedByteCount, bytes.byteCount) : bytes.byteCount
-            let answeredByteCount = answerGets(in: bytes.extracting(offset..<end))
-            offset += answeredByteCount
-            guard answeredByteCount == 0 else { continue }
-            offset = start + count
-            take(frame: bytes.extracting(start..<offset))
+            guard let next = take(frameAt: offset..<start + count, in: bytes) else { break }
+            (offset, hasTaken) = (next, true)
         }
         if hasTaken {
             server.heard(from: machine.session, attachment)
@@ -174,6 +169,23 @@ extension ClientConnection {
         else { return false }
         server.heavyClients.awaitScan(self)
         return true
+    }
+
+    /// Takes a complete frame, and any `getData` requests that can be answered together with it.
+    ///
+    /// - Returns: the offset of the next frame, or nil if this one must wait for a rate limit.
+    @inline(__always)
+    private func take(frameAt frame: Range<Int>, in bytes: RawSpan) -> Int? {
+        let offset = frame.lowerBound
+        let verdict = throttle?.admit(frameOf: frame.count, in: bytes.extracting(droppingFirst: offset), self)
+        if case .wait? = verdict { return nil }
+        expectNothing()
+        if case .skip? = verdict { return frame.upperBound }
+        let end = cold.examinedByteCount > offset ? min(cold.examinedByteCount, bytes.byteCount) : bytes.byteCount
+        let answeredByteCount = answerGets(in: bytes.extracting(throttle == nil ? offset..<end : frame))
+        guard answeredByteCount == 0 else { return offset + answeredByteCount }
+        take(frame: bytes.extracting(offset + FrameLength.byteCount..<frame.upperBound))
+        return frame.upperBound
     }
 
     /// The frame size limit. It is small until the client has a session and has authenticated, if that is required.
@@ -251,6 +263,7 @@ extension ClientConnection {
         if header.operation == .auth || header.operation == .sasl || login.isRequired {
             return takeLogin(header, body: body)
         }
+        trace.begin(header, body: body)
         act(machine.received(header, at: server.now), on: header, body: body)
     }
 

@@ -62,6 +62,7 @@ extension ClientConnection {
             case .getAllChildrenNumber: return try getAllChildrenNumber(body, into: bytes)
             case .checkNotExists: return try checkNotExists(body)
             case .checkStat: return try checkStat(body)
+            case .administer: return try server.administration.answer(body, of: self, into: bytes)
             case .childPage: return try childPage(ChildPageRequest(from: &reader), into: bytes)
             case .whoAmI: return whoAmI(into: bytes)
             case .setWatches: return try setWatches(body, hasPersistent: false)

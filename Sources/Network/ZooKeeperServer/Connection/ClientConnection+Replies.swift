@@ -26,6 +26,8 @@ extension ClientConnection {
     func replied(_ operation: OpCode, xid: Int32, zxid: Int64, bodyByteCount: Int, receivedAt: Int64, count: UInt64 = 1)
     {
         answerByteCount += bodyByteCount
+        trace.end(operation, xid: xid, replyByteCount: bodyByteCount, receivedAt: receivedAt, of: self)
+        throttle?.charge(byteCount: bodyByteCount, at: server.now)
         if operation != .ping { statistics.lastOperation = operation }
         statistics.lastXid = xid
         statistics.lastZxid = zxid
@@ -161,6 +163,7 @@ extension ClientConnection {
             answer(
                 connect: machine.connected(
                     session: event.session, timeoutMilliseconds: event.timeoutMilliseconds))
+            if event.kind == .opened { server.clientLog.opened(self) }
             lifecycle.handle(.sessionEstablished)
             server.resuming.append(self)
         case .refused:

@@ -36,6 +36,11 @@ final class ClientConnection: ChannelDuplexHandler {
     /// Binds this connection to its session; `.none` before the connect request.
     @exclusivity(unchecked) var attachment = AttachmentID.none
     @exclusivity(unchecked) var statistics = ConnectionStatistics()
+    let trace = RequestTrace()
+    /// A cache that `ClientNames` maintains.
+    var names: ClientNames?
+    /// Nil if the server has no rate limits.
+    let throttle: ConnectionThrottle?
     /// The connection's index in `ConnectionList`, which maintains it.
     var listIndex = 0
     /// When it was accepted, in nanoseconds of the monotonic clock.
@@ -104,6 +109,7 @@ final class ClientConnection: ChannelDuplexHandler {
         self.identities = identities
         encodedIdentities = identities.encoded
         acceptedAt = now
+        throttle = server.rateLimits.map(ConnectionThrottle.init)
         login = LoginState(isRequired: server.configuration.security.requiresLogin)
     }
 
@@ -260,6 +266,7 @@ final class ClientConnection: ChannelDuplexHandler {
         (cold, largeReads, isQueued) = (ColdRequests(), [], false)
         lifecycle.handle(.channelClosed)
         if hasRequests { consumeUnread() }
+        throttle?.close(at: server.now)
         machine.closed()
         kept.removeAll()
         unread = ByteBuffer()

@@ -27,7 +27,9 @@ extension ZooKeeperServer {
             // A nested quota's usage is already included in the outer one.
             let paths = Set(quotas.map { $0.path[...] })
             let outermost = quotas.filter { quota in
-                !quota.path.indices.contains { quota.path[$0] == UInt8(ascii: "/") && paths.contains(quota.path[..<$0]) }
+                !quota.path.indices.contains {
+                    quota.path[$0] == UInt8(ascii: "/") && paths.contains(quota.path[..<$0])
+                }
             }
             return [
                 ("quota_count_limit_per_namespace", name, sum(quotas, \.nodeCountMax)),
@@ -69,6 +71,7 @@ extension ZooKeeperServer {
             ("connection_request_count", "\(statistics.connectRequests)"),
             ("connection_rejected", "\(statistics.rejectedConnections)"),
             ("connection_drop_count", "\(statistics.droppedConnections)"),
+            ("slow_requests", "\(statistics.slowRequests)"), ("rate_limit_delays", "\(statistics.rateLimitDelays)"),
             ("auth_failed_count", "\(statistics.failedAuthentications)"),
             ("tls_handshake_count", "\(statistics.handshakes)"),
             ("unsuccessful_handshake", "\(statistics.failedHandshakes)"),

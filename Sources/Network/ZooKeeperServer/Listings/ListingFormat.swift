@@ -21,7 +21,8 @@ struct ListingFormat {
 
     func bytes(isJSON: Bool) -> ByteBuffer {
         guard isJSON else { return ByteBuffer(string: text) }
-        return ByteBuffer(string: jsonObject(members + [("command", .text(listing.kind.rawValue)), ("error", .none)]) + "\n")
+        return ByteBuffer(
+            string: jsonObject(members + [("command", .text(listing.kind.rawValue)), ("error", .none)]) + "\n")
     }
 
     private var pathsBySession: [(key: SessionID, value: [String])] {

@@ -57,7 +57,7 @@ final class ListingQueue {
         while results.count < listing.entries.count, lookupCount < Self.lookupCountPerStep {
             let path = listing.entries[results.count].path
             lookupCount += 2 + path.count / 256 + path.count { $0 == UInt8(ascii: "/") }
-            results.append(server.shows(path) && (listing.kind != .dump || hasParent(path, server)))
+            results.append(listing.kind == .dump ? server.shows(earlierPath: path) : server.shows(path))
         }
         let shown = results
         guard shown.count == listing.entries.count else {
@@ -70,13 +70,6 @@ final class ListingQueue {
         runOffLoop(
             server, { ListingFormat(listing, shown: shown)?.bytes(isJSON: isJSON) },
             then: { self.finish(with: $0, server) })
-    }
-
-    /// An ephemeral znode whose parent was deleted after the view is omitted, because the parent's ACL may have hidden it.
-    private func hasParent(_ path: [UInt8], _ server: ZooKeeperServer) -> Bool {
-        let end = max(path.lastIndex(of: UInt8(ascii: "/")) ?? 0, 1)
-        return server.configuration.security.showsAllNames
-            || server.engine.read { (try? $0.znode(at: path.span.bytes.extracting(first: end))) != nil }
     }
 
     private func runOffLoop<Value: Sendable>(
@@ -109,5 +102,13 @@ extension ZooKeeperServer {
         if configuration.security.showsAllNames { return true }
         return configuration.allowsUnauthenticated
             && engine.read { (try? $0.isVisible(path.span.bytes, identities: RawSpan())) == true }
+    }
+
+    /// Like `shows`, for a path that was recorded earlier. Its parent must still exist, because the ACL of a deleted parent
+    /// may have hidden it.
+    func shows(earlierPath path: [UInt8]) -> Bool {
+        if configuration.security.showsAllNames { return true }
+        let end = max(path.lastIndex(of: UInt8(ascii: "/")) ?? 0, 1)
+        return shows(path) && engine.read { (try? $0.znode(at: path.span.bytes.extracting(first: end))) != nil }
     }
 }

@@ -15,6 +15,9 @@ enum HonoredSettings {
         row("maxCnxns", .connectionCount, "Counts the plain and the secure port together."),
         row("jute.maxbuffer", .frameByteCount, "Limits requests, to at most 64 MiB. Responses have no limit."),
         row("globalOutstandingLimit", .outstandingRequests, "Applies to each server, not to the cluster."),
+        row(
+            "request_throttle_max_requests requestThrottleLimit", .deferred,
+            "The same as `globalOutstandingLimit`. The lower limit applies."),
         row("4lw.commands.whitelist", .fourLetterWords, "The default is `ruok,srvr,stat,mntr,envi,isro,conf`."),
         row("autopurge.snapRetainCount", .snapshotsKept),
         row("snapCount", .commandsPerCheckpoint, "The number of commands after which a checkpoint is written."),

@@ -68,7 +68,7 @@ enum IgnoredSettings {
             "connections are limited by number, not by rate: see maxCnxns, maxClientCnxns and aviary.maxUnauthenticated"
         ),
         row(
-            "requestThrottleLimit requestThrottleStallTime requestThrottleDropStale requestStaleLatencyCheck "
+            "requestThrottleStallTime requestThrottleDropStale requestStaleLatencyCheck "
                 + "requestStaleConnectionCheck request_throttle* request_stale_* throttledOpWaitTime "
                 + "throttled_op_wait_time largeRequestMaxBytes largeRequestThreshold advancedFlowControlEnabled",
             "an overloaded server stops reading requests instead of dropping them; see globalOutstandingLimit"),

@@ -1,0 +1,154 @@
+import CoreTypes
+import Cryptography
+import NIOCore
+import ZooKeeperWire
+
+/// Applies the rate limits to one connection.
+///
+/// A request over a limit stays in the input buffer, as if it had arrived later. It takes its tokens at once, so the
+/// connections that share an allowance proceed in turn. The server keeps reading meanwhile, and answers the pings that
+/// follow the request early. Clients match the reply to a ping by its xid, not by its position.
+final class ConnectionThrottle {
+    enum Verdict {
+        case proceed, wait
+        /// The frame is a ping that was answered early.
+        case skip
+    }
+
+    private let limits: RateLimits
+    private var allowances: [RateLimits.Allowance] = []
+    /// The number of the connection's identities when `allowances` was filled.
+    private var identityCount: Int?
+    /// The first request in the buffer, if it has taken its tokens and waits.
+    private var waiting: (until: Int64, byteCount: Int)?
+    /// The leading bytes of the buffer in which all pings have been answered.
+    private var scannedByteCount = 0
+    private var lastPingReplyAt: Int64 = 0
+    private var timer: Scheduled<Void>?
+    private var isClosed = false
+    /// Whether so much input waits that the server must stop reading.
+    private(set) var isFull = false
+
+    private static let backlogByteCountMax = 1 << 20
+    private static let headerByteCount = FrameLength.byteCount + RequestHeader.byteCount
+
+    init(_ limits: RateLimits) { self.limits = limits }
+
+    /// Decides on the first frame of the connection's input, which is complete and has `byteCount` bytes. After `wait`,
+    /// the connection resumes by itself. Otherwise the caller must consume exactly that frame.
+    func admit(frameOf byteCount: Int, in input: RawSpan, _ connection: ClientConnection) -> Verdict {
+        guard connection.machine.phase == .served, byteCount >= Self.headerByteCount else { return .proceed }
+        let operation = Self.operation(at: 0, in: input)
+        let isExempt = operation == .ping || operation == .closeSession || operation == .auth || operation == .sasl
+        if !isExempt {
+            guard !isClosed else { return .wait }
+            let until = waiting?.until ?? reserve(byteCount, connection)
+            guard until <= connection.server.now else {
+                waiting = (until, byteCount)
+                // A request that fits the backlog must not use up the memory that other clients' large requests need.
+                if byteCount <= Self.backlogByteCountMax { connection.expectNothing() }
+                wait(until: until, input, connection)
+                return .wait
+            }
+        }
+        timer.take()?.cancel()
+        (waiting, isFull) = (nil, false)
+        defer { scannedByteCount = max(scannedByteCount - byteCount, 0) }
+        return operation == .ping && scannedByteCount > 0 ? .skip : .proceed
+    }
+
+    /// Charges the bytes of a reply, which delays later requests.
+    func charge(byteCount: Int, at now: Int64) {
+        for allowance in allowances { allowance.bytes.take(byteCount, at: now) }
+    }
+
+    /// Returns the tokens of a request that will never run, and releases the allowances.
+    func close(at now: Int64) {
+        isClosed = true
+        timer.take()?.cancel()
+        for allowance in exchange(&allowances, with: []) {
+            if let waiting {
+                allowance.requests.take(-1, at: now)
+                allowance.bytes.take(-waiting.byteCount, at: now)
+            }
+            limits.release(allowance, at: now)
+        }
+    }
+
+    private static func operation(at offset: Int, in input: RawSpan) -> OpCode {
+        OpCode(rawValue: input.integer(bigEndianAt: offset + headerByteCount - 4, Int32.self))
+    }
+
+    /// Takes the tokens for a request, and returns when it may run.
+    private func reserve(_ byteCount: Int, _ connection: ClientConnection) -> Int64 {
+        if identityCount != connection.identities.proven.count { findAllowances(connection) }
+        let now = connection.server.now
+        var until = now
+        for allowance in allowances {
+            until = max(until, allowance.requests.readyAt, allowance.bytes.readyAt)
+            allowance.requests.take(1, at: now)
+            allowance.bytes.take(byteCount, at: now)
+        }
+        if until > now { connection.server.clientLog.rateLimited(connection) }
+        return until
+    }
+
+    private func findAllowances(_ connection: ClientConnection) {
+        let identities = connection.identities.proven
+        identityCount = identities.count
+        // A digest identity includes the hash of its password, so a client cannot use up another user's allowance.
+        var keys = identities.map { identity in
+            let bytes = identity.scheme + [0] + identity.id
+            return RateLimits.Key(scope: .user, name: Digest.sha256.hash(bytes))
+        }
+        keys.append(RateLimits.Key(scope: .address, name: connection.identities.address))
+        keys.append(RateLimits.Key(scope: .session, name: Array(hexadecimal(connection.machine.session).utf8)))
+        if identities.contains(.init("super", "")) { keys = [] }
+        for former in exchange(&allowances, with: keys.compactMap(limits.acquire)) {
+            limits.release(former, at: connection.server.now)
+        }
+    }
+
+    private func wait(until: Int64, _ input: RawSpan, _ connection: ClientConnection) {
+        let (server, period) = (connection.server, Int64(connection.machine.timeoutMilliseconds) * 1_000_000 / 12)
+        if lastPingReplyAt == 0 { lastPingReplyAt = server.now }
+        answerPings(in: input, connection)
+        isFull = input.byteCount >= Self.backlogByteCountMax
+        if isFull {
+            // The client's pings cannot arrive now, so assume one. The zxid -1 marks the reply as unsolicited.
+            server.heard(from: connection.machine.session, connection.attachment)
+            connection.lastContactAt = server.now
+            if server.now - lastPingReplyAt >= period { replyToPing(zxid: -1, connection) }
+        }
+        guard timer == nil else { return }
+        let delay = max(min(until - server.now, period), 1_000_000)
+        timer = server.eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(delay)) {
+            self.timer = nil
+            server.noteTime()
+            server.noteInput(of: connection)
+        }
+    }
+
+    private func answerPings(in input: RawSpan, _ connection: ClientConnection) {
+        let (server, start) = (connection.server, scannedByteCount)
+        while input.byteCount - scannedByteCount >= Self.headerByteCount {
+            let byteCount = FrameLength.byteCount + Int(input.integer(bigEndianAt: scannedByteCount, Int32.self))
+            // An invalid frame is reported when it becomes the first one.
+            guard byteCount >= Self.headerByteCount, byteCount <= input.byteCount - scannedByteCount else { break }
+            if Self.operation(at: scannedByteCount, in: input) == .ping {
+                connection.statistics.received += 1
+                server.statistics.received += 1
+                replyToPing(zxid: server.appliedZxid, connection)
+            }
+            scannedByteCount += byteCount
+        }
+        guard scannedByteCount > start else { return }
+        server.heard(from: connection.machine.session, connection.attachment)
+        connection.lastContactAt = server.now
+    }
+
+    private func replyToPing(zxid: Int64, _ connection: ClientConnection) {
+        lastPingReplyAt = connection.server.now
+        connection.reply(.ping, xid: SpecialXid.ping, zxid: zxid, body: RawSpan(), receivedAt: lastPingReplyAt)
+    }
+}
