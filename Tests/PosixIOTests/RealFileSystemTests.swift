@@ -19,6 +19,20 @@ struct RealFileSystemTests {
         #expect(try read(file, count: 10) == [0, 0, 1])
     }
 
+    @Test("removal never follows a symbolic link that has replaced a directory")
+    func removalIgnoresLinks() throws {
+        let directory = try ScratchDirectory("links")
+        let (files, work, other) = (RealFileSystem(), directory.path.appending("work"), directory.path.appending("other"))
+        for folder in [work.appending("deep"), other] {
+            try files.createDirectories(folder)
+            _ = try files.open(folder.appending("file"), [.write, .create])
+        }
+        try #require(symlink(other.string, work.appending("deep/link").string) == 0)
+        #expect(throws: FileError.self) { try files.removeContents(of: work.appending("deep/link")) }
+        try files.removeAll(work)
+        #expect(try files.list(directory.path) == ["other"] && files.list(other) == ["file"])
+    }
+
     @Test(
         "a large file is removed gradually, and stays intact if it is open or has another link",
         arguments: ["", "open", "link"])

@@ -4,7 +4,7 @@ package import ReplicaEngine
 package import SystemPackage
 
 /// A uniquely named temporary directory, which is removed when this object is released.
-package final class ScratchDirectory {
+package final class ScratchDirectory: Sendable {
     package let path: FilePath
     private let fileSystem = RealFileSystem()
 
@@ -27,7 +27,7 @@ package final class ScratchDirectory {
     /// Unlinks the directory's files. Open files stay usable, and leave nothing behind if the process is killed.
     package func empty() throws(EngineError) {
         do throws(FileError) {
-            for name in try fileSystem.list(path) { try fileSystem.remove(path.appending(name)) }
+            try fileSystem.removeContents(of: path)
         } catch {
             throw EngineError(file: error, purpose: "cannot remove the temporary files")
         }

@@ -172,6 +172,30 @@ int aviary_shrink_unreachable(int descriptor, const char *directory) {
 
 int aviary_remove(const char *path) { return remove(path) == 0 ? 0 : -errno; }
 
+// Works through descriptors, because another user may replace a directory with a symbolic link at any time.
+static int remove_tree(int parent, const char *name, int keeps_top, int levels_left) {
+    int descriptor = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (descriptor < 0) {
+        if (keeps_top || (errno != ENOTDIR && errno != ELOOP)) return -errno;
+        return unlinkat(parent, name, 0) == 0 ? 0 : -errno;
+    }
+    DIR *entries = levels_left > 0 ? fdopendir(descriptor) : NULL;
+    if (!entries) {
+        close(descriptor);
+        return levels_left > 0 ? -ENOMEM : -ELOOP;
+    }
+    int outcome = 0;
+    for (struct dirent *entry; outcome == 0 && (entry = readdir(entries));) {
+        if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0) continue;
+        if (unlinkat(descriptor, entry->d_name, 0) != 0) outcome = remove_tree(descriptor, entry->d_name, 0, levels_left - 1);
+    }
+    closedir(entries);
+    if (outcome != 0 || keeps_top) return outcome;
+    return unlinkat(parent, name, AT_REMOVEDIR) == 0 ? 0 : -errno;
+}
+
+int aviary_remove_tree(const char *path, int keeps_top) { return remove_tree(AT_FDCWD, path, keeps_top, 32); }
+
 int aviary_exists(const char *path) {
     struct stat status;
     if (lstat(path, &status) == 0) return 1;

@@ -30,7 +30,7 @@ extension FileSystem {
         try syncDirectory(directory)
     }
 
-    /// Removes a file, or a directory with everything in it.
+    /// The implementation for file systems without symbolic links.
     package func removeAll(_ path: FilePath) throws(FileError) {
         if (try? remove(path)) != nil { return }
         for name in try list(path) { try removeAll(path.appending(name)) }

@@ -18,6 +18,8 @@ package protocol FileSystem: AnyObject, Sendable {
 
     /// Removes a file, or a directory that is empty.
     func remove(_ path: FilePath) throws(FileError)
+    /// Removes a file, or a directory with everything in it. Follows no symbolic link at or below `path`.
+    func removeAll(_ path: FilePath) throws(FileError)
     /// Removes a large file in steps, with pauses of at most a second in total, because discarding many blocks at once
     /// stalls the disk. A file that is still open or has another hard link keeps its contents.
     func removeGradually(_ path: FilePath) throws(FileError)

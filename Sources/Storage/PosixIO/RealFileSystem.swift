@@ -45,6 +45,17 @@ package final class RealFileSystem: FileSystem {
         if outcome < 0 { throw FileError(.remove, path, errno: Errno(rawValue: -outcome)) }
     }
 
+    package func removeAll(_ path: FilePath) throws(FileError) {
+        let outcome = unsafe aviary_remove_tree(path.string, 0)
+        if outcome < 0 { throw FileError(.remove, path, errno: Errno(rawValue: -outcome)) }
+    }
+
+    /// Empties a directory. Fails if `path` is a symbolic link.
+    package func removeContents(of path: FilePath) throws(FileError) {
+        let outcome = unsafe aviary_remove_tree(path.string, 1)
+        if outcome < 0 { throw FileError(.remove, path, errno: Errno(rawValue: -outcome)) }
+    }
+
     package func removeGradually(_ path: FilePath) throws(FileError) {
         let outcome = unsafe aviary_remove_gradually(path.string, path.removingLastComponent().string)
         if outcome < 0 { throw FileError(.remove, path, errno: Errno(rawValue: -outcome)) }

@@ -49,8 +49,7 @@ extension DataDirectory {
         }
         try write(.restored(identity, base))
         do throws(FileError) {
-            for name in try fileSystem.list(made) { try fileSystem.remove(made.appending(name)) }
-            try fileSystem.remove(made)
+            try fileSystem.removeAll(made)
         } catch {
             throw EngineError(
                 file: error, purpose: "cannot move the new directory into place (run the same command again)")

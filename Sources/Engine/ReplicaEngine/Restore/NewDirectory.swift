@@ -32,8 +32,8 @@ package struct NewDirectory {
         var random = SystemRandomNumberGenerator()
         let identity = ReplicaIdentity(replica: .none, incarnation: Incarnation(Identifier128(using: &random)))
         try directory.write(.restored(identity, nil))
-        // Remove the files of an interrupted run.
-        let leftovers = try names(in: directory.storePath)
+        // Remove the files of an interrupted run, and no others: the folder may be a symbolic link to anywhere.
+        let leftovers = try names(in: directory.storePath).filter { $0.hasPrefix("znodes.mdb") }
         do throws(FileError) {
             for name in leftovers { try fileSystem.remove(directory.storePath.appending(name)) }
         } catch {
@@ -57,7 +57,7 @@ package struct NewDirectory {
         name == "lost+found" || name.first.map { ".#@~$".contains($0) } == true
     }
 
-    /// Whether a name is that of a work folder, in which the snapshot to restore is assembled.
+    /// Whether a name is that of a work folder, in which the store to restore is assembled.
     static func isWork(_ name: String) -> Bool {
         name.hasPrefix("restoring-") && name.utf8.count == 42 && name.dropFirst(10).allSatisfy(\.isHexDigit)
     }

@@ -38,6 +38,8 @@ int aviary_make_directory(const char *path);
 void aviary_inherit_owner(const char *directory, const char *name, const char *model);
 int aviary_rename(const char *source, const char *target);
 int aviary_remove(const char *path);
+// Removes a file or a whole directory, or only its contents. Follows no symbolic link at or below `path`.
+int aviary_remove_tree(const char *path, int keeps_top);
 int aviary_remove_gradually(const char *path, const char *directory);
 // Frees the last 4 MiB of a removed file that nothing else can read. Returns whether it did.
 int aviary_shrink_unreachable(int descriptor, const char *directory);
