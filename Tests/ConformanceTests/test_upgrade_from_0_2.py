@@ -1,6 +1,7 @@
 """Release 0.2 has another TLS library, and ignores some settings that this version honors."""
 
 import pathlib
+import shutil
 
 import pytest
 
@@ -131,3 +132,35 @@ def test_new_forms_of_server_lines_wait_for_the_last_upgrade(former, tmp_path, l
         cluster.start(three)
         wait_until(lambda: "4 joins" in aviaryctl("cluster", "add", one.data, line, status=(0, 1)), 20, "it joins")
         cluster.check_no_crash()
+
+
+@pytest.mark.parametrize("is_upgrade", [True, False])
+def test_a_restored_server_changes_its_release_during_the_bootstrap(former, server, tmp_path, is_upgrade):
+    server.find = lambda: former
+    aviaryctl("create", "/kept", "-s", server.start().hosts)
+    aviaryctl("snapshot", server.data, "--to", tmp_path / "backup")
+    with Cluster(tmp_path, 3) as cluster:
+        for replica in cluster:
+            replica.program = former if is_upgrade else None
+            aviaryctl("restore", tmp_path / "backup", replica.data)
+        late = cluster[3]
+        # The copy is the state of a server that greeted its peers, and crashed before it wrote the bootstrap record.
+        late.launch()
+        wait_until(lambda: "replica 3" in (late.data / "identity").read_text(), 20, "the directory is prepared")
+        late.kill()
+        shutil.copytree(late.data, tmp_path / "copy", ignore=shutil.ignore_patterns("control"))
+        cluster.start()
+        for replica in cluster:
+            replica.kill()
+        shutil.rmtree(late.data)
+        (tmp_path / "copy").rename(late.data)
+        cluster.start(cluster[1], cluster[2])
+        if not is_upgrade:
+            late.program = former
+            assert "identity" in late.refuse()
+        late.program = None
+        cluster.start(late)
+        with kazoo(late) as writer, kazoo(cluster[1]) as reader:
+            stat = writer.create("/new", include_data=True)[1]
+            reader.sync("/")
+            assert reader.exists("/new") == stat

@@ -99,10 +99,11 @@ struct RestoreTests {
     func epochEncoding() {
         let cluster = RestoreEpoch(at: WallClockTime(rawValue: 1_767_225_600_005)).clusterID(
             from: Identifier128(high: 7, low: .max))
-        #expect(cluster.value == Identifier128(high: 7, low: 0xFFFF_F000_0000_0005))
+        #expect(cluster.value == Identifier128(high: 0xE90C_E90C_0000_0007, low: 0xFFFF_F000_0000_0005))
+        #expect(RestoreEpoch(of: ClusterID(Identifier128(high: 7, low: 5))) == nil)
         for (zxid, first) in [(0x1_0000_0000_0009, 0x2_0000_0000_1400), (9, 9)] as [(UInt64, UInt64)] {
             let base = RestoredBase(slot: Slot(rawValue: 1), zxid: Zxid(rawValue: zxid), digest: 0)
-            #expect(RestoreEpoch(of: cluster).lastZxid(after: base).rawValue == first)
+            #expect(RestoreEpoch(of: cluster)?.lastZxid(after: base).rawValue == first)
             let bytes = BootstrapFacts(configuredVoters: [], founding: nil, base: base).bytes
             #expect(bytes.last == (zxid == first ? 0 : 0xFF), "a release without epochs must see another digest")
         }

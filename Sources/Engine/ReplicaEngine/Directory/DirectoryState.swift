@@ -29,6 +29,8 @@ package enum DirectoryState: Equatable, Sendable {
     /// The format version for a member that has an extended server ID (one that differs from its one-byte replica
     /// number), or whose cluster had such an ID among its initial members.
     private static let versionOfServerIDs = 5
+    /// Keeps releases without a `RestoreEpoch` out of a directory that may have taken part in a bootstrap with one.
+    private static let epochLine = "epoch pending"
     /// A longer file is not a valid identity. The largest membership, with the longest IDs, needs three fifths of this size.
     static let byteCountMax = 8_192
 
@@ -76,6 +78,7 @@ package enum DirectoryState: Equatable, Sendable {
         case .restored(_, let base):
             version = DirectoryState.versionOfRestored
             more = ["base \(base?.text ?? "none")"]
+            if identity.replica != .none, base?.needsEpoch == true { more.append(DirectoryState.epochLine) }
         }
         let lines =
             [
@@ -147,7 +150,8 @@ package enum DirectoryState: Equatable, Sendable {
         }
         let own = ReplicaIdentity(replica: ReplicaID(rawValue: replica), incarnation: Incarnation(incarnation))
         if version == DirectoryState.versionOfRestored {
-            guard cluster == "none", lines.count == 4, let text = DirectoryState.value("base", lines[3]) else {
+            guard cluster == "none", lines.count == 4 || lines.dropFirst(4) == [DirectoryState.epochLine],
+ let text = DirectoryState.value("base", lines[3]) else {
                 return nil
             }
             let base = RestoredBase(text)

@@ -149,8 +149,9 @@ struct EngineOpening {
         report.checkpointSlot = tree.appliedSlot
         let base = known == nil ? try directory.restoredBase(in: &tree) : nil
         if let base {
-            let epoch = options.cluster.map { RestoreEpoch(of: $0.founding.cluster) } ?? RestoreEpoch(at: wallClock())
-            try epoch.begin(in: &tree, store, after: base)
+            let epoch: RestoreEpoch? =
+                if let cluster = options.cluster { .init(of: cluster.founding.cluster) } else { .init(at: wallClock()) }
+            try epoch?.begin(in: &tree, store, after: base)
         }
         var (log, recovered) = try openLog(directory, known, after: tree.appliedSlot, mayBegin: base != nil)
         recovered.applyBase()

@@ -11,18 +11,25 @@ package struct RestoreEpoch: Equatable, Sendable {
     private static let origin: Int64 = 1_767_225_600_000
     /// The bits of a cluster ID that hold `milliseconds`.
     private static let mask: UInt64 = 1 << 44 - 1
+    /// The upper 32 bits of a cluster ID that carries an epoch.
+    private static let tag: UInt64 = 0xE90C_E90C
     private static let zxidCountPerMillisecond: UInt64 = 1_024
 
     package init(at time: WallClockTime) {
         milliseconds = min(UInt64(max(time.rawValue, Self.origin) - Self.origin), Self.mask)
     }
 
-    /// The epoch on which the members of a cluster agreed together with its ID.
-    init(of cluster: ClusterID) { milliseconds = cluster.value.low & Self.mask }
+    /// The epoch on which the members of a cluster agreed together with its ID. Nil if a release without epochs drew
+    /// the ID, so that no member uses one.
+    init?(of cluster: ClusterID) {
+        guard cluster.value.high >> 32 == Self.tag else { return nil }
+        milliseconds = cluster.value.low & Self.mask
+    }
 
     /// Returns a cluster ID that carries this epoch, and takes its other bits from `random`.
     package func clusterID(from random: Identifier128) -> ClusterID {
-        ClusterID(Identifier128(high: random.high, low: random.low & ~Self.mask | milliseconds))
+        let high = Self.tag << 32 | random.high & 0xFFFF_FFFF
+        return ClusterID(Identifier128(high: high, low: random.low & ~Self.mask | milliseconds))
     }
 
     /// The zxid after which a cluster with this base begins. Rounding gives different backups of one cluster the same
