@@ -12,7 +12,7 @@ from support.control import aviaryctl, aviaryctl_json, aviaryctl_lines, znodes
 from support.server import Aviary, wait_until
 from support.wire import Op, Wire, create_body
 
-UNUSABLE = 73
+DAMAGED, UNUSABLE = 65, 73
 
 
 @pytest.fixture
@@ -166,3 +166,50 @@ def test_each_restore_has_higher_zxids(server, tmp_path, is_clustered):
                     last = client.last_zxid
             for each in servers:
                 each.kill()
+
+
+def test_the_history_before_a_snapshot_from_a_peer_can_be_restored(tmp_path, archive):
+    with Cluster(tmp_path, 3, settings={"aviary.peerLogMegabytes": 0}) as cluster:
+        cluster[3].settings["aviary.archiveDir"] = archive
+        cluster.start()
+        before = create(cluster[3], "/before").czxid
+        assert cluster[3].stop() == 0
+        with kazoo(cluster.leader()) as client:
+            for _ in range(70):
+                skipped = client.set("/before", bytes(1_000_000)).mzxid
+        for replica in cluster.running:
+            aviaryctl("snapshot", replica.data)
+        cluster.start(cluster[3])
+        create(cluster[3], "/later")
+        assert cluster[3].figure("snapshots_installed") > 0 and cluster[3].stop() == 0
+    assert znodes(archive, "--to-zxid", before)["/before"]["version"] == 0
+    assert aviaryctl_lines("log", "grep", "/before", archive)[0]["zxid"] == before
+    assert "received as a snapshot" in aviaryctl("store", "ls", archive, "--to-zxid", skipped - 1, status=DAMAGED)
+    assert "/later" in znodes(archive)
+    aviaryctl("verify", archive)
+
+
+def test_every_source_can_be_read(server, archive, tmp_path):
+    server.settings["aviary.archiveIntervalSeconds"] = 1
+    past = create(server.start(), "/old").czxid
+    create(server, "/new")
+    snapshot = aviaryctl_json("snapshot", server.data)["file"]
+    wait_until_archived(server)
+    for number, source in enumerate((server.data, archive, snapshot)):
+        aviaryctl("verify", source, "--replay")
+        summary = aviaryctl_json("inspect", source)
+        assert summary["znodes"] == 6 and "would_start" not in summary
+        assert [child["name"] for child in aviaryctl_lines("store", "ls", source)] == ["new", "old", "zookeeper"]
+        point = [] if source == snapshot else ["--to-zxid", past]
+        assert aviaryctl_json("export-zookeeper", source, tmp_path / f"{number}", *point)["znodes"] == (5 if point else 6)
+        if point:
+            assert [child["name"] for child in aviaryctl_lines("store", "ls", source, *point)] == ["old", "zookeeper"]
+            aviaryctl("store", "get", source, "/new", *point, status=66)
+            assert "+ /new" in aviaryctl("snapshot", "diff", source, snapshot, *point, status=1)
+    assert "in use" in aviaryctl("export-zookeeper", server.data, tmp_path / "newest", status=UNUSABLE)
+    for source in (archive, server.data):
+        segment = min(source.glob("*/log-*"))
+        with open(segment, "r+b") as file:
+            file.seek(segment.read_bytes().index(b"/old"))
+            file.write(b"?")
+        assert "DAMAGED log" in aviaryctl("verify", source, status=DAMAGED)

@@ -5,6 +5,7 @@
 
 import collections
 import concurrent.futures
+import contextlib
 import json
 import os
 import pathlib
@@ -16,10 +17,12 @@ import pytest
 
 from support.clients import kazoo
 from support.control import UNPRIVILEGED, aviaryctl
-from support.server import Aviary
+from support.disk import SmallDisk
+from support.server import Aviary, ServerFailure
+from support.wire import Closed, Wire
 
 BLOCK = 4096
-GOOD, DAMAGED, UNUSABLE = 0, 65, 73
+GOOD, DAMAGED, UNUSABLE, LOSSY = 0, 65, 73, 74
 
 
 class Origin:
@@ -104,13 +107,18 @@ def harm(folder: pathlib.Path, generator: random.Random) -> str:
     return f"{kind} {path.relative_to(folder)}"
 
 
+def copy(source: pathlib.Path, target: pathlib.Path) -> pathlib.Path:
+    subprocess.run(["cp", "-a", "--sparse=always", source, target], check=True)
+    shutil.rmtree(target / "control", ignore_errors=True)
+    return target
+
+
 def try_one(origin: Origin, place: pathlib.Path, seed: int) -> str:
     """Harms a copy, and holds what is said against what there was."""
     generator = random.Random(seed)
     number = generator.randrange(2)
     folder = place / f"{seed}"
-    subprocess.run(["cp", "-a", "--sparse=always", origin.folders[number], folder], check=True)
-    (folder / "control").is_dir() and shutil.rmtree(folder / "control")
+    copy(origin.folders[number], folder)
     try:
         faults = [harm(folder, generator) for _ in range(generator.randint(1, 5))]
         if seed % 40 == 0:
@@ -173,3 +181,84 @@ def test_what_is_said_of_damage_is_true(tmp_path, request, report):
         outcomes = collections.Counter(pool.map(lambda seed: try_one(origin, tmp_path, seed), range(first, first + count)))
     report(f"damage campaign: {dict(outcomes)}")
     assert outcomes["refused"] and outcomes["whole"]
+
+
+def writes(znodes: dict | None) -> set:
+    """Each znode of the origin was created, and set at most once."""
+    return {(path, step) for path, (*_, version) in (znodes or {}).items() if path.startswith("/a/") for step in range(version + 1)}
+
+
+def writes_after_a_start(folder: pathlib.Path) -> set:
+    """The writes that clients can read if the operator only starts the server."""
+    found = {}
+    with Aviary(folder.parent) as server, contextlib.suppress(ServerFailure, Closed, ConnectionError):
+        server.data = folder
+        with Wire(server.start().port) as wire:
+            wire.connect()
+            for path in (f"/a/{number}" for number in range(120)):
+                if not (reply := wire.exists(path)).error:
+                    found[path] = (reply.body.version,)
+    return writes(found)
+
+
+def follow_advice(folder: pathlib.Path, wrapper=()) -> str:
+    """Repairs, and adds --lossy if the repair suggests it."""
+    statuses = (GOOD, DAMAGED, UNUSABLE, LOSSY)
+    said = aviaryctl("repair", folder, status=statuses, wrapper=wrapper)
+    return said + (aviaryctl("repair", folder, "--lossy", status=statuses, wrapper=wrapper) if "--lossy" in said else "")
+
+
+def follow_advice_despite(obstacle: str, harmed: pathlib.Path, generator: random.Random) -> pathlib.Path:
+    """Returns a copy of the directory after an attempt to repair it, with the obstacle removed again."""
+    with SmallDisk(harmed.parent / "disk", 256 << 20) as disk:
+        data = copy(harmed, disk.view / "data")
+        file = generator.choice(sorted(data.rglob("*")))
+        if obstacle == "wrong owner":
+            os.chown(file, 54321, -1) if os.geteuid() == 0 else file.chmod(0)
+        elif obstacle == "read-only mount":
+            disk.remount("ro")
+        else:
+            disk.fill(leaving=generator.choice([0, generator.randrange(1 << 18), generator.randrange(1 << 21)]))
+        follow_advice(disk.folder / "data", disk.wrapper + UNPRIVILEGED)
+        if obstacle == "wrong owner" and file.exists():
+            file.chmod(0o700)
+        return copy(data, harmed.parent / "obstructed")
+
+
+def compare_remedies(origin: Origin, place: pathlib.Path, seed: int) -> str:
+    generator = random.Random(seed)
+    number, obstacle = generator.randrange(2), ("wrong owner", "read-only mount", "full disk")[seed % 3]
+    place.mkdir()
+    harmed = copy(origin.folders[number], place / "harmed")
+    faults = [harm(harmed, generator) for _ in range(generator.randint(0, 4))]
+    if seed % 2 and (segment := min(harmed.glob("log/log-*"), default=None)):
+        os.truncate(segment, size := generator.randrange(1 << 20))
+        faults.append(f"truncate {segment.name} to {size}")
+    advised, rebuilt = copy(harmed, place / "advised"), copy(harmed, place / "rebuilt")
+    said = follow_advice(advised)
+    context = f"seed {seed}: {faults}, {obstacle}:\n{said}"
+    kept = writes(dump(advised))
+    obstructed = follow_advice_despite(obstacle, harmed, generator)
+    follow_advice(obstructed)
+    assert writes(dump(obstructed)) == kept, f"the obstacle changed the result; {context}"
+    run("rebuild", rebuilt)
+    assert not writes(dump(rebuilt)) - kept, f"a rebuild keeps more; {context}"
+    assert not writes_after_a_start(harmed) - kept, f"a start keeps more; {context}"
+    shutil.rmtree(place)
+    return "all kept" if kept == writes(origin.znodes[number]) else "some kept" if kept else "none kept"
+
+
+@pytest.mark.campaign
+def test_no_advice_loses_a_write_that_a_gentler_step_keeps(tmp_path, request, report):
+    """The gentler steps are a start, a rebuild, and removing an obstacle first."""
+    first = request.config.getoption("--seed") or 1
+    seeds = range(first, first + request.config.getoption("--damages") // 8)
+    origin = Origin(tmp_path)
+    assert writes_after_a_start(copy(origin.folders[1], tmp_path / "intact")) == writes(origin.znodes[1])
+    with concurrent.futures.ThreadPoolExecutor(3) as pool:
+        trials = [pool.submit(compare_remedies, origin, tmp_path / f"{seed}", seed) for seed in seeds]
+    failures = [f"seed {seed}: {trial.exception()}" for seed, trial in zip(seeds, trials) if trial.exception()]
+    assert not failures, "\n".join(failures)
+    outcomes = collections.Counter(trial.result() for trial in trials)
+    report(f"advice campaign from seed {first}: {dict(outcomes)}")
+    assert outcomes["all kept"] and outcomes["some kept"]

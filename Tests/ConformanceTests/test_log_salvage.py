@@ -130,3 +130,12 @@ def test_a_destroyed_next_segment_leaves_the_end_in_doubt(server):
     aviaryctl("repair", server.data, status=LOSSY)
     assert "LOST" in aviaryctl("repair", server.data, "--lossy")
     assert set(PATHS) <= set(znodes(server.data))
+
+
+def test_the_advice_mentions_writes_that_only_a_corrupt_store_has(server):
+    server.stop()
+    corrupt(server, PATHS[12])
+    store = server.data / "store/znodes.mdb"
+    store.write_bytes(store.read_bytes().replace(b"record-00", b"record-0/"))
+    assert "store get" in aviaryctl("repair", server.data, status=LOSSY)
+    aviaryctl("store", "get", server.data, PATHS[12])

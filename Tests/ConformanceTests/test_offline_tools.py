@@ -35,7 +35,7 @@ def server(tmp_path):
             time.sleep(0.01)
             client.delete("/config", recursive=True)
             client.create("/later")
-            assert "in use" in aviaryctl("inspect", own.data, status=IN_USE)
+            assert "in use" in aviaryctl("repair", own.data, status=IN_USE)
             own.kill()
         yield own
 

@@ -1,10 +1,17 @@
 import ArgumentParser
 import CoreTypes
+import ReplicaEngine
+import Synchronization
+import ToolOutput
 
 @main
 enum Main {
     static func main() async {
         ProcessExit.install()
+        let reporters = Mutex<[String: ProgressReporter]>([:])
+        WorkProgress.setHandler { activity, done, total, unit in
+            reporters.withLock { $0[activity, default: ProgressReporter()].note(activity, done, of: total, unit) }
+        }
         await AviaryControl.main()
     }
 }
@@ -19,9 +26,9 @@ struct AviaryControl: AsyncParsableCommand {
             znodes.
             """,
         discussion: """
-            Commands that check or change a data directory need the server or embedding program stopped, and \
-            refuse a directory that is in use. The commands log, store, snapshot and restore-subtree also read the \
-            directory of a running server.
+            Commands that change a data directory need the server or embedding program stopped, and \
+            refuse a directory that is in use. Read-only commands also accept the directory of a running server, an \
+            archive or a snapshot.
 
             Exit status: 0 success; 1 the server refused the request, or the snapshots differ; 64 invalid command \
             line; 65 corrupt or invalid data; 66 the znode or session does not exist; 69 no server responded in time, or the \

@@ -1,6 +1,7 @@
 import ArgumentParser
 import CoreTypes
 import DirectoryTools
+import Glibc
 import ReplicaEngine
 import SystemPackage
 import ToolOutput
@@ -13,6 +14,12 @@ struct DirectoryOptions: ParsableArguments {
         name: .customLong("log-dir"),
         help: "The transaction log directory (dataLogDir), if it is separate from the data directory.")
     var logDirectory: String?
+
+    /// Whether a file was given instead, which some commands take to be a snapshot.
+    var isFile: Bool {
+        var status = stat()
+        return stat(directory, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
+    }
 }
 
 /// The location of the archive, which holds older log segments and snapshots.
@@ -65,6 +72,19 @@ struct PointInTimeOptions: ParsableArguments {
             of: directory, at: moment.point, from: base.map { FilePath($0) }, to: file, isLossy: lossy)
         past.requiredSlot = slot
         let written = try past.run { printError($0) }
+        reportLoss(written)
+        return written
+    }
+
+    /// Like `write`, but builds a store.
+    func build(_ directory: StoppedDirectory, in scratch: ScratchDirectory) throws(EngineError) -> PointInTimeStore {
+        let state = PointInTimeTree(of: directory, at: moment.point, from: base.map { FilePath($0) }, isLossy: lossy)
+        let store = try PointInTimeStore(state, in: scratch) { printError($0) }
+        reportLoss(store.contents)
+        return store
+    }
+
+    private func reportLoss(_ written: PointInTimeSnapshot.Written) {
         if written.laterSlotCount > 0 {
             printError(
                 """
@@ -77,7 +97,6 @@ struct PointInTimeOptions: ParsableArguments {
         if let reason = written.lostLog {
             printError("LOST: the writes after slot \(written.slot.rawValue): \(reason)")
         }
-        return written
     }
 }
 

@@ -14,7 +14,8 @@ struct InspectCommand: ParsableCommand {
         abstract: "Summarize a data directory, and report whether the server would start.",
         discussion: """
             Reads only what a server reads at startup, and changes nothing. To find corruption elsewhere, use \
-            "aviaryctl verify", which reads every byte.
+            "aviaryctl verify", which reads every byte. You can also give a snapshot file, an archive or the \
+            directory of a running server. The last two are rebuilt in a temporary directory.
 
             Example:
               aviaryctl inspect /var/lib/aviary
@@ -22,13 +23,16 @@ struct InspectCommand: ParsableCommand {
             """)
 
     @OptionGroup var place: DirectoryOptions
+    @OptionGroup var scratch: ScratchOptions
     @Flag(help: "Print one JSON object.")
     var json = false
 
     func run() throws {
+        if place.isFile { return try VerifySnapshot.parse([place.directory] + (json ? ["--json"] : [])).run() }
         let summary: DirectorySummary
         do throws(EngineError) {
-            summary = try DirectorySummary(StoppedDirectory(place.directory, logDirectory: place.logDirectory))
+            let directory = try StoppedDirectory.history(at: place.directory, logDirectory: place.logDirectory, archive: nil, scratch: scratch.prefix)
+            summary = try DirectorySummary(directory, scratch: scratch.prefix)
         } catch {
             printError("aviaryctl: \(error)")
             throw ExitCode(error)
@@ -51,11 +55,13 @@ struct InspectCommand: ParsableCommand {
                 ))
             let time = found.lastTime == .zero ? "" : ", written \(TimeText.text(found.lastTime))"
             rows.append(("last zxid", "\(hexadecimal(found.lastZxid.rawValue))\(time)"))
+        }
+        if let found = summary.contents, summary.hasStore {
             rows.append(("store", "checkpoint at slot \(found.checkpointSlot.rawValue), \(size(found.storeByteCount))"))
         }
         if let log = summary.log {
             let found = log.recovered
-            let end = found.report.wasCleanStop ? "after a clean stop" : "after an unclean stop"
+            let end = found.report.wasCleanStop ? "after a clean stop" : summary.hasStore ? "after an unclean stop" : "not closed"
             let unsafe = found.report.wasUnsafeNoSync ? ", UNSAFE: written without syncs" : ""
             rows.append(("log", "\(log.segmentCount) segments, \(size(log.byteCount)), \(end)\(unsafe)"))
             rows.append(
@@ -75,7 +81,7 @@ struct InspectCommand: ParsableCommand {
         }
         for notice in summary.notices { rows.append(("notice", notice)) }
         for problem in summary.problems { rows.append(("PROBLEM", problem)) }
-        if summary.problems.isEmpty {
+        if summary.problems.isEmpty, summary.hasStore {
             rows.append(
                 ("verdict", "the server would start with all its data; run aviaryctl verify to check every byte"))
         }
@@ -158,7 +164,7 @@ struct InspectCommand: ParsableCommand {
             ]
         }
         members.append(("snapshots", .list(summary.snapshots.map { .object(self.members($0)) })))
-        return members
+        return members.filter { summary.hasStore || !["would_start", "checkpoint_slot", "store_bytes"].contains($0.name) }
     }
 
     private func members(_ snapshot: DirectorySummary.Snapshot) -> [(name: String, value: JSONValue)] {

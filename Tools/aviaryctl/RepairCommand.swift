@@ -63,7 +63,7 @@ struct RepairCommand: ParsableCommand {
             let plan = try repair.plan()
             var done: [String] = []
             let isWanted = !isDryRun && !plan.steps.isEmpty && agrees(plan)
-            if isWanted { for step in plan.steps { done.append(try repair.run(step)) } } else { repair.discard() }
+            if isWanted { for step in plan.steps { done.append(try repair.run(step)) } }
             report(plan, done, isWanted: isWanted)
             isBeyondRepair = !plan.obstacles.isEmpty
             isWhole = plan.obstacles.isEmpty && (plan.steps.isEmpty || isWanted)
@@ -80,6 +80,7 @@ struct RepairCommand: ParsableCommand {
         guard !yes, isatty(STDIN_FILENO) == 1 else { return true }
         for step in plan.steps { printError(text(step)) }
         for line in plan.steps.flatMap({ lost($0) }) { printError("LOST: \(line)") }
+        for notice in plan.notices { printError(notice) }
         printError("Continue? [y/N]")
         return readLine()?.lowercased().hasPrefix("y") ?? false
     }
@@ -119,15 +120,16 @@ struct RepairCommand: ParsableCommand {
             "truncate the log at \(place): the data there cannot be verified, and may have been acknowledged"
         case .copySlots: "copy the missing log records from \(from.joined(separator: ", "))"
         case .rebuildStore: "rebuild the store from the snapshot and the log"
-        case .resetForNewCluster(let written):
-            "recreate the directory from the \(written.znodeCount) recoverable znodes, and end all sessions"
+        case .resetForNewCluster(let store):
+            "recreate the directory from the \(store.contents.znodeCount) recoverable znodes, and end all sessions"
                 + (lost(step).isEmpty ? "; no write is lost" : "")
         case .finish: "finish the interrupted repair"
         }
     }
 
     private func lost(_ step: DirectoryRepair.Step) -> [String] {
-        guard case .resetForNewCluster(let written) = step else { return [] }
+        guard case .resetForNewCluster(let store) = step else { return [] }
+        let written = store.contents
         var lines = written.lostSlots.map { "the writes in slot \($0.rawValue)" }
         if let reason = written.lostLog {
             lines.append(

@@ -82,49 +82,44 @@ struct RestoreCommand: ParsableCommand {
         // not exist before. `rmdir` suffices, because the scratch directory has been removed by the time this runs.
         defer { if isDryRun, isNew { rmdir(directory) } }
         do throws(EngineError) {
-            guard isSourceDirectory else { return try restore(source) }
-            let work = try makeSnapshot()
-            try withExtendedLifetime(work) { () throws(EngineError) in try restore(snapshotPath(in: work).string) }
+            let restore = makeRestore()
+            guard isSourceDirectory else {
+                let found = try restore.check()
+                return report((found.slot, found.zxid, found.time, found.znodeCount), base: isDryRun ? nil : try restore.run(found))
+            }
+            let store = try makeStore()
+            let base = isDryRun ? nil : try restore.run(movingStoreIn: store.folder)
+            let found = withExtendedLifetime(store) { store.contents }
+            report((found.slot, found.zxid, found.time, found.znodeCount), base: base)
         } catch {
             printError("aviaryctl: \(error)")
             throw ExitCode(error)
         }
     }
 
-    private func restore(_ snapshot: String) throws(EngineError) {
+    private func makeRestore() -> DirectoryRestore {
         var (lines, step) = (ProgressReporter(), DirectoryRestore.Progress.Step.verifying)
-        let restore = DirectoryRestore(
-            snapshot: snapshot, to: directory, logDirectory: logDirectory, skippedZxidCount: skippedZxidCount
+        return DirectoryRestore(
+            snapshot: source, to: directory, logDirectory: logDirectory, skippedZxidCount: skippedZxidCount
         ) { progress in
             if progress.step != step { (lines, step) = (ProgressReporter(), progress.step) }
             let things = step == .endingSessions ? "sessions" : nil
             lines.note(step.rawValue, progress.done, of: progress.total, things)
         }
-        let found = try restore.check()
-        report(found, base: isDryRun ? nil : try restore.run(found))
     }
 
-    private func snapshotPath(in work: ScratchDirectory) -> FilePath { work.path.appending("snapshot") }
-
-    /// Writes the selected state of a directory or archive as a snapshot, in a scratch directory inside the target.
-    private func makeSnapshot() throws(EngineError) -> ScratchDirectory {
+    /// Builds the selected state of a directory or archive, in a scratch directory inside the target.
+    private func makeStore() throws(EngineError) -> PointInTimeStore {
         let target = NewDirectory(directory, logDirectory: logDirectory)
         try target.refuseContents()
-        let work = try ScratchDirectory(target.workBeginning)
         let stopped = try StoppedDirectory.history(
             at: source, logDirectory: sourceLogDirectory, archive: past.archive.archive,
-            scratch: work.path.appending("source"))
-        guard !stopped.isRunning || past.moment.point != .end else {
-            throw EngineError(
-                .directoryInUse,
-                "\(source) is in use, so its next writes would be lost; stop the server, or give --to-time or --to-zxid"
-            )
-        }
-        _ = try past.write(stopped, to: snapshotPath(in: work))
-        return work
+            scratch: target.workBeginning)
+        try stopped.requireFinalState(at: past.moment.point)
+        return try past.build(stopped, in: try ScratchDirectory(target.workBeginning))
     }
 
-    private func report(_ found: DirectoryRestore.Source, base: RestoredBase?) {
+    private func report(_ found: (slot: Slot, zxid: Zxid, time: WallClockTime, znodeCount: UInt64), base: RestoredBase?) {
         if json {
             var members: [(name: String, value: JSONValue)] = [
                 ("snapshot", .text(source)), ("directory", .text(directory)), ("restored", .flag(base != nil)),

@@ -22,31 +22,19 @@ struct StoreCommand: ParsableCommand {
               aviaryctl store dump /var/lib/aviary --json > znodes.jsonl
               aviaryctl store top /var/lib/aviary                 the largest, busiest and oldest znodes
             """,
-        subcommands: [Tree.self, Get.self, Dump.self, Top.self])
+        subcommands: [Tree.self, Get.self, List.self, Dump.self, Top.self])
 
     /// Replays the transaction log and runs `body` on the resulting tree. An error is printed and converted to an exit
     /// code.
     ///
     /// - Parameter allowsEarlierState: whether to run `body` even if replay stops at a slot that is corrupt on this
-    ///   server but that its peers have. `body` then sees the tree as it was before that slot.
-    static func run(
-        _ place: DirectoryOptions, allowsEarlierState: Bool = true, _ body: (StoppedTree) throws -> Void
-    ) throws {
-        try run(allowsEarlierState: allowsEarlierState, body) {
-            let tree = try StoppedDirectory(place.directory, logDirectory: place.logDirectory).openTree()
-            return (tree, try tree.advance())
-        }
-    }
-
-    private static func run(_ source: SourceOptions, _ body: (StoppedTree) throws -> Void) throws {
-        try run(allowsEarlierState: true, body) { try source.znodes.openAvailable() }
-    }
-
-    private static func run(
-        allowsEarlierState: Bool, _ body: (StoppedTree) throws -> Void, open: () throws -> (StoppedTree, Bool)
-    ) throws {
+    ///   server but that its peers have. `body` then sees the tree as it was before that slot. Also whether to accept the
+    ///   newest state of a running server.
+    static func run(_ place: SourceOptions, allowsEarlierState: Bool = true, _ body: (StoppedTree) throws -> Void) throws {
         do {
-            let (tree, isWhole) = try open()
+            var source = place.znodes
+            source.mustBeFinal = !allowsEarlierState
+            let (tree, isWhole) = try source.openAvailable()
             if !isWhole {
                 printError(
                     """
@@ -162,6 +150,27 @@ struct StoreCommand: ParsableCommand {
                 )
                 for entry in list { print("ACL       \(entry.text)") }
                 print("data      \(data.map { "\(size($0.count)): \(shown($0))" } ?? "null")")
+            }
+        }
+    }
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(commandName: "ls", abstract: "List a znode's children.")
+        @OptionGroup var place: SourceOptions
+        @Argument(help: "The path of the znode.")
+        var path = "/"
+        @Flag(help: "Print one JSON object per line.")
+        var json = false
+
+        func run() throws {
+            try StoreCommand.run(place) { tree in
+                var lines = LineBuffer()
+                try StoreCommand.walk(tree, from: path) { place, walk in
+                    guard place.depth > 0, let name = place.path.split(separator: UInt8(ascii: "/")).last else { return true }
+                    walk.skipChildren()
+                    return lines.add(json ? jsonObject([("name", .text(String(decoding: name, as: UTF8.self)))]) : shown(name))
+                }
+                lines.flush()
             }
         }
     }

@@ -3,7 +3,6 @@ import CoreTypes
 import DirectoryTools
 import Glibc
 import ReplicaEngine
-import Synchronization
 import SystemPackage
 import ToolOutput
 
@@ -15,8 +14,8 @@ struct VerifyCommand: ParsableCommand {
         discussion: """
             Checks the identity file, the transaction log, the store (pages, row checksums and parent-child \
             consistency) and the snapshots. A torn log tail that was never acknowledged is not corruption. In a \
-            cluster, the next start fetches corrupt data from the peers. You can also give a snapshot file \
-            instead of a directory.
+            cluster, the next start fetches corrupt data from the peers. You can also give a snapshot file, an \
+            archive, or the directory of a running server, whose store is left to the server's own scrub.
 
             Example:
               aviaryctl verify /var/lib/aviary
@@ -34,27 +33,14 @@ struct VerifyCommand: ParsableCommand {
     var json = false
 
     func run() throws {
-        var status = stat()
-        if stat(place.directory, &status) == 0, status.st_mode & S_IFMT == S_IFREG {
+        if place.isFile {
             return try VerifySnapshot.parse([place.directory] + (json ? ["--json"] : [])).run()
         }
-        var findings: [DirectoryCheck.Finding]
-        let progress = Mutex(ProgressReporter())
+        let findings: [DirectoryCheck.Finding]
+        let stopped: DirectoryCheck?
         do throws(EngineError) {
-            findings = try DirectoryCheck(place.directory, logDirectory: place.logDirectory).run { part in
-                printError("reading \(part)")
-            } onProgress: { done, total in
-                if total > 0 { progress.withLock { $0.note("checking the store", done, of: total, "znodes") } }
-            }
-            if replay, findings.allSatisfy(\.isWhole) {
-                let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
-                let parent = place.directory + "/.."
-                let isWritable = access(parent, W_OK) == 0
-                let folder = FilePath(isWritable ? parent : ScratchOptions.defaultPath)
-                let check = ReplayCheck(directory, scratch: folder.appending("aviaryctl-replay"))
-                let (isWhole, text) = try check.run { printError($0) }
-                findings.append(DirectoryCheck.Finding(part: "replay", isWhole: isWhole, text: text))
-            }
+            stopped = try lock()
+            findings = if let stopped { try check(stopped) } else { try checkHistory() }
         } catch {
             printError("aviaryctl: \(error)")
             throw ExitCode(error)
@@ -67,8 +53,42 @@ struct VerifyCommand: ParsableCommand {
             }
         }
         guard findings.contains(where: { !$0.isWhole }) else { return }
-        printError("to see the repair plan, run: aviaryctl repair \(place.directory) --dry-run")
+        let remedy = "to see the repair plan, \(stopped == nil ? "stop the server and " : "")run: aviaryctl repair \(place.directory) --dry-run"
+        printError(StoppedDirectory.isThere(place.directory) ? remedy : "take a new backup with aviaryctl snapshot")
         throw ExitCode.damaged
+    }
+
+    /// Returns nil for an archive or a running server.
+    private func lock() throws(EngineError) -> DirectoryCheck? {
+        if StoppedDirectory.isArchive(place.directory) { return nil }
+        do throws(EngineError) {
+            return try DirectoryCheck(place.directory, logDirectory: place.logDirectory)
+        } catch {
+            guard error.kind == .directoryInUse else { throw error }
+            printError("\(place.directory) is in use, so its store is NOT checked; the server's scrub does that")
+            return nil
+        }
+    }
+
+    private var scratch: FilePath {
+        let parent = place.directory + "/.."
+        return FilePath(access(parent, W_OK) == 0 ? parent : ScratchOptions.defaultPath).appending("aviaryctl-replay")
+    }
+
+    private func check(_ stopped: DirectoryCheck) throws(EngineError) -> [DirectoryCheck.Finding] {
+        let findings = try stopped.run { printError("reading \($0)") }
+        guard replay, findings.allSatisfy(\.isWhole) else { return findings }
+        let directory = try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
+        let (isWhole, text) = try ReplayCheck(directory, scratch: scratch).run { printError($0) }
+        return findings + [DirectoryCheck.Finding(part: "replay", isWhole: isWhole, text: text)]
+    }
+
+    private func checkHistory() throws(EngineError) -> [DirectoryCheck.Finding] {
+        let check = HistoryCheck(
+            try StoppedDirectory.history(at: place.directory, logDirectory: place.logDirectory, archive: nil, scratch: scratch))
+        let findings = try check.run { printError("reading \($0)") }
+        guard replay, findings.allSatisfy(\.isWhole) else { return findings }
+        return findings + [try check.replay(scratch: scratch) { printError($0) }]
     }
 
     private func object(_ finding: DirectoryCheck.Finding) -> String {

@@ -13,6 +13,8 @@ struct ZnodeSource {
     var logDirectory: String?
     var archive: String?
     var moment = PointInTime.end
+    /// Whether to refuse the newest state of a running server, which lacks its next writes.
+    var mustBeFinal = false
 
     var isDirectory: Bool {
         var status = stat()
@@ -33,6 +35,7 @@ struct ZnodeSource {
         guard isDirectory else { return (try openSnapshot(), true) }
         let directory = try StoppedDirectory.history(
             at: path, logDirectory: logDirectory, archive: archive, scratch: scratch.prefix)
+        if mustBeFinal { try directory.requireFinalState(at: moment) }
         if directory.hasStore, moment == .end {
             let tree = try directory.openTree()
             return (tree, try tree.advance())
@@ -51,10 +54,7 @@ struct ZnodeSource {
 
     private func openSnapshot() throws(EngineError) -> StoppedTree {
         try requireNoHistory()
-        var progress = ProgressReporter()
-        return try StoppedTree(ofSnapshot: FilePath(path), in: try ScratchDirectory(scratch.prefix)) { done, total in
-            progress.note("unpacking \(path)", done, of: total)
-        }
+        return try StoppedTree(ofSnapshot: FilePath(path), in: try ScratchDirectory(scratch.prefix))
     }
 }
 

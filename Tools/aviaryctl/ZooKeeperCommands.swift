@@ -199,7 +199,7 @@ struct ExportZooKeeperCommand: ParsableCommand {
             Then start ZooKeeper with that dataDir. For an ensemble, copy it to every server.
             """)
 
-    @OptionGroup var place: DirectoryOptions
+    @OptionGroup var place: SourceOptions
     @Argument(help: "ZooKeeper's dataDir, which must not contain data.")
     var target: String
     @Flag(help: "Print one JSON object.")

@@ -7,7 +7,8 @@ internal import SnapshotFile
 package import SystemPackage
 internal import ZnodeTree
 
-/// A summary of a data directory, built by reading only what a server reads at startup.
+/// A summary of a data directory, built by reading only what a server reads at startup. The tree of an archive or a
+/// running server is rebuilt from a snapshot and the log.
 package struct DirectorySummary: Sendable {
     /// The state that the server would have after a start.
     package struct Contents: Sendable {
@@ -39,6 +40,8 @@ package struct DirectorySummary: Sendable {
     }
 
     package var path: FilePath
+    /// False for an archive or a running server, about whose store nothing is known.
+    package var hasStore: Bool
     package var state: DirectoryState
     /// The membership as of the last applied slot. Nil before bootstrap, or if it cannot be determined.
     package var membership: Membership?
@@ -52,9 +55,10 @@ package struct DirectorySummary: Sendable {
     /// The problems that the next start repairs automatically.
     package var notices: [String] = []
 
+    /// - Parameter scratch: the path prefix of a temporary store.
     /// - Throws: if a file cannot be read for lack of a permission or a resource.
-    package init(_ directory: StoppedDirectory) throws(EngineError) {
-        path = directory.directory.path
+    package init(_ directory: StoppedDirectory, scratch: FilePath = "/tmp/aviary-summary") throws(EngineError) {
+        (path, hasStore) = (directory.name, directory.hasStore)
         state = directory.state
         serverIDs = state.serverIDs
         if case .awaitingBootstrap = state { return }
@@ -62,14 +66,14 @@ package struct DirectorySummary: Sendable {
             problems.append("a restore, import or repair was interrupted; run the same command again")
             return
         }
-        if (try? directory.directory.fileSystem.exists(path.appending("identity"))) == false {
+        if hasStore, (try? directory.directory.fileSystem.exists(path.appending("identity"))) == false {
             problems.append("the file \"identity\" is missing; run aviaryctl repair to restore it from its copy")
         }
         readSnapshots(directory)
         var log: StoppedLog?
         do throws(EngineError) {
-            let tree = try directory.openTree()
-            log = tree.log
+            let tree = hasStore ? try directory.openTree() : try PointInTimeTree(of: directory, at: .end).build(in: try ScratchDirectory(scratch)) { _ in }
+            if hasStore { log = tree.log }
             defer { contents = Self.contents(tree) }
             try tree.advance()
             membership = tree.memberships.last
@@ -86,7 +90,7 @@ package struct DirectorySummary: Sendable {
             if error.isAccessFailure { throw error }
             // A corrupt store is only a notice if there are other voters, because the server then replaces the store
             // with a snapshot from a peer.
-            if error.kind == .damagedStore, !state.isSoleVoter {
+            if error.kind == .damagedStore, hasStore, !state.isSoleVoter {
                 notices.append("\(error)")
             } else {
                 problems.append("\(error)")
@@ -95,7 +99,10 @@ package struct DirectorySummary: Sendable {
         if log == nil, directory.hasLog {
             log = try? directory.openLog(firstSlotNeeded: Slot(rawValue: .max))
         }
-        guard let log else { return }
+        if let log { add(log) }
+    }
+
+    private mutating func add(_ log: StoppedLog) {
         let found = log.recovered
         self.log = Log(
             recovered: found, segmentCount: log.segments.count,
@@ -121,7 +128,7 @@ package struct DirectorySummary: Sendable {
     }
 
     private mutating func readSnapshots(_ directory: StoppedDirectory) {
-        let (files, fileSystem) = (directory.directory.snapshotPath, directory.directory.fileSystem)
+        let (files, fileSystem) = (directory.isArchiveOnly ? path : directory.directory.snapshotPath, directory.directory.fileSystem)
         let snapshots = SnapshotDirectory(files, fileSystem: fileSystem)
         do throws(SnapshotError) {
             for slot in try snapshots.slots() {

@@ -101,7 +101,7 @@ package final class MirroredTree {
     ) throws(EngineError) -> RestoredBase {
         try tree.writeCheckpoint()
         return try directory.make { path throws(EngineError) in
-            try EngineError.ofStore { () throws(StoreError) in try tree.store.copy(to: path) }
+            try EngineError.ofStore { () throws(StoreError) in try tree.store.copy(to: path) { _ in true } }
             do throws(FileError) {
                 try RealFileSystem().syncDirectory(path)
             } catch {

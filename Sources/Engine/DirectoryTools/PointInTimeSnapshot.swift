@@ -37,10 +37,10 @@ package struct PointInTimeSnapshot {
     /// - Parameter target: the snapshot's path. An existing snapshot there is replaced.
     package init(
         of directory: StoppedDirectory, at moment: PointInTime, from base: FilePath?, to target: FilePath,
-        survivors: [StoppedDirectory] = [], isLossy: Bool = false, usesStore: Bool = true
+        survivors: [StoppedDirectory] = [], isLossy: Bool = false
     ) {
         state = PointInTimeTree(
-            of: directory, at: moment, from: base, survivors: survivors, isLossy: isLossy, usesStore: usesStore)
+            of: directory, at: moment, from: base, survivors: survivors, isLossy: isLossy)
         self.target = target
     }
 
@@ -67,14 +67,12 @@ package struct PointInTimeSnapshot {
         onState(tree)
         try tree.writeCheckpoint()
         onStep("writing \(target)")
-        let lostSlots = (tree.source as? OwnLog)?.lostSlots ?? []
-        let doubt =
-            state.isLossy && (tree.source as? OwnLog)?.isEndDoubtful == true ? "the end of the log is corrupt" : nil
+        var written = Written(tree, state)
         // The snapshot keeps the cluster's ID only if it is exactly a state that the cluster had, from which the
         // cluster's log can continue. A state with skipped, lost or merged slots gets a random cluster ID, so that it
         // is never mistaken for a state of this cluster.
         let isOwnState =
-            !tree.hasOwnSlots && lostSlots.isEmpty && tree.lostLog == nil && doubt == nil && state.survivors.isEmpty
+            !tree.hasOwnSlots && written.lostSlots.isEmpty && written.lostLog == nil && state.survivors.isEmpty
         var random = SystemRandomNumberGenerator()
         let origin = SnapshotOrigin(
             cluster: isOwnState ? identity.cluster : ClusterID(Identifier128(using: &random)),
@@ -83,15 +81,36 @@ package struct PointInTimeSnapshot {
         let unfinished = FilePath(target.string + ".new")
         TemporaryFiles.add(unfinished)
         defer { TemporaryFiles.remove(unfinished) }
-        let written = try EngineError.ofStore { () throws(StoreError) in
-            try tree.store.writeSnapshot(to: target, origin: origin, fileSystem: fileSystem)
+        written.byteCount = try tree.store.writeVerifiedSnapshot(to: target, origin: origin)
+        return written
+    }
+}
+
+extension ZnodeStore {
+    /// Writes a snapshot at full speed, reads it back, and returns its size.
+    func writeVerifiedSnapshot(to target: FilePath, origin: SnapshotOrigin) throws(EngineError) -> UInt64 {
+        var pace = SnapshotPace()
+        pace.syncByteCount = 32 * 1_048_576
+        pace.afterBlock = WorkProgress.bytes("writing the snapshot")
+        let size = try EngineError.ofStore { () throws(StoreError) in
+            try writeSnapshot(to: target, origin: origin, fileSystem: RealFileSystem(), pace: pace).byteCount
         }
         try EngineError.ofSnapshots { () throws(SnapshotError) in
-            try SnapshotReader(target, fileSystem: fileSystem).verify()
+            try SnapshotReader(target, fileSystem: RealFileSystem())
+                .verify(afterBlock: WorkProgress.bytes("verifying the snapshot", of: size))
         }
-        return Written(
-            slot: written.slot, zxid: written.zxid, time: tree.tree.lastTime, znodeCount: tree.tree.nodeCount,
-            byteCount: written.byteCount, lostSlots: lostSlots, lostLog: tree.lostLog.map { "\($0)" } ?? doubt,
-            laterSlotCount: state.moment == .end ? (tree.source as? OwnLog)?.laterSlotCount ?? 0 : 0)
+        return size
     }
+}
+
+extension PointInTimeSnapshot.Written {
+        init(_ tree: StoppedTree, _ state: PointInTimeTree) {
+            let log = tree.source as? OwnLog
+            (slot, zxid, time) = (tree.tree.appliedSlot, tree.tree.lastZxid, tree.tree.lastTime)
+            (znodeCount, byteCount) = (tree.tree.nodeCount, 0)
+            lostSlots = log?.lostSlots ?? []
+            let doubt = state.isLossy && log?.isEndDoubtful == true ? "the end of the log is corrupt" : nil
+            lostLog = tree.lostLog.map { "\($0)" } ?? doubt
+            if state.moment == .end { laterSlotCount = log?.laterSlotCount ?? 0 }
+        }
 }

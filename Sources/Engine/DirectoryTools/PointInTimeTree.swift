@@ -18,6 +18,11 @@ package struct PointInTimeTree {
     let survivors: [StoppedDirectory]
     let isLossy: Bool
     private let usesStore: Bool
+    /// Whether the scratch store will become the store of a data directory. Its file then keeps its name, and all its
+    /// rows are verified.
+    var keepsStore = false
+    /// Whether the caller has just verified the directory's store.
+    var isStoreVerified = false
     private let fileSystem = RealFileSystem()
 
     /// - Parameters:
@@ -105,7 +110,7 @@ package struct PointInTimeTree {
         }
         // Replay from an empty tree, if the log still has the first slot.
         let log = try directory.openLog(firstSlotNeeded: Slot(rawValue: 1), segmentCountMax: 2, tolerance: .salvaging)
-        if log.segments.first?.highestSlotBefore == Slot.none, log.recovered.baseSlot == .none {
+        if log.segments.first?.highestSlotBefore == Slot.none, log.recovered.skippedSlots.first?.lowerBound != Slot(rawValue: 1) {
             // The scratch directory may hold a snapshot that turned out to be too new.
             try scratch.empty()
             return try open(scratch)
@@ -151,14 +156,19 @@ package struct PointInTimeTree {
         // Open the store without the transaction log. Only its contents matter here, not whether the log continues from
         // its checkpoint.
         let store = try EngineError.unlessCorrupt { () throws(EngineError) in
-            try StoppedTree.openStore(in: directory.directory.storePath, isReadOnly: true, checksPages: true)
+            try StoppedTree.openStore(in: directory.directory.storePath, isReadOnly: true, checksPages: !isStoreVerified)
         }
         guard let store,
             let own = try? StoppedTree(nil, store, isScratch: false), own.checkpointSlot > .none,
             !moment.precedes(own.tree.lastZxid, own.tree.lastTime)
         else { return nil }
+        if keepsStore, !isStoreVerified {
+            let report = try EngineError.ofStore { () throws(StoreError) in try DirectoryCheck.verifyRows(of: store) }
+            if let corruption = report.findings.first { throw EngineError(store: corruption) }
+        }
         onStep("copying the store")
-        try EngineError.ofStore { () throws(StoreError) in try store.copy(to: scratch.path) }
+        let progress = WorkProgress.bytes("copying the store", of: UInt64(store.usedByteCount))
+        try EngineError.ofStore { () throws(StoreError) in try store.copy(to: scratch.path, afterStep: progress) }
         return try open(scratch)
     }
 
@@ -173,14 +183,14 @@ package struct PointInTimeTree {
             throw EngineError(.directoryNotUsable, "\(path) belongs to another cluster")
         }
         try EngineError.ofStore { () throws(StoreError) in
-            _ = try ZnodeStore.restore(in: scratch.path, from: reader)
+            _ = try ZnodeStore.restore(in: scratch.path, from: reader, afterStep: WorkProgress.loading(reader))
         }
         return try open(scratch)
     }
 
     private func open(_ scratch: ScratchDirectory) throws(EngineError) -> StoppedTree {
         let store = try StoppedTree.openStore(in: scratch.path, isReadOnly: false)
-        try scratch.empty()
+        if !keepsStore { try scratch.empty() }
         return try StoppedTree(directory, store, isScratch: true, in: scratch, survivors: survivors, isLossy: isLossy)
     }
 }

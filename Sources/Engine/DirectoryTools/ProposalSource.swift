@@ -68,8 +68,8 @@ final class OwnLog: ProposalSource {
     }
 
     var lastSlot: Slot {
-        directory.state.isSoleVoter
-            ? recovered.highestSlot : min(recovered.highestSlot, recovered.chosenThrough)
+        let chosen = directory.state.isSoleVoter ? recovered.highestSlot : recovered.chosenThrough
+        return max(min(recovered.highestSlot, chosen), recovered.baseSlot)
     }
 
     var hasLost: Bool { !lostSlots.isEmpty }
@@ -91,6 +91,12 @@ final class OwnLog: ProposalSource {
             if let oldest = log.segments.last(where: { $0.highestSlotBefore < slot }) {
                 try directory.requireRetained(oldest)
             }
+            if !isLossy, let skipped = recovered.skippedSlots.first(where: { $0.contains(slot) }) {
+                throw EngineError(
+                    .damagedStore,
+                    "\(directory.name): the history lacks slots \(slot.rawValue) to \(skipped.upperBound.rawValue), which this "
+                        + "server received as a snapshot; choose another point in time, or use another server's history")
+            }
             // The record is unusable. Stop here without an error if the server could still resolve the slot at its next
             // start: other voters have the value, or the record was torn by a crash and that start decides whether to
             // keep it.
@@ -109,7 +115,7 @@ final class OwnLog: ProposalSource {
 
     private func isUsable(_ entry: AcceptedEntry) -> Bool {
         // The replica skipped this slot with a peer's snapshot, so another value may have been chosen.
-        if entry.slot <= recovered.baseSlot, !entry.isChosen { return false }
+        if !entry.isChosen, recovered.skippedSlots.contains(where: { $0.contains(entry.slot) }) { return false }
         // A standalone server writes each slot once, so no lost record can have superseded an intact one.
         return entry.state == .whole || entry.state == .uncertain && directory.state.policy == .alone
     }

@@ -133,6 +133,13 @@ package final class StoppedDirectory {
         throw EngineError(.directoryNotUsable, "\(archive): the archive contains no files of this data directory")
     }
 
+    /// Whether the path is an archive, or one server's folder in it.
+    package static func isArchive(_ path: String) -> Bool {
+        let (place, fileSystem) = (FilePath(path), RealFileSystem())
+        let folders = [place] + ((try? fileSystem.list(place)) ?? []).map { place.appending($0) }
+        return !isThere(path) && folders.contains { (try? fileSystem.exists($0.appending(DataDirectory.identityCopyName))) == true }
+    }
+
     private static func isArchived(_ name: String) -> Bool { name.hasPrefix("log-") || name.hasPrefix("snapshot-") }
 
     /// Returns the folder of the only server in an archive. Throws if there is none or more than one.
@@ -240,6 +247,14 @@ package final class StoppedDirectory {
         guard isRunning, (try? directory.fileSystem.exists(segment.path)) == false else { return }
         throw EngineError(
             .directoryInUse, "the server recycled \(segment.path) while it was being read; run the command again")
+    }
+
+    /// Throws if the point is the end of a log that a server is still extending.
+    package func requireFinalState(at moment: PointInTime) throws(EngineError) {
+        guard isRunning, moment == .end else { return }
+        throw EngineError(
+            .directoryInUse,
+            "\(name) is in use, so its next writes would be lost; stop the server, or give --to-time or --to-zxid")
     }
 
     /// Opens the tree as of the last checkpoint. `StoppedTree.advance` applies the later log.

@@ -65,27 +65,18 @@ package final class StoppedTree {
         let reader = try EngineError.ofSnapshots { () throws(SnapshotError) in
             try SnapshotReader(snapshot, fileSystem: RealFileSystem())
         }
-        try EngineError.ofStore { () throws(StoreError) in _ = try ZnodeStore.restore(in: scratch.path, from: reader) }
+        try EngineError.ofStore { () throws(StoreError) in
+ _ = try ZnodeStore.restore(in: scratch.path, from: reader, afterStep: WorkProgress.loading(reader)) }
         try self.init(directory, try Self.openStore(in: scratch.path, isReadOnly: false), isScratch: true, in: scratch)
     }
 
     /// Restores a snapshot into a scratch store, without a log.
-    ///
-    /// - Parameter onStep: called periodically with the number of bytes stored so far and the total.
-    package convenience init(
-        ofSnapshot path: FilePath, in scratch: ScratchDirectory,
-        onStep: @escaping (UInt64, UInt64) -> Void = { _, _ in }
-    ) throws(EngineError) {
+    package convenience init(ofSnapshot path: FilePath, in scratch: ScratchDirectory) throws(EngineError) {
         let reader = try EngineError.ofSnapshots { () throws(SnapshotError) in
             try SnapshotReader(path, fileSystem: RealFileSystem())
         }
         try EngineError.ofStore { () throws(StoreError) in
-            var done: UInt64 = 0
-            _ = try ZnodeStore.restore(in: scratch.path, from: reader) { byteCount in
-                done += UInt64(byteCount)
-                onStep(done, reader.footer.rowByteCount)
-                return true
-            }
+_ = try ZnodeStore.restore(in: scratch.path, from: reader, afterStep: WorkProgress.loading(reader))
         }
         let store = try Self.openStore(in: scratch.path, isReadOnly: false)
         try scratch.empty()
@@ -145,7 +136,7 @@ package final class StoppedTree {
             let own = try directory.openLog(
                 firstSlotNeeded: checkpointSlot.next,
                 segmentCountMax: directory.archive == nil ? .max : OwnLog.segmentCountMin, tolerance: .salvaging)
-            try Self.check(own.recovered, tree.appliedSlot, directory)
+            try Self.check(own.recovered, tree.appliedSlot, directory, mayStopEarly: scratchDirectory != nil && !isLossy)
             log = own
             source = OwnLog(directory, own, isLossy: isLossy)
         } catch {
@@ -155,8 +146,10 @@ package final class StoppedTree {
     }
 
     /// Rejects a log that does not continue from the store's slot, as a start does.
+    ///
+    /// - Parameter mayStopEarly: whether to accept a log that continues only up to a snapshot that was installed later.
     private static func check(
-        _ log: RecoveredLog, _ slot: Slot, _ directory: StoppedDirectory
+        _ log: RecoveredLog, _ slot: Slot, _ directory: StoppedDirectory, mayStopEarly: Bool
     ) throws(EngineError) {
         guard log.reachedSlot >= slot else {
             throw EngineError(
@@ -164,7 +157,7 @@ package final class StoppedTree {
                 "\(directory.directory.path): the store is at slot \(slot.rawValue), but the log ends at "
                     + "\(log.reachedSlot.rawValue): its newest segments are missing or corrupt; put them back")
         }
-        guard log.baseSlot <= slot else {
+        guard log.baseSlot <= slot || mayStopEarly else {
             throw EngineError(
                 .damagedStore,
                 "\(directory.directory.path): the store is older than the snapshot of slot \(log.baseSlot.rawValue) that was "
@@ -191,6 +184,8 @@ package final class StoppedTree {
         guard let source, nextSlot <= lastSlot else { return nil }
         proposal.removeAll()
         guard let ballot = try source.read(nextSlot, into: proposal) else { return nil }
+        let first = checkpointSlot.rawValue
+        WorkProgress.report("applying the log", nextSlot.rawValue - first, of: lastSlot.rawValue - first, "slots")
         nextSlot = nextSlot.next
         // Each session numbers its commands, and the tree normally rejects a command that follows a gap in those
         // numbers, because the missing commands come later in the log. After a corrupt slot was skipped, the missing

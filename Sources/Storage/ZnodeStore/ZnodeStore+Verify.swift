@@ -38,7 +38,7 @@ extension ZnodeStore {
                 transaction = consume begun
                 return (writer.file, handle, meta)
             }
-            try walkPages(handle, meta, pace, into: &report)
+            if pace.checksPages { try walkPages(handle, meta, pace, into: &report) }
             // Only now may LMDB read the file, because its pages are intact.
             if let begun = transaction.take() {
                 let verifier = RowVerifier(path: path, pace: pace, report: report)

@@ -28,9 +28,9 @@ package struct DirectoryRepair {
         case cutLog(String)
         /// Copies corrupt slots from the logs of other replicas.
         case copySlots
-        case rebuildStore
-        /// Recreates the directory from a snapshot of the recoverable data. `plan()` has already written that snapshot.
-        case resetForNewCluster(PointInTimeSnapshot.Written)
+        case rebuildStore([DirectoryCheck.Finding])
+        /// Recreates the directory from a store of the recoverable data, which `plan()` has already built.
+        case resetForNewCluster(PointInTimeStore)
         /// Finishes an interrupted repair.
         case finish
     }
@@ -42,6 +42,9 @@ package struct DirectoryRepair {
         package var obstacles: [String] = []
         /// The problems that the next start repairs automatically.
         package var notices: [String] = []
+        fileprivate var findings: [DirectoryCheck.Finding] = []
+
+        fileprivate var checkpoint: Slot { findings.first { $0.part == "store" }?.slot ?? .none }
     }
 
     private let path: String
@@ -52,7 +55,7 @@ package struct DirectoryRepair {
     private let fileSystem = RealFileSystem()
 
     private var made: FilePath { FilePath(path).appending("repaired") }
-    private var snapshotLeft: FilePath { FilePath(path).appending("repair-snapshot") }
+    private static let scratchName = "repair-store"
 
     /// - Parameters:
     ///   - others: the directories of other replicas of the same cluster.
@@ -73,7 +76,7 @@ package struct DirectoryRepair {
 
     // MARK: Planning
 
-    /// Verifies the whole directory and returns a plan. This changes no data, but a lossy plan writes a snapshot of the
+    /// Verifies the whole directory and returns a plan. This changes no data, but a lossy plan builds a temporary store of the
     /// recoverable data.
     package func plan() throws(EngineError) -> Plan {
         var plan = Plan()
@@ -85,8 +88,8 @@ package struct DirectoryRepair {
             plan.steps = [.finish]
             return plan
         }
-        let findings = try DirectoryCheck(path, logDirectory: logPath).run { onStep("reading \($0)") }
-        let damaged = findings.filter { !$0.isWhole }
+        plan.findings = try DirectoryCheck(path, logDirectory: logPath).run { onStep("reading \($0)") }
+        let damaged = plan.findings.filter { !$0.isWhole }
         guard !damaged.isEmpty else { return plan }
         let directory = try open()
         if directory.directory.identityCorruption() != nil { plan.steps.append(.restoreIdentity) }
@@ -117,7 +120,7 @@ package struct DirectoryRepair {
         }
         if damaged.contains(where: { $0.part == "log" || $0.part == "fit" }) {
             if !directory.state.isSoleVoter {
-                planForMember(directory, &plan)
+                try planForMember(directory, &plan)
             } else {
                 try planForSoleVoter(directory, isStoreDamaged: isStoreDamaged, &plan)
             }
@@ -158,18 +161,19 @@ package struct DirectoryRepair {
     private func planStore(_ directory: StoppedDirectory, _ plan: inout Plan) throws(EngineError) {
         guard case .founded(let identity) = directory.state else { return }
         do throws(EngineError) {
-            let trial = StoreRebuild(directory.directory, identity, isTrial: true)
+            var trial = StoreRebuild(directory.directory, identity, isTrial: true)
+            trial.findings = plan.findings
             _ = try trial.run(EngineError(.damagedStore, "the store is corrupt"))
-            plan.steps.append(.rebuildStore)
+            plan.steps.append(.rebuildStore(plan.findings))
         } catch {
             if error.isAccessFailure { throw error }
             try planLoss(directory, "\(error)", isStoreDamaged: true, &plan)
         }
     }
 
-    private func planForMember(_ directory: StoppedDirectory, _ plan: inout Plan) {
+    private func planForMember(_ directory: StoppedDirectory, _ plan: inout Plan) throws(EngineError) {
         do throws(EngineError) {
-            let checkpoint = (try? ZnodeStore.checkpointSlot(in: directory.directory.storePath)) ?? .none
+            let checkpoint = plan.checkpoint
             let log = try directory.openLog(firstSlotNeeded: checkpoint.next).recovered
             guard log.reachedSlot >= checkpoint else {
                 throw EngineError(.damaged, "the log ends before the store's slot \(checkpoint.rawValue)")
@@ -178,6 +182,7 @@ package struct DirectoryRepair {
                 plan.steps.append(.restoreHeaders)
             }
         } catch {
+            if error.isAccessFailure { throw error }
             plan.obstacles.append(
                 """
                 \(error): this server may have lost promises that it made; if the other voters have a quorum, move \
@@ -203,7 +208,7 @@ package struct DirectoryRepair {
     private func planForSoleVoter(
         _ directory: StoppedDirectory, isStoreDamaged: Bool, _ plan: inout Plan
     ) throws(EngineError) {
-        let checkpoint = (try? ZnodeStore.checkpointSlot(in: directory.directory.storePath)) ?? .none
+        let checkpoint = plan.checkpoint
         do throws(LogError) {
             let log = try StoppedLog(
                 fileSystem: directory.directory.fileSystem, directory: directory.directory.logPath,
@@ -303,6 +308,11 @@ package struct DirectoryRepair {
     private func planLoss(
         _ directory: StoppedDirectory, _ reason: String, isStoreDamaged: Bool, _ plan: inout Plan
     ) throws(EngineError) {
+        if isStoreDamaged, plan.checkpoint > .none {
+            plan.notices.append(
+                "--lossy does not use the corrupt store, whose intact znodes may hold lost writes up to slot "
+                    + "\(plan.checkpoint.rawValue); first save those that you need with aviaryctl store get or store dump")
+        }
         guard isLossy else {
             plan.obstacles.append(
                 """
@@ -312,14 +322,15 @@ package struct DirectoryRepair {
                     + "--lossy --dry-run lists them first")
             return
         }
-        TemporaryFiles.add(snapshotLeft)
-        let past = PointInTimeSnapshot(
-            of: directory, at: .end, from: nil, to: snapshotLeft, isLossy: true, usesStore: !isStoreDamaged)
-        plan.steps.append(.resetForNewCluster(try past.run(onStep: onStep)))
+        // A repair that was killed has left its store behind.
+        for name in (try? fileSystem.list(FilePath(path))) ?? [] where name.hasPrefix(Self.scratchName) {
+            try? fileSystem.removeAll(FilePath(path).appending(name))
+        }
+        var state = PointInTimeTree(of: directory, at: .end, isLossy: true, usesStore: !isStoreDamaged)
+        state.isStoreVerified = true
+        let scratch = try ScratchDirectory(FilePath(path).appending(Self.scratchName))
+        plan.steps.append(.resetForNewCluster(try PointInTimeStore(state, in: scratch, onStep: onStep)))
     }
-
-    /// Removes the snapshot written for a plan that will not be executed.
-    package func discard() { TemporaryFiles.remove(snapshotLeft) }
 
     // MARK: Executing
 
@@ -346,8 +357,9 @@ package struct DirectoryRepair {
             return try setAsideSegments(obsolete, before: first)
         case .cutLog(let place): return try cutLog(place)
         case .copySlots: return try SlotRepair(try open(), from: others).run()
-        case .rebuildStore: return try StoreRebuild.run(path, logDirectory: logPath)
-        case .resetForNewCluster, .finish: return try resetForNewCluster()
+        case .rebuildStore(let findings): return try StoreRebuild.run(path, logDirectory: logPath, findings: findings)
+        case .resetForNewCluster(let store): return try resetForNewCluster(store)
+        case .finish: return try resetForNewCluster(nil)
         }
     }
 
@@ -376,18 +388,13 @@ package struct DirectoryRepair {
         if newest < first.previous, case .founded(let identity) = directory.state {
             // Use only the store, because the log may be unreadable until the segments are gone.
             let store = try StoppedTree.openStore(
-                in: directory.directory.storePath, isReadOnly: true, checksPages: true)
+                in: directory.directory.storePath, isReadOnly: true)
             let tree = try StoppedTree(nil, store, isScratch: false)
             let target = snapshots.path(of: tree.checkpointSlot)
             let origin = SnapshotOrigin(
                 cluster: identity.cluster, incarnation: identity.incarnation, time: tree.tree.lastTime,
                 stateMachineVersion: UInt32(tree.tree.commandVersion))
-            try EngineError.ofStore { () throws(StoreError) in
-                _ = try store.writeSnapshot(to: target, origin: origin, fileSystem: fileSystem)
-            }
-            try EngineError.ofSnapshots { () throws(SnapshotError) in
-                try SnapshotReader(target, fileSystem: fileSystem).verify()
-            }
+            _ = try store.writeVerifiedSnapshot(to: target, origin: origin)
         }
         return try setAside(files, in: directory.directory.logPath)
             + "; all znodes and sessions are kept, but the log no longer has the history before slot \(first.rawValue)"
@@ -413,19 +420,18 @@ package struct DirectoryRepair {
         return "\(files.count) corrupt or obsolete files were moved to \(folder)"
     }
 
-    private func resetForNewCluster() throws(EngineError) -> String {
+    private func resetForNewCluster(_ store: PointInTimeStore?) throws(EngineError) -> String {
         let directory = try open()
         let isUnderWay = try isReplacementInProgress()
-        if !isUnderWay {
-            let restore = DirectoryRestore(snapshot: snapshotLeft.string, to: made.string) { _ in }
-            _ = try restore.run(try restore.check())
+        if !isUnderWay, let store {
+            let restore = DirectoryRestore(snapshot: path, to: made.string) { _ in }
+            _ = try withExtendedLifetime(store) { () throws(EngineError) in try restore.run(movingStoreIn: store.folder) }
         }
         guard let new = try DataDirectory.state(in: made, fileSystem) else {
             throw EngineError(.directoryNotUsable, "\(made): the repaired directory is missing")
         }
         let name = "replaced-\("\(new.identity.incarnation.value)".prefix(8))"
         try directory.directory.replaceContents(with: made, keepingIn: name)
-        discard()
         return "\(path) was recreated from the recoverable data; the old contents are kept in \(name)"
     }
 }

@@ -1,13 +1,14 @@
 internal import Consensus
-internal import CoreTypes
+package import CoreTypes
 internal import DurableLog
 internal import PosixIO
 internal import SnapshotFile
+internal import Synchronization
 package import SystemPackage
-internal import ZnodeStore
+package import ZnodeStore
 
 /// Reads all of a data directory that is not in use, and reports corruption. Changes nothing except the lock.
-package struct DirectoryCheck {
+package struct DirectoryCheck: Sendable {
     /// The result of checking one part of the directory.
     package struct Finding: Sendable {
         /// `identity`, `log`, `store`, or the name of a snapshot.
@@ -15,6 +16,8 @@ package struct DirectoryCheck {
         package var isWhole: Bool
         /// A summary of the part's contents, or the problem with its location and remedy.
         package var text: String
+        /// For the store: the slot of its checkpoint, if that is readable. Reading it again would check all pages again.
+        package var slot = Slot.none
 
         package init(part: String, isWhole: Bool, text: String) {
             self.part = part
@@ -35,15 +38,11 @@ package struct DirectoryCheck {
         policy = (try? directory.readState())??.policy ?? .alone
     }
 
-    /// Runs the checks, from the smallest part to the largest.
+    /// Runs the checks. A second thread reads the snapshots.
     ///
-    /// - Parameters:
-    ///   - onPart: called before each part. Checking a part takes as long as reading it from disk.
-    ///   - onProgress: called periodically with the number of znodes checked and the total number in the store.
+    /// - Parameter onPart: called before each part. Checking a part takes as long as reading it from disk.
     /// - Throws: if a file cannot be read for lack of a permission or a resource, which is not corruption.
-    package func run(
-        onPart: (String) -> Void, onProgress: @escaping @Sendable (UInt64, UInt64) -> Void = { _, _ in }
-    ) throws(EngineError) -> [Finding] {
+    package func run(onPart: (String) -> Void) throws(EngineError) -> [Finding] {
         defer { directory.release() }
         var findings: [Finding] = []
         func check(_ part: String, _ body: () throws(EngineError) -> (Bool, String)) throws(EngineError) {
@@ -51,49 +50,65 @@ package struct DirectoryCheck {
             let (isWhole, text) = try body()
             findings.append(Finding(part: part, isWhole: isWhole, text: text))
         }
+        var slot = Slot.none
         try check("identity", identity)
         // A directory that awaits its cluster's bootstrap holds nothing else, except for a restored store.
         switch try? directory.readState() {
         case .awaitingBootstrap, .restored(_, nil): return findings
         case .restored(_, .some):
-            try check("store") { () throws(EngineError) in try store(onProgress) }
+            try check("store") { () throws(EngineError) in try store(&slot) }
             return findings
         default: break
         }
+        let ofSnapshots = Mutex<Result<[Finding], EngineError>>(.success([]))
+        let thread = DedicatedThread(name: "aviary-verify") {
+            ofSnapshots.withLock { $0 = Result { () throws(EngineError) in try Self.snapshots(in: directory.snapshotPath) } }
+        }
+        defer { thread.join() }
         try check("log", log)
-        try check("store") { () throws(EngineError) in try store(onProgress) }
-        let snapshots = SnapshotDirectory(directory.snapshotPath, fileSystem: directory.fileSystem)
-        var slots: [Slot] = []
+        try check("store") { () throws(EngineError) in try store(&slot) }
+        findings[findings.count - 1].slot = slot
+        onPart("snapshots")
+        thread.join()
+        findings += try ofSnapshots.withLock { $0 }.get()
+        try check("fit") { () throws(EngineError) in try fit(slot) }
+        return findings
+    }
+
+    /// Verifies every snapshot in a folder, except those that a running server removes meanwhile.
+    package static func snapshots(in folder: FilePath) throws(EngineError) -> [Finding] {
+        let snapshots = SnapshotDirectory(folder, fileSystem: RealFileSystem())
+        let slots: [Slot]
         do throws(SnapshotError) {
             slots = try snapshots.slots()
         } catch {
-            findings.append(
-                Finding(part: "snapshots", isWhole: false, text: try corruption(EngineError(snapshot: error))))
+            return [Finding(part: "snapshots", isWhole: false, text: try corruption(EngineError(snapshot: error)))]
         }
+        var findings: [Finding] = []
         for slot in slots {
-            let name = snapshots.path(of: slot).lastComponent?.string ?? "snapshot"
-            try check(name) { () throws(EngineError) in try snapshot(snapshots, slot) }
+            let path = snapshots.path(of: slot)
+            let (name, size) = (path.lastComponent?.string ?? "", try? snapshots.fileSystem.open(path, []).byteCount())
+            do throws(SnapshotError) {
+                try snapshots.verify(slot, afterBlock: WorkProgress.bytes("verifying \(name)", of: size))
+                findings.append(Finding(part: name, isWhole: true, text: "slot \(slot.rawValue)"))
+            } catch {
+                if (try? snapshots.fileSystem.exists(path)) == false { continue }
+                findings.append(Finding(part: name, isWhole: false, text: try corruption(EngineError(snapshot: error))))
+            }
         }
-        try check("fit", fit)
         return findings
     }
 
     /// Returns the description of an error that shows corruption, and throws any other error.
-    private func corruption(_ error: EngineError) throws(EngineError) -> String {
+    private static func corruption(_ error: EngineError) throws(EngineError) -> String {
         if error.isAccessFailure { throw error }
         return error.description
     }
 
     /// Checks that the identity, the store and the log are consistent with each other.
-    private func fit() throws(EngineError) -> (Bool, String) {
+    private func fit(_ slot: Slot) throws(EngineError) -> (Bool, String) {
         guard let identity = try? directory.readIdentity() else {
             return (false, "cannot check consistency without an identity file")
-        }
-        let slot: Slot
-        do throws(StoreError) {
-            slot = try ZnodeStore.checkpointSlot(in: directory.storePath) ?? .none
-        } catch {
-            return (false, try corruption(EngineError(store: error)))
         }
         do throws(LogError) {
             let log = try DurableLog.inspect(
@@ -111,7 +126,7 @@ package struct DirectoryCheck {
             }
             return (true, "the log continues from the store's slot \(slot.rawValue)")
         } catch {
-            return (false, try corruption(EngineError(log: error)))
+            return (false, try Self.corruption(EngineError(log: error)))
         }
     }
 
@@ -133,7 +148,7 @@ package struct DirectoryCheck {
                 return (true, "replica \(identity.replica.rawValue) of cluster \(identity.cluster.value)\(others)")
             }
         } catch {
-            return (false, try corruption(error))
+            return (false, try Self.corruption(error))
         }
     }
 
@@ -152,43 +167,40 @@ package struct DirectoryCheck {
             let base = found.base.map { ", starting from the snapshot at slot \($0.slot.rawValue)" } ?? ""
             return (isWhole, "slots up to \(found.highestSlot.rawValue)\(base); \(found.report.summary)")
         } catch {
-            return (false, try corruption(EngineError(log: error)))
+            return (false, try Self.corruption(EngineError(log: error)))
         }
     }
 
-    private func store(_ onProgress: @escaping @Sendable (UInt64, UInt64) -> Void) throws(EngineError) -> (Bool, String)
-    {
+    /// Verifies a store whose pages were checked when it was opened.
+    package static func verifyRows(of store: ZnodeStore) throws(StoreError) -> VerifyReport {
+        var pace = VerifyPace()
+        pace.checksPages = false
+        pace.afterStep = { progress in
+            store.trimResidentPages()
+            WorkProgress.report("checking the store", progress.rowCount, of: progress.rowCountTotal, "znodes")
+            return true
+        }
+        return try store.verify(pace)
+    }
+
+    private func store(_ slot: inout Slot) throws(EngineError) -> (Bool, String) {
         guard ZnodeStore.isThere(in: directory.storePath, directory.fileSystem) else {
             return (false, "\(directory.storePath): the file znodes.mdb is missing; run aviaryctl rebuild")
         }
         do throws(StoreError) {
-            try ZnodeStore.checkPages(in: directory.storePath)
             var options = ZnodeStoreOptions()
             options.isReadOnly = true
+            options.pagesCheckedByteCountMax = .max
             options.residentByteCountMax = 64 * 1_048_576
             let store = try ZnodeStore.open(directory.storePath, options: options)
-            var pace = VerifyPace()
-            pace.afterStep = { progress in
-                store.trimResidentPages()
-                onProgress(progress.rowCount, progress.rowCountTotal)
-                return true
-            }
-            let report = try store.verify(pace)
+            slot = (try? store.meta())?.slot ?? .none
+            let report = try Self.verifyRows(of: store)
             guard report.isWhole else {
                 return (false, report.findings.map(\.description).joined(separator: "\n"))
             }
             return (true, "checkpoint at slot \(report.slot.rawValue), \(report.rowCount) znodes")
         } catch {
-            return (false, try corruption(EngineError(store: error)))
-        }
-    }
-
-    private func snapshot(_ snapshots: SnapshotDirectory, _ slot: Slot) throws(EngineError) -> (Bool, String) {
-        do throws(SnapshotError) {
-            try snapshots.verify(slot)
-            return (true, "slot \(slot.rawValue)")
-        } catch {
-            return (false, try corruption(EngineError(snapshot: error)))
+            return (false, try Self.corruption(EngineError(store: error)))
         }
     }
 }

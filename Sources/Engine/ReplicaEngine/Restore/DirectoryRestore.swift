@@ -2,7 +2,7 @@ internal import Consensus
 package import CoreTypes
 internal import PosixIO
 package import SnapshotFile
-internal import SystemPackage
+package import SystemPackage
 internal import ZnodeStore
 package import ZnodeTree
 
@@ -101,6 +101,15 @@ package struct DirectoryRestore {
     package func run(_ source: Source) throws(EngineError) -> RestoredBase {
         try directory.make { store throws(EngineError) in
             try load(source, into: store)
+            return try resetForNewCluster(store)
+        }
+    }
+
+    /// Creates the directory from a closed store, which it takes over, instead of from the snapshot. The result is the
+    /// same as with a snapshot of that store. Durable on return.
+    package func run(movingStoreIn source: FilePath) throws(EngineError) -> RestoredBase {
+        try directory.make { store throws(EngineError) in
+            do throws(StoreError) { try ZnodeStore.move(from: source, to: store) } catch { throw EngineError(store: error) }
             return try resetForNewCluster(store)
         }
     }

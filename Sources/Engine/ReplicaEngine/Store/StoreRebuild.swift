@@ -28,6 +28,8 @@ package struct StoreRebuild {
     private let store: any ClosedStore
     /// Only checks whether a rebuild is possible.
     private let isTrial: Bool
+    /// The results of a `DirectoryCheck` that has just run, whose work is not repeated.
+    package var findings: [DirectoryCheck.Finding] = []
 
     /// - Parameters:
     ///   - store: nil for the directory's LMDB file.
@@ -47,7 +49,7 @@ package struct StoreRebuild {
     ///
     /// - Returns: a report for the operator.
     package static func run(
-        _ path: String, logDirectory: String?
+        _ path: String, logDirectory: String?, findings: [DirectoryCheck.Finding] = []
     ) throws(EngineError) -> String {
         let directory = try DataDirectory.existing(path, logDirectory: logDirectory)
         defer { directory.release() }
@@ -57,8 +59,9 @@ package struct StoreRebuild {
                 "\(path): the directory was restored and never started, so it has no log or snapshot to rebuild from; "
                     + "run aviaryctl restore again")
         }
-        let notice = try StoreRebuild(directory, identity)
-            .run(EngineError(.damagedStore, "a rebuild was requested"))
+        var rebuild = StoreRebuild(directory, identity)
+        rebuild.findings = findings
+        let notice = try rebuild.run(EngineError(.damagedStore, "a rebuild was requested"))
         do throws(FileError) {
             // Keep the marker if a quorum disagreed with this replica's digest. The replica must still install a peer's
             // snapshot, because its own snapshot may hold the same wrong tree.
@@ -129,7 +132,9 @@ package struct StoreRebuild {
         let path = snapshots.path(of: slot)
         let reader: SnapshotReader
         do throws(SnapshotError) {
-            try snapshots.verify(slot)
+            // Loading checks every block again, before the old store is touched.
+            let isVerified = findings.contains { $0.isWhole && $0.part == path.lastComponent?.string }
+            if !isVerified { try snapshots.verify(slot, afterBlock: WorkProgress.bytes("verifying \(path)")) }
             reader = try SnapshotReader(path, fileSystem: directory.fileSystem)
         } catch {
             obstacles.append(error.description)
@@ -213,6 +218,7 @@ package struct StoreRebuild {
     /// The highest slot known from the snapshots and the old store. Reads the old store's pages.
     private func highestKnownSlot(_ cause: EngineError) throws(EngineError) -> Slot {
         let named = (try? snapshots.slots().first) ?? .none
+        if isTrial, let found = findings.first(where: { $0.part == "store" }) { return max(named, found.slot) }
         do throws(MaintenanceFailure) {
             return max(named, try store.checkpointSlot(in: directory) ?? .none)
         } catch {

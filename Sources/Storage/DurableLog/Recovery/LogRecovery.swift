@@ -253,6 +253,8 @@ struct LogRecovery {
     /// Adds a group's records and header state to the recovered log.
     private mutating func take(_ group: ScannedGroup, _ scan: SegmentScan, isTorn: Bool) {
         let header = group.header
+        let known = max(log.chosenThrough, log.baseSlot)
+        defer { if log.baseSlot > known { log.skippedSlots.append(known.next...log.baseSlot) } }
         log.promised = max(log.promised, header.promised)
         log.chosenThrough = max(log.chosenThrough, header.chosenThrough)
         log.highestSlot = max(log.highestSlot, header.highestSlot)

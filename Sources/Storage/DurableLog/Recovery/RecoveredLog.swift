@@ -13,6 +13,9 @@ package struct RecoveredLog: Sendable {
     /// The slot of the last installed snapshot (base). Group headers repeat it, so it is known even if the base record
     /// is corrupt.
     package var baseSlot: Slot = .none
+    /// The slots that installed snapshots covered before they were known to be chosen. A value that was merely accepted
+    /// in such a slot may not be the chosen one.
+    package var skippedSlots: [ClosedRange<Slot>] = []
     /// The log's entries for the slots from `firstSlotNeeded` on, one per slot, in ascending order.
     package var accepted: [AcceptedEntry] = []
     /// The highest slot that was ever accepted, whether it is still in the log or not.

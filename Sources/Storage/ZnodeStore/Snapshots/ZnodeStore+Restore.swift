@@ -60,6 +60,30 @@ extension ZnodeStore {
         try StoreBuilder.renameIntoPlace(in: directory)
     }
 
+    /// Moves a closed store into a directory that has none, even on another file system. Durable on return.
+    package static func move(from source: FilePath, to directory: FilePath) throws(StoreError) {
+        try checkNotOpen(source, "move")
+        let (fileSystem, data) = (RealFileSystem(), StoreFiles.data(in: directory))
+        let isRenamed = try StoreError.ofFiles { () throws(FileError) in
+            do throws(FileError) {
+                try fileSystem.rename(StoreFiles.data(in: source), to: data)
+                return true
+            } catch {
+                guard error.errno == .improperLink else { throw error }
+                return false
+            }
+        }
+        if !isRenamed {
+            var options = ZnodeStoreOptions()
+            options.isReadOnly = true
+            try open(source, options: options).copy(to: directory) { _ in true }
+        }
+        try StoreError.ofFiles { () throws(FileError) in
+            try fileSystem.open(data, .write).syncAll()
+            try fileSystem.syncDirectory(directory)
+        }
+    }
+
     static func checkNotOpen(_ directory: FilePath, _ purpose: String) throws(StoreError) {
         let data = StoreFiles.data(in: directory)
         let isOpen = try StoreError.ofLMDB { () throws(LMDBError) in try Environment.isOpen(data.string) }

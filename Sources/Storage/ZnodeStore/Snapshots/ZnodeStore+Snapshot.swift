@@ -41,7 +41,9 @@ extension ZnodeStore {
 
     /// Copies the store to a directory that has none. The caller must prevent concurrent writes. The copy is not
     /// synced, so it is suitable only for temporary work.
-    package func copy(to directory: FilePath) throws(StoreError) {
+    ///
+    /// - Parameter afterStep: called with the bytes of each step. Returning false cancels the copy.
+    package func copy(to directory: FilePath, afterStep: (Int) -> Bool) throws(StoreError) {
         // Use reads instead of the map, so that the copy adds no resident memory.
         try StoreError.ofFiles { () throws(FileError) in
             let source = try fileSystem.open(FilePath(path), [])
@@ -54,6 +56,7 @@ extension ZnodeStore {
                 if count == 0 { break }
                 try target.write(piece.bytes(0..<count), at: offset)
                 offset += UInt64(count)
+                guard afterStep(count) else { throw FileError(.write, target.path, errno: .canceled) }
             }
         }
     }
