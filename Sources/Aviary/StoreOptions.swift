@@ -30,6 +30,10 @@ public struct StoreOptions: Sendable {
     public var archiveIntervalSeconds = 60
     /// How far back the archive must allow recovery. Older files are removed. Zero keeps everything.
     public var archiveRetentionDays = 0
+    /// How long the change feed retains changes. Zero disables the feed.
+    public var feedRetentionSeconds = 0
+    /// The disk space for the change feed, in bytes, and at least 1 MiB. The oldest changes are removed to stay within it.
+    public var feedRetentionByteCount = 1 << 30
     /// Whether to reject writes that exceed a hard quota. In a cluster, the leader's setting applies. Quotas are stored
     /// under `/zookeeper/quota`, as in ZooKeeper.
     public var enforcesQuotas = false
@@ -93,6 +97,11 @@ extension StoreOptions {
         made.log.archiveIntervalMilliseconds = milliseconds(archiveIntervalSeconds)
         if archiveRetentionDays > 0 {
             made.log.archiveRetentionMilliseconds = UInt64(min(archiveRetentionDays, 36_500)) * 86_400_000
+        }
+        if feedRetentionSeconds > 0 {
+            made.journal = JournalOptions()
+            made.journal?.retentionMilliseconds = milliseconds(feedRetentionSeconds)
+            made.journal?.byteCountMax = max(feedRetentionByteCount, 1_048_576)
         }
         made.enforcesQuotas = enforcesQuotas
         if unsafeNoSync { made.log.syncMode = .unsafeNoSync }

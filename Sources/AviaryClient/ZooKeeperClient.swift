@@ -44,10 +44,10 @@ public final class ZooKeeperClient: Sendable {
         public init() {}
     }
 
-    private let session: ClientSession
-    private let servers: [ServerAddress]
-    private let chroot: Chroot
-    private let options: Options
+    let session: ClientSession
+    let servers: [ServerAddress]
+    let chroot: Chroot
+    let options: Options
 
     private init(_ session: ClientSession, _ servers: [ServerAddress], _ chroot: Chroot, _ options: Options) {
         self.session = session
@@ -71,7 +71,7 @@ public final class ZooKeeperClient: Sendable {
         return try await connect(addresses, chroot, options: options, isRenewed: true)
     }
 
-    private static func connect(
+    static func connect(
         _ servers: [ServerAddress], _ chroot: Chroot, options: Options, isRenewed: Bool
     ) async throws(AviaryError) -> ZooKeeperClient {
         let loop = MultiThreadedEventLoopGroup.singleton.next()

@@ -8,6 +8,7 @@ public struct AviaryError: Error, Hashable, Sendable, CustomStringConvertible {
             case noNode, nodeExists, notEmpty, badVersion, noChildrenForEphemerals, notAuthorized, invalidAccess
             case badArguments, sessionExpired, tooLarge, closed, stopped, diskFull, directoryInUse, newerVersion
             case directoryNotUsable, damaged, system, transactionAborted, overflow, notReady
+            case positionTooOld, feedDisabled
             case outcomeUnknown, timedOut, cancelled
         }
 
@@ -58,6 +59,10 @@ public struct AviaryError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let transactionAborted = Code(.transactionAborted)
         /// A watch lost events, because its buffer overflowed or a connection was lost. Read the watched znodes again.
         public static let overflow = Code(.overflow)
+        /// The changes after a change feed's position are no longer retained. Load the current state, and follow from there.
+        public static let positionTooOld = Code(.positionTooOld)
+        /// The store or server records no change feed.
+        public static let feedDisabled = Code(.feedDisabled)
         /// The cluster did not become available in time. The message gives the cause.
         public static let notReady = Code(.notReady)
         /// The write may or may not be applied, now or later. Check before you retry.

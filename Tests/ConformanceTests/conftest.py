@@ -16,6 +16,7 @@ collect_ignore = [] if importlib.util.find_spec("chdb") else ["test_clickhouse.p
 def pytest_addoption(parser):
     parser.addoption("--aviaryd", help="the aviaryd to test; the one built in this checkout otherwise")
     parser.addoption("--kills", type=int, default=None, help="how often servers are killed under load")
+    parser.addoption("--feed-kills", type=int, default=30, help="how often a consumer of the change feed is killed")
     parser.addoption("--writes", type=int, default=None, help="how many writes a replica misses that was away")
     parser.addoption("--damages", type=int, default=120, help="how many damaged directories the offline tools are tried on")
     parser.addoption("--znodes", type=int, default=5_000, help="the size of the tree on which recovery is timed")

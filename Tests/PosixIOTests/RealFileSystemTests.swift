@@ -22,7 +22,9 @@ struct RealFileSystemTests {
     @Test("removal never follows a symbolic link that has replaced a directory")
     func removalIgnoresLinks() throws {
         let directory = try ScratchDirectory("links")
-        let (files, work, other) = (RealFileSystem(), directory.path.appending("work"), directory.path.appending("other"))
+        let (files, work, other) = (
+            RealFileSystem(), directory.path.appending("work"), directory.path.appending("other")
+        )
         for folder in [work.appending("deep"), other] {
             try files.createDirectories(folder)
             _ = try files.open(folder.appending("file"), [.write, .create])

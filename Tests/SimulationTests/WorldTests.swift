@@ -150,7 +150,8 @@ struct WorldTests {
     @Test(
         "the checkers detect each mutant",
         arguments: [
-            Mutant.splitBrain, .staleSync, .valueChanged, .eventLost, .versionIgnored, .readBeforeWrites,
+            Mutant.feedResumesLate, .feedSplits,
+            .splitBrain, .staleSync, .valueChanged, .eventLost, .versionIgnored, .readBeforeWrites,
             .votesBeforeReadmission, .tailForgotten, .checkpointAhead, .servedUnchecked, .holeAsNoOp,
         ])
     func mutantsCampaign(mutant: Mutant) {

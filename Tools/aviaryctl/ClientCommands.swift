@@ -222,28 +222,3 @@ struct RemoveCommand: AsyncParsableCommand {
         }
     }
 }
-
-struct WatchCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "watch",
-        abstract: "Print changes in a subtree of a running server until interrupted.")
-    @Argument(help: "The root of the subtree.") var path = "/"
-    @OptionGroup var server: ServerOptions
-    @Flag(help: "Print one JSON object per line.") var json = false
-
-    func run() async throws {
-        try await server.run { client in
-            var lines = LineBuffer()
-            for try await event in try await client.watch(path, .subtree) {
-                _ = lines.add(
-                    json
-                        ? jsonObject([
-                            ("change", .text("\(event.kind)")), ("path", .text(event.path)),
-                            ("zxid", .signed(event.zxid)),
-                        ]) : "\(event.kind)  \(shown(event.path.utf8))")
-                lines.flush()
-                if !lines.isOpen { return }
-            }
-        }
-    }
-}

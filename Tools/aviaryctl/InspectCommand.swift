@@ -31,7 +31,8 @@ struct InspectCommand: ParsableCommand {
         if place.isFile { return try VerifySnapshot.parse([place.directory] + (json ? ["--json"] : [])).run() }
         let summary: DirectorySummary
         do throws(EngineError) {
-            let directory = try StoppedDirectory.history(at: place.directory, logDirectory: place.logDirectory, archive: nil, scratch: scratch.prefix)
+            let directory = try StoppedDirectory.history(
+                at: place.directory, logDirectory: place.logDirectory, archive: nil, scratch: scratch.prefix)
             summary = try DirectorySummary(directory, scratch: scratch.prefix)
         } catch {
             printError("aviaryctl: \(error)")
@@ -61,7 +62,9 @@ struct InspectCommand: ParsableCommand {
         }
         if let log = summary.log {
             let found = log.recovered
-            let end = found.report.wasCleanStop ? "after a clean stop" : summary.hasStore ? "after an unclean stop" : "not closed"
+            let end =
+                found.report.wasCleanStop
+                ? "after a clean stop" : summary.hasStore ? "after an unclean stop" : "not closed"
             let unsafe = found.report.wasUnsafeNoSync ? ", UNSAFE: written without syncs" : ""
             rows.append(("log", "\(log.segmentCount) segments, \(size(log.byteCount)), \(end)\(unsafe)"))
             rows.append(
@@ -164,7 +167,9 @@ struct InspectCommand: ParsableCommand {
             ]
         }
         members.append(("snapshots", .list(summary.snapshots.map { .object(self.members($0)) })))
-        return members.filter { summary.hasStore || !["would_start", "checkpoint_slot", "store_bytes"].contains($0.name) }
+        return members.filter {
+            summary.hasStore || !["would_start", "checkpoint_slot", "store_bytes"].contains($0.name)
+        }
     }
 
     private func members(_ snapshot: DirectorySummary.Snapshot) -> [(name: String, value: JSONValue)] {

@@ -16,7 +16,8 @@ struct LogCommand: ParsableCommand {
         discussion: """
             The transaction log holds the writes since the newest snapshot, and some tens of megabytes before it. \
             The source is the data directory of a stopped or running server, or an archive. Zxids and results come \
-            from a replay of the log on an earlier snapshot, in a temporary directory. Without one, they show as "-".
+            from the server's journal, or from a replay of the log on an earlier snapshot in a temporary directory. \
+            Without either, they show as "-".
 
             Examples:
               aviaryctl log grep /config /var/lib/aviary          the commands with /config in a path

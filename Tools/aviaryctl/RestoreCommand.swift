@@ -85,7 +85,9 @@ struct RestoreCommand: ParsableCommand {
             let restore = makeRestore()
             guard isSourceDirectory else {
                 let found = try restore.check()
-                return report((found.slot, found.zxid, found.time, found.znodeCount), base: isDryRun ? nil : try restore.run(found))
+                return report(
+                    (found.slot, found.zxid, found.time, found.znodeCount),
+                    base: isDryRun ? nil : try restore.run(found))
             }
             let store = try makeStore()
             let base = isDryRun ? nil : try restore.run(movingStoreIn: store.folder)
@@ -119,7 +121,8 @@ struct RestoreCommand: ParsableCommand {
         return try past.build(stopped, in: try ScratchDirectory(target.workBeginning))
     }
 
-    private func report(_ found: (slot: Slot, zxid: Zxid, time: WallClockTime, znodeCount: UInt64), base: RestoredBase?) {
+    private func report(_ found: (slot: Slot, zxid: Zxid, time: WallClockTime, znodeCount: UInt64), base: RestoredBase?)
+    {
         if json {
             var members: [(name: String, value: JSONValue)] = [
                 ("snapshot", .text(source)), ("directory", .text(directory)), ("restored", .flag(base != nil)),

@@ -30,7 +30,9 @@ struct StoreCommand: ParsableCommand {
     /// - Parameter allowsEarlierState: whether to run `body` even if replay stops at a slot that is corrupt on this
     ///   server but that its peers have. `body` then sees the tree as it was before that slot. Also whether to accept the
     ///   newest state of a running server.
-    static func run(_ place: SourceOptions, allowsEarlierState: Bool = true, _ body: (StoppedTree) throws -> Void) throws {
+    static func run(_ place: SourceOptions, allowsEarlierState: Bool = true, _ body: (StoppedTree) throws -> Void)
+        throws
+    {
         do {
             var source = place.znodes
             source.mustBeFinal = !allowsEarlierState
@@ -166,9 +168,12 @@ struct StoreCommand: ParsableCommand {
             try StoreCommand.run(place) { tree in
                 var lines = LineBuffer()
                 try StoreCommand.walk(tree, from: path) { place, walk in
-                    guard place.depth > 0, let name = place.path.split(separator: UInt8(ascii: "/")).last else { return true }
+                    guard place.depth > 0, let name = place.path.split(separator: UInt8(ascii: "/")).last else {
+                        return true
+                    }
                     walk.skipChildren()
-                    return lines.add(json ? jsonObject([("name", .text(String(decoding: name, as: UTF8.self)))]) : shown(name))
+                    return lines.add(
+                        json ? jsonObject([("name", .text(String(decoding: name, as: UTF8.self)))]) : shown(name))
                 }
                 lines.flush()
             }
@@ -245,13 +250,7 @@ enum ZnodeRecord {
         _ path: [UInt8], _ node: Znode, _ data: [UInt8]?, _ stat: Stat, _ list: [ACLEntry]
     ) -> [(name: String, value: JSONValue)] {
         var members: [(name: String, value: JSONValue)] = [("path", .text(String(decoding: path, as: UTF8.self)))]
-        if let data, let text = String(validating: data, as: UTF8.self) {
-            members.append(("data", .text(text)))
-        } else if let data {
-            members.append(("data_base64", .text(Data(data).base64EncodedString())))
-        } else {
-            members.append(("data", .none))
-        }
+        members.append(member(data: data))
         if node.owner.isEphemeral { members.append(("session", .text(hexadecimal(node.owner.session.rawValue)))) }
         if node.owner.isContainer { members.append(("container", .flag(true))) }
         if let ttl = node.owner.ttlMilliseconds { members.append(("ttl_ms", .signed(ttl))) }
@@ -260,19 +259,26 @@ enum ZnodeRecord {
             ("ctime_ms", .signed(stat.ctime)), ("mtime_ms", .signed(stat.mtime)),
             ("version", .signed(Int64(stat.version))), ("cversion", .signed(Int64(stat.cversion))),
             ("aversion", .signed(Int64(stat.aversion))), ("children", .signed(Int64(stat.numChildren))),
-            (
-                "acl",
-                .list(
-                    list.map { entry in
-                        .object([
-                            ("scheme", .text(String(decoding: entry.scheme, as: UTF8.self))),
-                            ("id", .text(String(decoding: entry.id, as: UTF8.self))),
-                            ("permissions", .text(entry.permissions.letters)),
-                        ])
-                    })
-            ),
+            member(acl: list),
         ]
         return members
+    }
+
+    static func member(data: [UInt8]?) -> (name: String, value: JSONValue) {
+        guard let data else { return ("data", .none) }
+        if let text = String(validating: data, as: UTF8.self) { return ("data", .text(text)) }
+        return ("data_base64", .text(Data(data).base64EncodedString()))
+    }
+
+    static func member(acl: [ACLEntry]) -> (name: String, value: JSONValue) {
+        let entries: [JSONValue] = acl.map { entry in
+            .object([
+                ("scheme", .text(String(decoding: entry.scheme, as: UTF8.self))),
+                ("id", .text(String(decoding: entry.id, as: UTF8.self))),
+                ("permissions", .text(entry.permissions.letters)),
+            ])
+        }
+        return ("acl", .list(entries))
     }
 }
 

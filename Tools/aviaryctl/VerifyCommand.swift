@@ -53,7 +53,8 @@ struct VerifyCommand: ParsableCommand {
             }
         }
         guard findings.contains(where: { !$0.isWhole }) else { return }
-        let remedy = "to see the repair plan, \(stopped == nil ? "stop the server and " : "")run: aviaryctl repair \(place.directory) --dry-run"
+        let remedy =
+            "to see the repair plan, \(stopped == nil ? "stop the server and " : "")run: aviaryctl repair \(place.directory) --dry-run"
         printError(StoppedDirectory.isThere(place.directory) ? remedy : "take a new backup with aviaryctl snapshot")
         throw ExitCode.damaged
     }
@@ -85,7 +86,8 @@ struct VerifyCommand: ParsableCommand {
 
     private func checkHistory() throws(EngineError) -> [DirectoryCheck.Finding] {
         let check = HistoryCheck(
-            try StoppedDirectory.history(at: place.directory, logDirectory: place.logDirectory, archive: nil, scratch: scratch))
+            try StoppedDirectory.history(
+                at: place.directory, logDirectory: place.logDirectory, archive: nil, scratch: scratch))
         let findings = try check.run { printError("reading \($0)") }
         guard replay, findings.allSatisfy(\.isWhole) else { return findings }
         return findings + [try check.replay(scratch: scratch) { printError($0) }]

@@ -48,6 +48,11 @@ struct Settings {
         try readCluster(options, clients: clients, file: file)
         try check(place: place, clients: clients, file: file)
         engine.logDirectory = place.logDir ?? file?.logDirectory
+        engine.journal = JournalOptions()
+        if let minutes = file?.feedRetentionMinutes, minutes > 0 {
+            engine.journal?.retentionMilliseconds = UInt64(minutes) * 60_000
+            engine.journal?.byteCountMax = (file?.feedRetentionMegabytes ?? 1_024) * 1_048_576
+        }
         if let count = file?.snapshotCountKept { engine.snapshotCountKept = count }
         if let megabytes = file?.peerLogMegabytes { engine.logByteCountForPeers = megabytes * 1_048_576 }
         if let gigabytes = try Settings.number(place.storeGigabytes, 1...65_536, "store-gigabytes")

@@ -122,6 +122,8 @@ blackbox_smoke() {
 campaigns() {
     swift_tests --filter Campaign
     blackbox "black-box campaigns" .build/release Tests/ConformanceTests --numprocesses 2 -m campaign
+    blackbox "a change feed consumer, killed 1,000 times" .build/release --feed-kills 1000 \
+        Tests/ConformanceTests/test_change_feed.py -k killed_consumer
     blackbox "black-box campaigns with client loops" .build/release --client-loops 2 -m alone \
         Tests/ConformanceTests/test_{bad_input,large_requests}.py
     phase "the library without the trait Network"

@@ -355,6 +355,7 @@ package enum RequestKind: Equatable {
             self = .local
         case .childPage, .administer: self = .local
         case .sync: self = .barrier
+        case .changePage: self = .local
         case .closeSession: self = .closeSession
         case .auth: self = .auth
         default: self = .unknown

@@ -79,8 +79,7 @@ package final class CommandHistory {
         let store = withResults && directory.hasStore ? try? directory.openTree() : nil
         serverIDs = store.map { directory.state.serverIDs(with: &$0.tree) } ?? directory.state.serverIDs
         log = try directory.openLog(firstSlotNeeded: Slot(rawValue: .max), tolerance: .salvaging)
-        let start = log.segments.first?.highestSlotBefore ?? .none
-        replay = withResults ? ResultReplay(directory, store: store, logStart: start, scratch: scratch) : nil
+        replay = withResults ? ResultReplay(directory, store: store, log: log, scratch: scratch) : nil
     }
 
     /// Calls `body` with each matching entry until it returns false.
@@ -163,12 +162,17 @@ package final class CommandHistory {
         guard filter.times.contains(time.rawValue) else { return true }
         period = min(period?.lowerBound ?? time, time)...max(period?.upperBound ?? time, time)
         var index: Int32 = 0
+        var runs: ArraySlice<ResultRun>?
         while let command = try? reader.next() {
             defer { index += 1 }
             var logged = LoggedCommand(command, in: bytes, record.slot, record.ballot, time)
             guard filter.wants(logged) else { continue }
             if executes, let replay {
-                logged.result = try replay.results(of: record)?[index]
+                if runs == nil { runs = try replay.results(of: record)?[...] ?? [] }
+                runs = runs?.drop { Int($0.firstIndex) + Int($0.count) <= index }
+                if let run = runs?.first, (0...index).contains(run.firstIndex) {
+                    logged.result = LoggedCommand.Result(zxid: run.zxid(at: index - run.firstIndex), error: run.error)
+                }
                 logged.identify(bytes.extracting(command.identities))
                 if logged.result == nil, logged.kind != .reap, !logged.operations.isEmpty { unknownResultCount += 1 }
             }

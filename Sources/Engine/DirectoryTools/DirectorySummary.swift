@@ -72,7 +72,10 @@ package struct DirectorySummary: Sendable {
         readSnapshots(directory)
         var log: StoppedLog?
         do throws(EngineError) {
-            let tree = hasStore ? try directory.openTree() : try PointInTimeTree(of: directory, at: .end).build(in: try ScratchDirectory(scratch)) { _ in }
+            let tree =
+                hasStore
+                ? try directory.openTree()
+                : try PointInTimeTree(of: directory, at: .end).build(in: try ScratchDirectory(scratch)) { _ in }
             if hasStore { log = tree.log }
             defer { contents = Self.contents(tree) }
             try tree.advance()
@@ -128,7 +131,9 @@ package struct DirectorySummary: Sendable {
     }
 
     private mutating func readSnapshots(_ directory: StoppedDirectory) {
-        let (files, fileSystem) = (directory.isArchiveOnly ? path : directory.directory.snapshotPath, directory.directory.fileSystem)
+        let (files, fileSystem) = (
+            directory.isArchiveOnly ? path : directory.directory.snapshotPath, directory.directory.fileSystem
+        )
         let snapshots = SnapshotDirectory(files, fileSystem: fileSystem)
         do throws(SnapshotError) {
             for slot in try snapshots.slots() {

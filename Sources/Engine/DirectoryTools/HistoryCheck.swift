@@ -46,14 +46,18 @@ package struct HistoryCheck {
         let first = log.segments.first
         while true {
             // A member's next start replaces a torn record with an intact copy.
-            let isRepaired = directory.state.policy == .cluster && !log.recovered.mayMissRecords
+            let isRepaired =
+                directory.state.policy == .cluster && !log.recovered.mayMissRecords
                 && log.recovered.accepted.allSatisfy { $0.state == .whole }
-            let damages = log.recovered.report.damages.filter { $0.preventsStart || $0.isRepairableInPlace || !isRepaired }
+            let damages = log.recovered.report.damages.filter {
+                $0.preventsStart || $0.isRepairableInPlace || !isRepaired
+            }
             problems.formUnion(damages.map(\.description))
             guard log.hasMore else { break }
             WorkProgress.report("checking the log", UInt64(log.segments.count), of: nil, "segments")
             let last = log.segments.last?.path
-            log = try directory.openLog(firstSlotNeeded: log.recovered.highestSlot, segmentCountMax: count, tolerance: .salvaging)
+            log = try directory.openLog(
+                firstSlotNeeded: log.recovered.highestSlot, segmentCountMax: count, tolerance: .salvaging)
             if log.segments.last?.path == last { count *= 2 }
         }
         if let archive = directory.archive, let name = first?.path.lastComponent?.string,
@@ -65,7 +69,8 @@ package struct HistoryCheck {
         let start = first?.highestSlotBefore ?? .none
         let range = "slots \(start.next.rawValue) to \(log.recovered.highestSlot.rawValue)"
         return [
-            Finding(part: "log", isWhole: problems.isEmpty, text: ([range] + problems.sorted()).joined(separator: "; ")),
+            Finding(
+                part: "log", isWhole: problems.isEmpty, text: ([range] + problems.sorted()).joined(separator: "; ")),
             fit(logStart: max(start, log.recovered.baseSlot)),
         ]
     }

@@ -149,17 +149,3 @@ package struct LoggedCommand: Sendable {
         }
     }
 }
-
-extension LoggedCommand.Result {
-    init(_ result: CommandResult, _ output: ApplyOutput) {
-        zxid = result.outcome == .executed ? result.zxid : nil
-        error = result.error
-        guard result.kind == OpCode.multi.rawValue, error == .ok else { return }
-        // A multi reports its error only in the reply body.
-        var reader = JuteReader(output.body(of: result))
-        while let header = try? MultiHeader(from: &reader), !header.isDone, header.operation == .error {
-            guard let code = try? reader.int32() else { return }
-            if code != 0, code != ErrorCode.runtimeInconsistency.rawValue { error = ErrorCode(rawValue: code) }
-        }
-    }
-}

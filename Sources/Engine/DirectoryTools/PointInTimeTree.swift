@@ -110,7 +110,9 @@ package struct PointInTimeTree {
         }
         // Replay from an empty tree, if the log still has the first slot.
         let log = try directory.openLog(firstSlotNeeded: Slot(rawValue: 1), segmentCountMax: 2, tolerance: .salvaging)
-        if log.segments.first?.highestSlotBefore == Slot.none, log.recovered.skippedSlots.first?.lowerBound != Slot(rawValue: 1) {
+        if log.segments.first?.highestSlotBefore == Slot.none,
+            log.recovered.skippedSlots.first?.lowerBound != Slot(rawValue: 1)
+        {
             // The scratch directory may hold a snapshot that turned out to be too new.
             try scratch.empty()
             return try open(scratch)
@@ -156,7 +158,8 @@ package struct PointInTimeTree {
         // Open the store without the transaction log. Only its contents matter here, not whether the log continues from
         // its checkpoint.
         let store = try EngineError.unlessCorrupt { () throws(EngineError) in
-            try StoppedTree.openStore(in: directory.directory.storePath, isReadOnly: true, checksPages: !isStoreVerified)
+            try StoppedTree.openStore(
+                in: directory.directory.storePath, isReadOnly: true, checksPages: !isStoreVerified)
         }
         guard let store,
             let own = try? StoppedTree(nil, store, isScratch: false), own.checkpointSlot > .none,

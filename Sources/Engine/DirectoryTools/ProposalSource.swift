@@ -95,7 +95,8 @@ final class OwnLog: ProposalSource {
                 throw EngineError(
                     .damagedStore,
                     "\(directory.name): the history lacks slots \(slot.rawValue) to \(skipped.upperBound.rawValue), which this "
-                        + "server received as a snapshot; choose another point in time, or use another server's history")
+                        + "server received as a snapshot; choose another point in time, or use another server's history"
+                )
             }
             // The record is unusable. Stop here without an error if the server could still resolve the slot at its next
             // start: other voters have the value, or the record was torn by a crash and that start decides whether to

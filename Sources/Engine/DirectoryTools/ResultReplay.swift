@@ -1,3 +1,4 @@
+internal import Consensus
 internal import CoreTypes
 internal import DurableLog
 internal import PosixIO
@@ -6,8 +7,8 @@ internal import SnapshotFile
 internal import SystemPackage
 internal import ZnodeTree
 
-/// Computes the zxids and results of logged commands. The log stores only requests, but the state machine is
-/// deterministic, so a replay from any earlier state gives the results that the clients saw.
+/// Finds the zxids and results of logged commands. The log stores only requests. The server's journal has the results
+/// up to its checkpoint, and a replay from any earlier state gives the others, because the state machine is deterministic.
 final class ResultReplay {
     /// A state from which a replay can start.
     private enum Origin {
@@ -16,8 +17,8 @@ final class ResultReplay {
         case store(StoppedTree)
     }
 
-    /// The results of one slot, by the position of the command in it.
-    typealias Results = [Int32: LoggedCommand.Result]
+    /// The results of one slot, in the order of its commands.
+    private typealias Results = [ResultRun]
 
     /// A replica that catches up writes slots out of order, so about this many recent results are kept.
     private static let keptCount = 100_000
@@ -30,12 +31,20 @@ final class ResultReplay {
     private var recent: [Slot: (ballot: Ballot, results: Results)] = [:]
     private var older: [Slot: (ballot: Ballot, results: Results)] = [:]
     private var recentCount = 0
+    private var journal: RecordedResults
+    /// The journal may hold later slots whose chosen values never reached this log.
+    private let lastCertainSlot: Slot
+    private let reader: LogReader
+    private let bytes = ByteBuilder()
 
     /// - Parameters:
     ///   - store: the directory's own tree at its checkpoint, if it can be read.
-    ///   - logStart: the slot after which the log begins.
     ///   - scratch: the path prefix of a temporary store.
-    init(_ directory: StoppedDirectory, store: StoppedTree?, logStart: Slot, scratch: FilePath) {
+    init(_ directory: StoppedDirectory, store: StoppedTree?, log: StoppedLog, scratch: FilePath) {
+        let logStart = log.segments.first?.highestSlotBefore ?? .none
+        journal = RecordedResults(JournalFolder(directory.directory, directory.state.identity.incarnation))
+        lastCertainSlot = max(store?.checkpointSlot ?? .none, directory.snapshots.map(\.slot).max() ?? .none)
+        reader = log.makeReader()
         self.directory = directory
         self.scratch = scratch
         origins = [(.none, .emptyTree)] + directory.snapshots.map { ($0.slot, .snapshot($0.path)) }
@@ -44,7 +53,13 @@ final class ResultReplay {
     }
 
     /// Returns nil if no earlier state leads to the record, or if it is not known to be chosen.
-    func results(of record: StoppedLog.WrittenRecord) throws(EngineError) -> Results? {
+    func results(of record: StoppedLog.WrittenRecord) throws(EngineError) -> [ResultRun]? {
+        if record.slot <= lastCertainSlot, let runs = journal.runs(of: record.slot) {
+            bytes.removeAll()
+            if record.isChosen { return runs }
+            let chosen = try EngineError.ofLog { () throws(LogError) in try reader.read(record.slot, into: bytes) }
+            if let chosen, chosen.state == .whole { return chosen.ballot == record.ballot ? runs : nil }
+        }
         while try advance(to: record.slot) == false {
             guard let index = origins.lastIndex(where: { $0.slot < record.slot }) else { break }
             let origin = origins.remove(at: index).origin
@@ -67,13 +82,13 @@ final class ResultReplay {
                 return false
             }
             if recentCount >= Self.keptCount { (older, recent, recentCount) = (recent, [:], 0) }
-            var results = Results()
-            for result in tree.output.results where results[result.commandIndex] == nil {
-                results[result.commandIndex] = LoggedCommand.Result(result, tree.output)
-            }
+            let bytes = bytes
+            bytes.removeAll()
+            ResultRun.append(tree.output, of: tree.tree.appliedSlot, to: bytes)
+            let results = ResultRun.all(in: bytes.bytes)
             recent[tree.tree.appliedSlot] = (ballot, results)
             recentCount += results.count + 1
-            try tree.writeCheckpointIfLarge(after: results.count)
+            try tree.writeCheckpointIfLarge(after: tree.output.results.count)
         }
         return true
     }

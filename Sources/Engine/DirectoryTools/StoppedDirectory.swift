@@ -137,7 +137,8 @@ package final class StoppedDirectory {
     package static func isArchive(_ path: String) -> Bool {
         let (place, fileSystem) = (FilePath(path), RealFileSystem())
         let folders = [place] + ((try? fileSystem.list(place)) ?? []).map { place.appending($0) }
-        return !isThere(path) && folders.contains { (try? fileSystem.exists($0.appending(DataDirectory.identityCopyName))) == true }
+        return !isThere(path)
+            && folders.contains { (try? fileSystem.exists($0.appending(DataDirectory.identityCopyName))) == true }
     }
 
     private static func isArchived(_ name: String) -> Bool { name.hasPrefix("log-") || name.hasPrefix("snapshot-") }

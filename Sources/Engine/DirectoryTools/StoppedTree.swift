@@ -66,7 +66,8 @@ package final class StoppedTree {
             try SnapshotReader(snapshot, fileSystem: RealFileSystem())
         }
         try EngineError.ofStore { () throws(StoreError) in
- _ = try ZnodeStore.restore(in: scratch.path, from: reader, afterStep: WorkProgress.loading(reader)) }
+            _ = try ZnodeStore.restore(in: scratch.path, from: reader, afterStep: WorkProgress.loading(reader))
+        }
         try self.init(directory, try Self.openStore(in: scratch.path, isReadOnly: false), isScratch: true, in: scratch)
     }
 
@@ -76,7 +77,7 @@ package final class StoppedTree {
             try SnapshotReader(path, fileSystem: RealFileSystem())
         }
         try EngineError.ofStore { () throws(StoreError) in
-_ = try ZnodeStore.restore(in: scratch.path, from: reader, afterStep: WorkProgress.loading(reader))
+            _ = try ZnodeStore.restore(in: scratch.path, from: reader, afterStep: WorkProgress.loading(reader))
         }
         let store = try Self.openStore(in: scratch.path, isReadOnly: false)
         try scratch.empty()
@@ -136,7 +137,8 @@ _ = try ZnodeStore.restore(in: scratch.path, from: reader, afterStep: WorkProgre
             let own = try directory.openLog(
                 firstSlotNeeded: checkpointSlot.next,
                 segmentCountMax: directory.archive == nil ? .max : OwnLog.segmentCountMin, tolerance: .salvaging)
-            try Self.check(own.recovered, tree.appliedSlot, directory, mayStopEarly: scratchDirectory != nil && !isLossy)
+            try Self.check(
+                own.recovered, tree.appliedSlot, directory, mayStopEarly: scratchDirectory != nil && !isLossy)
             log = own
             source = OwnLog(directory, own, isLossy: isLossy)
         } catch {

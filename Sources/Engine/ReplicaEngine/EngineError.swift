@@ -1,3 +1,5 @@
+package import DurableLog
+
 /// An error from opening the engine or submitting a command. The description gives the failure, its location and the
 /// remedy.
 package struct EngineError: Error, CustomStringConvertible, Sendable, Equatable {
@@ -40,6 +42,19 @@ package struct EngineError: Error, CustomStringConvertible, Sendable, Equatable 
         } catch {
             if error.isAccessFailure { throw error }
             return nil
+        }
+    }
+}
+
+extension EngineError {
+    /// Wraps an error from the transaction log.
+    package init(log error: LogError) {
+        switch error {
+        case .file(let cause): self.init(file: cause, purpose: "cannot open the transaction log")
+        case .newerVersion: self.init(.newerVersion, error.description)
+        case .options: self.init(.directoryNotUsable, error.description)
+        case .missing, .identityMismatch, .damaged, .missingSegment: self.init(.damaged, error.description)
+        case .missingSlots: self.init(.damagedStore, error.description)
         }
     }
 }

@@ -12,6 +12,8 @@ package struct EngineOptions: Sendable {
     package var logDirectory: String?
     /// The options of the transaction log.
     package var log = LogOptions()
+    /// Nil to keep no journal.
+    package var journal: JournalOptions?
     /// The address space reserved for the store, in bytes, which limits the store's size. Less is reserved if this much
     /// is not available.
     package var storeByteCountMax = 1 << 40

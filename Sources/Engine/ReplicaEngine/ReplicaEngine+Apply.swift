@@ -168,6 +168,7 @@ extension ReplicaEngine {
         followCommandVersion(version, since: slot)
         if let excess = output.exceededQuota, isProposing { notices.append(excess, now: now) }
         counters.commands += UInt64(output.executedCount)
+        journal?.record(slot, lastZxid: appliedZxid, output)
         observer?.applied(slot, proposal: bytes.bytes, lastZxid: appliedZxid, output: output)
         deliver()
         if let batch { recycle(batch) }
@@ -275,6 +276,7 @@ extension ReplicaEngine {
         membership.readList(self)
         (reportedDamage, endingSearch) = (nil, nil)
         pending.skip(through: slot)
+        journal?.skip(to: JournalPosition(slot: slot, zxid: appliedZxid))
         barriers.removeAll()
         watches = WatchTable()
         proposals.removeAll()

@@ -99,6 +99,8 @@ extension ReplicaEngine {
         receiver.cancel()
         maintenance.stop()
         processMaintenance()
+        journal?.stop()
+        journal?.flush()
         var failure = stopReason
         if failure == nil { failure = lastCheckpoint() }
         // A restore from the log or its archive ends at the last slot that is recorded as chosen.

@@ -26,5 +26,6 @@ extension ReplicaEngine {
         maintenance.stop()
         prefetcher.stop()
         reads.stop()
+        journal?.stop()
     }
 }

@@ -35,6 +35,7 @@ extension ReplicaEngine {
         }
         if isClustered { clusterTick() }
         checkpointer.tick(self)
+        if let notice = journal?.takeNotice() { notices.append(notice) }
         if stopReason == nil { reads.noteStoreSize(self) }
     }
 

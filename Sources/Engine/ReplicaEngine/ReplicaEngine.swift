@@ -33,6 +33,7 @@ package final class ReplicaEngine {
     let directory: DataDirectory
     let store: any EngineStore
     let log: DurableLog
+    package let journal: Journal?
     /// The background threads for checkpoints, snapshots, scrubs and transfers.
     let maintenance: Maintenance
     /// Looks up the znodes of commands while they are being synced, to speed up the apply.
@@ -146,6 +147,8 @@ package final class ReplicaEngine {
         shared = parts.shared
         store = parts.store
         log = parts.log
+        journal = parts.journal
+        output.changes = parts.journal?.makeRecorder()
         maintenance = parts.maintenance
         reads = parts.reads
         prefetcher = Prefetcher(parts.shared)

@@ -6,12 +6,14 @@ internal import PosixIO
 /// Snapshots use LZ4 blocks instead of the LZ4 frame format for three reasons. Sizes come from the snapshot's own
 /// checksummed headers, before anything is allocated. Every block has a CRC-32C, whereas frames use xxHash-32. Each
 /// block decodes independently. The cost is that the `lz4` tool cannot decompress a snapshot.
-final class BlockCodec {
+package final class BlockCodec {
     private var output = AlignedBuffer(byteCount: AlignedBuffer.alignment)
+
+    package init() {}
 
     /// Compresses a block. Returns the compressed size, or nil if the block would not get smaller. Read the result with
     /// `bytes(_:)`.
-    func compress(_ block: RawSpan) -> Int? {
+    package func compress(_ block: RawSpan) -> Int? {
         // Make the output buffer one byte smaller than the input, so that LZ4 fails unless it saves space. The caller
         // then stores the block uncompressed.
         let capacity = block.byteCount - 1
@@ -29,7 +31,7 @@ final class BlockCodec {
 
     /// Decompresses a block. Returns false unless that yields exactly `byteCount` bytes. Read the result with
     /// `bytes(_:)`.
-    func decompress(_ block: RawSpan, byteCount: Int) -> Bool {
+    package func decompress(_ block: RawSpan, byteCount: Int) -> Bool {
         reserve(byteCount)
         let output = output
         var target = output.mutableBytes(0..<byteCount)
@@ -44,7 +46,7 @@ final class BlockCodec {
 
     /// The first `count` bytes of the output of the last `compress` or `decompress`.
     @_lifetime(borrow self)
-    func bytes(_ count: Int) -> RawSpan {
+    package func bytes(_ count: Int) -> RawSpan {
         let output = output
         return unsafe _overrideLifetime(output.bytes(0..<count), borrowing: self)
     }

@@ -19,6 +19,8 @@ package final class ApplyOutput {
     @safe @exclusivity(unchecked) package var exceededQuota: QuotaExcess?
     /// Set to false while no watches exist, so that no events are recorded.
     @safe @exclusivity(unchecked) package var keepsEvents = true
+    /// Nil unless the change feed is enabled.
+    @safe @exclusivity(unchecked) package var changes: ChangeRecorder?
     /// The reply bodies, and the paths and ACLs of the events.
     package let bytes = ByteBuilder(capacity: 64 * 1_024)
 
@@ -41,6 +43,7 @@ package final class ApplyOutput {
         if !sessionEvents.isEmpty { sessionEvents.removeAll(keepingCapacity: true) }
         bytes.removeAll()
         if !longLists.isEmpty { longLists = HashTable() }
+        changes?.removeAll()
         executedCount = 0
         exceededQuota = nil
     }

@@ -131,6 +131,7 @@ extension ZnodeTree {
         heads.removeAll()
         output.events.removeLast(output.events.count - log.eventCount)
         output.truncate(to: log.byteCount)
+        output.changes?.discard(after: meta.lastZxid)
     }
 
     // MARK: Owners

@@ -62,6 +62,7 @@ extension ZnodeTree {
         willChange(index)
         unsafe active.setACL(index, acl.span.bytes)
         active[index].node.aversion = ZnodeTree.nextVersion(active[index].node.aversion)
+        output.changes?.add(.accessChanged, active[index], request.path, context.zxid, meta.lastTime)
         output.beginBody()
         active[index].node.stat.encode(into: output.bytes)
     }
@@ -106,6 +107,7 @@ extension ZnodeTree {
         _ type: WatchEventType, at index: DeltaIndex, _ path: RawSpan, _ zxid: Zxid, _ commandIndex: Int32,
         _ output: ApplyOutput
     ) {
+        output.changes?.add(event: type, active[index], path, zxid, meta.lastTime)
         guard output.keepsEvents else { return }
         unsafe output.addEvent(
             type, path: path, acl: RawSpan(active[index].acl), zxid: zxid, commandIndex: commandIndex)

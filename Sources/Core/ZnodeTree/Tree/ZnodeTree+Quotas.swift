@@ -349,7 +349,7 @@ extension ZnodeTree.QuotaUsage {
 
 extension RawSpan {
     /// Whether the path is `/zookeeper` or one of its descendants. Such znodes count towards no quota.
-    fileprivate var isSystemPath: Bool {
+    var isSystemPath: Bool {
         equals("/zookeeper") || byteCount > 11 && extracting(first: 11).equals("/zookeeper/")
     }
 }

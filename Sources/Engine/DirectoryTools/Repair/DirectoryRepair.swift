@@ -311,7 +311,8 @@ package struct DirectoryRepair {
         if isStoreDamaged, plan.checkpoint > .none {
             plan.notices.append(
                 "--lossy does not use the corrupt store, whose intact znodes may hold lost writes up to slot "
-                    + "\(plan.checkpoint.rawValue); first save those that you need with aviaryctl store get or store dump")
+                    + "\(plan.checkpoint.rawValue); first save those that you need with aviaryctl store get or store dump"
+            )
         }
         guard isLossy else {
             plan.obstacles.append(
@@ -425,7 +426,8 @@ package struct DirectoryRepair {
         let isUnderWay = try isReplacementInProgress()
         if !isUnderWay, let store {
             let restore = DirectoryRestore(snapshot: path, to: made.string) { _ in }
-            _ = try withExtendedLifetime(store) { () throws(EngineError) in try restore.run(movingStoreIn: store.folder) }
+            _ = try withExtendedLifetime(store) { () throws(EngineError) in try restore.run(movingStoreIn: store.folder)
+            }
         }
         guard let new = try DataDirectory.state(in: made, fileSystem) else {
             throw EngineError(.directoryNotUsable, "\(made): the repaired directory is missing")

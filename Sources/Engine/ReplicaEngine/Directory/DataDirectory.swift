@@ -241,8 +241,10 @@ package final class DataDirectory: Sendable {
         _ replica: ReplicaID, serverID: ServerID? = nil, using generator: inout some RandomNumberGenerator
     ) throws(EngineError) -> DirectoryState {
         if let state = try readState() {
-            if case .restored(let identity, let base) = state, identity.replica == .none
- || identity.replica == replica && base?.needsEpoch == true {
+            if case .restored(let identity, let base) = state,
+                identity.replica == .none
+                    || identity.replica == replica && base?.needsEpoch == true
+            {
                 return try prepareRestored(replica, identity, base)
             }
             guard state.identity.replica == replica else {

@@ -62,7 +62,9 @@ package struct DirectoryCheck: Sendable {
         }
         let ofSnapshots = Mutex<Result<[Finding], EngineError>>(.success([]))
         let thread = DedicatedThread(name: "aviary-verify") {
-            ofSnapshots.withLock { $0 = Result { () throws(EngineError) in try Self.snapshots(in: directory.snapshotPath) } }
+            ofSnapshots.withLock {
+                $0 = Result { () throws(EngineError) in try Self.snapshots(in: directory.snapshotPath) }
+            }
         }
         defer { thread.join() }
         try check("log", log)

@@ -151,7 +151,8 @@ package enum DirectoryState: Equatable, Sendable {
         let own = ReplicaIdentity(replica: ReplicaID(rawValue: replica), incarnation: Incarnation(incarnation))
         if version == DirectoryState.versionOfRestored {
             guard cluster == "none", lines.count == 4 || lines.dropFirst(4) == [DirectoryState.epochLine],
- let text = DirectoryState.value("base", lines[3]) else {
+                let text = DirectoryState.value("base", lines[3])
+            else {
                 return nil
             }
             let base = RestoredBase(text)

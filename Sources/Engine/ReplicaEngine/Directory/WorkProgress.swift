@@ -4,7 +4,8 @@ internal import Synchronization
 /// The process's channel for the progress of long offline work. Reports are dropped unless a tool has set a handler.
 package enum WorkProgress {
     /// - Parameter unit: the plural noun for the counted items; nil for bytes.
-    package typealias Handler = @Sendable (_ activity: String, _ done: UInt64, _ total: UInt64?, _ unit: String?) -> Void
+    package typealias Handler =
+        @Sendable (_ activity: String, _ done: UInt64, _ total: UInt64?, _ unit: String?) -> Void
 
     private struct State { var handler: Handler? }
 

@@ -206,7 +206,8 @@ final class Checkpointer {
         self.frozen = nil
         schedule.checkpointTick = engine.now
         let (delta, store, allowsRuns) = (frozen.delta, engine.store, engine.allowsRuns)
-        let job: @Sendable () -> MaintenanceOutcome = {
+        let job: @Sendable () -> MaintenanceOutcome = { [journal = engine.journal] in
+            journal?.flush()
             let start = MonotonicClock.nanoseconds
             do throws(MaintenanceFailure) {
                 try store.writeCheckpoint(delta, allowsRuns: allowsRuns)
@@ -321,6 +322,7 @@ final class Checkpointer {
     /// Releases obsolete segments, and tells consensus the first slot that peers can still fetch.
     func releaseLog(_ engine: ReplicaEngine) {
         engine.log.retain(checkpoint: schedule.checkpointSlot, snapshot: schedule.snapshotSlot)
+        engine.journal?.logBegins(at: engine.log.firstRetainedSlot)
         engine.consensus.retained(from: engine.log.firstRetainedSlot)
     }
 }

@@ -1,6 +1,6 @@
 internal import Consensus
 internal import CoreTypes
-package import DurableLog
+internal import DurableLog
 internal import PosixIO
 internal import SnapshotFile
 internal import SystemPackage
@@ -178,10 +178,15 @@ struct EngineOpening {
             if let base { recovered.beginAfter(base) }
             // A member's log may hold unchosen values, even if the member is now the sole voter.
             let isShared = options.cluster != nil && !(known ?? identity).isStandalone
-            try replay(recovered, log, into: &tree, storeByteCount: store.byteCount, isShared: isShared, &report)
+            let checkpoint = JournalPosition(slot: tree.appliedSlot, zxid: tree.lastZxid)
+            let journal = options.journal.map {
+                Journal(JournalFolder(directory, identity.incarnation), at: checkpoint, $0, wallClock: wallClock)
+            }
+            try replay(
+                recovered, log, journal, into: &tree, storeByteCount: store.byteCount, isShared: isShared, &report)
             let life = try directory.takeRunNumber(
                 atLeast: max(recovered.promised.round + 1, identity.firstRunNumber))
-            return try makeEngine(directory, identity, store, tree, log, recovered, report, life)
+            return try makeEngine(directory, identity, store, tree, log, recovered, report, life, journal)
         } catch {
             log.close()
             // Recovery has truncated the log's torn last group. Include that in the error, because the next start will
@@ -298,13 +303,15 @@ struct EngineOpening {
     /// Applies the slots after the checkpoint, in order. A standalone server applies every accepted slot. A cluster
     /// member applies only the slots that its log records as chosen.
     private func replay(
-        _ recovered: RecoveredLog, _ log: DurableLog, into tree: inout ZnodeTree, storeByteCount: Int, isShared: Bool,
+        _ recovered: RecoveredLog, _ log: DurableLog, _ journal: Journal?, into tree: inout ZnodeTree,
+        storeByteCount: Int, isShared: Bool,
         _ report: inout ReplayReport
     ) throws(EngineError) {
         let start = MonotonicClock.nanoseconds
         let bytes = ByteBuilder(capacity: 1_048_576)
         let output = ApplyOutput()
         output.keepsEvents = false
+        output.changes = journal?.makeRecorder()
         guard recovered.reachedSlot >= tree.appliedSlot else {
             throw EngineError(
                 .damaged,
@@ -327,6 +334,7 @@ struct EngineOpening {
                         + "needs next; run aviaryctl verify on the directory")
             }
             try apply(entry.slot, bytes, &tree, output)
+            if journal?.record(entry.slot, lastZxid: tree.lastZxid, output) == true { journal?.flush() }
             report.activeCommandCount += max(output.results.count, 1)
             // The previous run may have ended with a checkpoint in progress and an almost full active delta, so the
             // replay can hold two deltas' worth of commands. Split it into two deltas, because a single checkpoint of
@@ -374,7 +382,7 @@ struct EngineOpening {
     private func makeEngine(
         _ directory: DataDirectory, _ identity: DirectoryIdentity, _ store: any EngineStore,
         _ tree: consuming ZnodeTree,
-        _ log: DurableLog, _ recovered: RecoveredLog, _ report: ReplayReport, _ runNumber: UInt64
+        _ log: DurableLog, _ recovered: RecoveredLog, _ report: ReplayReport, _ runNumber: UInt64, _ journal: Journal?
     ) throws(EngineError) -> ReplicaEngine {
         let now = options.clock()
         let state = try AcceptorState(
@@ -398,7 +406,7 @@ struct EngineOpening {
             now: now, runNumber: runNumber, appliedSlot: appliedSlot, chosenSlot: state.chosenThrough,
             appliedZxid: appliedZxid, lastStamp: options.cluster == nil ? time : treeTime,
             snapshotSlot: newestSnapshot(directory, through: appliedSlot),
-            nextSessionNumber: nextSessionNumber, replay: report)
+            nextSessionNumber: nextSessionNumber, replay: report, journal: journal)
         parts.replay.openNanoseconds = MonotonicClock.nanoseconds - startNanoseconds
         let engine = ReplicaEngine(parts)
         engine.observer = observer
@@ -411,7 +419,10 @@ struct EngineOpening {
         log.archive(with: archiver, snapshot: parts.snapshotSlot)
         if options.cluster == nil { try engine.lead() } else { engine.follow() }
         engine.reads.noteStoreSize(engine)
-        if options.runsMaintenanceThreads { maintenance.start() }
+        if options.runsMaintenanceThreads {
+            maintenance.start()
+            journal?.start()
+        }
         return engine
     }
 
@@ -480,18 +491,5 @@ extension DurableLog {
     fileprivate func isStuckOnFullDisk(_ progress: WakeSignal, _ options: LogOptions) -> Bool {
         let hasWritten = options.runsOwnThreads ? progress.wait(nanoseconds: 5_000_000_000) : stepWriter()
         return !hasWritten && status.isShortOfSpace
-    }
-}
-
-extension EngineError {
-    /// Wraps an error from the transaction log.
-    package init(log error: LogError) {
-        switch error {
-        case .file(let cause): self.init(file: cause, purpose: "cannot open the transaction log")
-        case .newerVersion: self.init(.newerVersion, error.description)
-        case .options: self.init(.directoryNotUsable, error.description)
-        case .missing, .identityMismatch, .damaged, .missingSegment: self.init(.damaged, error.description)
-        case .missingSlots: self.init(.damagedStore, error.description)
-        }
     }
 }

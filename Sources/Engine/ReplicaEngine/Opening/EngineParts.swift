@@ -25,6 +25,7 @@ struct EngineParts {
     var snapshotSlot: Slot
     var nextSessionNumber: UInt64
     var replay: ReplayReport
+    var journal: Journal?
 }
 
 /// A report of recovery and replay at startup, for the status line and for tests.

@@ -109,7 +109,9 @@ package struct DirectoryRestore {
     /// same as with a snapshot of that store. Durable on return.
     package func run(movingStoreIn source: FilePath) throws(EngineError) -> RestoredBase {
         try directory.make { store throws(EngineError) in
-            do throws(StoreError) { try ZnodeStore.move(from: source, to: store) } catch { throw EngineError(store: error) }
+            do throws(StoreError) { try ZnodeStore.move(from: source, to: store) } catch {
+                throw EngineError(store: error)
+            }
             return try resetForNewCluster(store)
         }
     }

@@ -35,7 +35,9 @@ struct ClosedDiskStore: ClosedStore {
     func replace(in directory: DataDirectory, with snapshot: SnapshotReader?) throws(MaintenanceFailure) -> FilePath? {
         do throws(StoreError) {
             if let snapshot {
-                return try ZnodeStore.restore(in: directory.storePath, from: snapshot, keepsOld: true, afterStep: WorkProgress.loading(snapshot)).aside
+                return try ZnodeStore.restore(
+                    in: directory.storePath, from: snapshot, keepsOld: true, afterStep: WorkProgress.loading(snapshot)
+                ).aside
             }
             let aside = try ZnodeStore.setAside(in: directory.storePath)
             _ = try ZnodeStore.open(directory.storePath)

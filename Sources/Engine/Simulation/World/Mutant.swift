@@ -67,6 +67,13 @@ package enum Mutant: String, CaseIterable, Sendable {
     /// Injected bug: a leader answers a read index request with the result of an earlier request.
     case readIndexReused
 
+    // MARK: Change feed
+
+    /// Injected bug: the feed resumes one zxid after the stored one.
+    case feedResumesLate
+    /// Injected bug: a page that ends inside a transaction claims to complete it.
+    case feedSplits
+
     // MARK: Gateway
 
     /// Injected bug: a client's `sync` returns without waiting for the replica to catch up.

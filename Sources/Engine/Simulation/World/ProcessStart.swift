@@ -145,6 +145,7 @@ final class ProcessStart {
         options.clock = { face.tick }
         options.applyClock = { 0 }
         options.scrub = nil
+        options.journal = world.feed?.journalOptions
         options.enforcesQuotas = world.origin.hasTenant
         options.commandsPerCheckpointMax = plan.commandsPerCheckpoint
         // The next three options depend on time measured on the real machine, which must not influence a run. Set them

@@ -236,6 +236,7 @@ extension World {
         guard let engine = replica.engine else { return }
         replica.setClocks(now)
         expectCheckpoints(of: replica, engine)
+        feed?.visit(replica, in: self)
         while engine.stepLogPreparer() {}
         if now >= replica.workEnd, engine.stepMaintenance() {
             scheduleCompletions(replica)

@@ -45,6 +45,7 @@ package final class World {
     /// The replicas, and after them a spare machine.
     private(set) var processes: [SimulatedReplica] = []
     var spare: SimulatedReplica { processes[replicas.count] }
+    var feed: FeedConsumer?
     var duplicate: DuplicateServer?
     private(set) var tenant: Tenant?
     private(set) var oldImageTrial: OldImageTrial?
@@ -93,6 +94,7 @@ package final class World {
         if options.mayHaveSoleVoter { plan.spareTheOnlyVoter() }
         if options.replicaCount == 1 { plan.removePeerFaults() }
         hardship = Hardship(options)
+        feed = FeedConsumer(options)
         origin = Origin(options, hardship)
         agreement = SlotAgreement(after: origin.restoredSlot)
         proposals = ProposalWatch(after: origin.restoredSlot)

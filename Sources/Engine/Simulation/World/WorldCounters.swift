@@ -97,6 +97,7 @@ package struct WorldCounters: Hashable, Sendable {
     package var unanswered = 0
     package var refusals = 0
     package var events = 0
+    package var feedTransactions = 0
     package var cutOffs = 0
     package var aclRefusals = 0
     package var quotaRefusals = 0
@@ -156,6 +157,7 @@ package struct WorldCounters: Hashable, Sendable {
             (\.writesAnswered, "writes answered"), (\.readsAnswered, "reads answered"),
             (\.syncedReadsAnswered, "synced reads answered"), (\.unanswered, "unanswered"),
             (\.refusals, "refused requests"), (\.events, "watch events"), (\.cutOffs, "connections cut off"),
+            (\.feedTransactions, "transactions in the change feed"),
             (\.changesAsked, "changes of servers asked for"), (\.votersChanged, "changes of voters"),
             (\.leasedReads, "reads by a lease"),
         ]

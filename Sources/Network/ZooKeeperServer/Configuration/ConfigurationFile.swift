@@ -22,6 +22,9 @@ package struct ConfigurationFile: Equatable, Sendable {
     package private(set) var groupWaitMicroseconds: Int?
     /// `aviary.peerLogMegabytes`: MiB of transaction log kept for lagging servers to catch up from.
     package private(set) var peerLogMegabytes: Int?
+    /// The retention of the change feed, which is disabled without a time.
+    package private(set) var feedRetentionMinutes: Int?
+    package private(set) var feedRetentionMegabytes: Int?
     /// `aviary.snapshotMegabytes`: MiB of transaction log between snapshots.
     package private(set) var snapshotMegabytes: Int?
     /// `aviary.storeGigabytes`: GiB of address space for the store.
@@ -231,6 +234,8 @@ package struct ConfigurationFile: Equatable, Sendable {
             peerSecretFile = text(entry, "the path of the peer secret file")
             peerSecretLine = entry.line
         case .peerWildcard: listensForPeersEverywhere = flag(entry)
+        case .feedRetentionMinutes: feedRetentionMinutes = integer(entry, 0...52_560_000, "a number of minutes")
+        case .feedRetentionMegabytes: feedRetentionMegabytes = integer(entry, 1...1_048_576, "a number of megabytes")
         case .peerLogMegabytes:
             peerLogMegabytes = integer(entry, 0...1_048_576, "a number of megabytes, by default 512")
         case .snapshotMegabytes:

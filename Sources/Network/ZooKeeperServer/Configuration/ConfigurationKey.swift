@@ -20,6 +20,7 @@ enum ConfigurationKey: Sendable {
     case commandsPerCheckpoint
     case peerSecretFile
     case peerLogMegabytes
+    case feedRetentionMinutes, feedRetentionMegabytes
     case peerWildcard
     case snapshotMegabytes
     case storeGigabytes
@@ -48,6 +49,7 @@ enum ConfigurationKey: Sendable {
     private static let own: [String: ConfigurationKey] = [
         "aviary.peerSecretFile": .peerSecretFile,
         "aviary.peerLogMegabytes": .peerLogMegabytes,
+        "aviary.feedRetentionMinutes": .feedRetentionMinutes, "aviary.feedRetentionMegabytes": .feedRetentionMegabytes,
         "aviary.snapshotMegabytes": .snapshotMegabytes,
         "aviary.storeGigabytes": .storeGigabytes,
         "aviary.archiveDir": .archiveDirectory,

@@ -24,10 +24,12 @@ final class LargeRead {
 
     static func mayBeLarge(_ operation: OpCode) -> Bool {
         operation == .getChildren || operation == .getChildren2 || operation == .getAllChildrenNumber
+            || operation == .changePage
     }
 
     static func isLarge(_ operation: OpCode, body: RawSpan, in tree: SharedTree) -> Bool {
         guard mayBeLarge(operation) else { return false }
+        if operation == .changePage { return true }
         var reader = JuteReader(body)
         guard let path = try? reader.requiredString(), !ClientConnection.hasSyntheticReply(path) else { return false }
         return tree.withLock { SubtreeView.isNeeded(for: operation, path: path, &$0) }
@@ -37,6 +39,9 @@ final class LargeRead {
     static func start(
         _ operation: OpCode, xid: Int32, body: RawSpan, receivedAt: Int64, on connection: ClientConnection
     ) -> Bool {
+        if operation == .changePage {
+            return FeedRead.start(xid: xid, body: body, receivedAt: receivedAt, on: connection)
+        }
         let (engine, identities) = (connection.engine, connection.encodedIdentities)
         var reader = JuteReader(body)
         guard isLarge(operation, body: body, in: connection.tree), engine.reads.hasScanCapacity,
@@ -47,12 +52,22 @@ final class LargeRead {
             try? SubtreeView(for: operation, path: request.path, identities: identities.bytes, &$0)
         }
         guard let view, !request.wantsWatch || connection.watch(request.path, .child) == .body else { return false }
+        run(operation, xid: xid, receivedAt: receivedAt, on: connection) { encode(view, xid: xid, zxid: $0) }
+        return true
+    }
+
+    /// Reserves the reply's place in the output, and encodes it on another thread.
+    static func run(
+        _ operation: OpCode, xid: Int32, receivedAt: Int64, on connection: ClientConnection,
+        encode: @escaping @Sendable (_ zxid: Int64) -> (ByteBuffer, TreeFailure?)
+    ) {
+        let engine = connection.engine
         let (read, zxid, server) = (LargeRead(after: connection.output), engine.appliedWireZxid, connection.server)
         connection.largeReads.append(read)
         connection.lifecycle.handle(.inputPaused)
         server.mark(connection)
         engine.reads.scan(engine) {
-            encode(view, xid: xid, zxid: zxid)
+            encode(zxid)
         } completion: { reply, failure in
             if let failure { _ = server.code(of: failure) }
             read.reply = reply
@@ -60,7 +75,6 @@ final class LargeRead {
                 operation, xid: xid, zxid: zxid, bodyByteCount: reply.readableBytes, receivedAt: receivedAt)
             server.heavyClients.schedule(server)
         }
-        return true
     }
 
     private static func encode(_ view: SubtreeView, xid: Int32, zxid: Int64) -> (ByteBuffer, TreeFailure?) {

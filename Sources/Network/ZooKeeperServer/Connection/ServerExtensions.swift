@@ -1,3 +1,4 @@
+import ReplicaEngine
 import ZooKeeperWire
 
 extension ZooKeeperServer {
@@ -5,6 +6,7 @@ extension ZooKeeperServer {
     var extensions: ExtensionList {
         var operations: [OpCode] = [.administer]
         operations.append(.childPage)
+        if engine.journal?.options.keepsChanges == true { operations.append(.changePage) }
         return ExtensionList(operations)
     }
 }

@@ -1,0 +1,138 @@
+package import CoreTypes
+
+extension OpCode {
+    /// Reads a page of the change feed; see the article *Extensions*.
+    @inlinable package static var changePage: OpCode { OpCode(rawValue: 7_010) }
+}
+
+/// A position in the change feed. It means the same at every replica.
+package struct FeedPosition: Equatable, Sendable {
+    /// Every transaction up to this zxid has been read.
+    package var zxid: Int64
+    /// The number of changes of the next zxid that have been read, including those that the reader was not shown.
+    package var offset: Int32
+
+    package init(zxid: Int64, offset: Int32 = 0) { (self.zxid, self.offset) = (zxid, offset) }
+}
+
+/// A request for the changes at and below a path that follow a position.
+package struct ChangePageRequest: Equatable, Sendable {
+    package var path: [UInt8]
+    package var position: FeedPosition
+
+    package init(path: [UInt8], after position: FeedPosition) { (self.path, self.position) = (path, position) }
+
+    package init(from reader: inout JuteReader) throws(JuteError) {
+        path = [UInt8](copying: try reader.requiredString())
+        position = FeedPosition(zxid: try reader.int64(), offset: try reader.int32())
+    }
+
+    package func encode(into builder: ByteBuilder) {
+        builder.append(juteBytes: path)
+        builder.append(bigEndian: position.zxid)
+        builder.append(bigEndian: position.offset)
+    }
+}
+
+/// The reply to a `ChangePageRequest`.
+package struct ChangePage: Equatable, Sendable {
+    package enum Status: Int32, Sendable {
+        case ok
+        /// The replica lacks the changes that follow the requested position. `position` is the oldest one that it has.
+        case tooOld
+        /// The replica records no changes.
+        case disabled
+    }
+
+    package var status: Status
+    /// The position for the next request.
+    package var position: FeedPosition
+    /// The last zxid that the replica has applied.
+    package var newestZxid: Int64
+    /// Encoded `ChangeRecord`s.
+    package var records: [UInt8] = []
+
+    package init(_ status: Status, position: FeedPosition = FeedPosition(zxid: 0), newestZxid: Int64 = 0) {
+        (self.status, self.position, self.newestZxid) = (status, position, newestZxid)
+    }
+
+    package init(from reader: inout JuteReader) throws(JuteError) {
+        let code = try reader.int32()
+        guard let known = Status(rawValue: code) else { throw JuteError(.unreasonableCount(code), offset: 0) }
+        status = known
+        position = FeedPosition(zxid: try reader.int64(), offset: try reader.int32())
+        newestZxid = try reader.int64()
+        records = [UInt8](copying: try reader.string())
+    }
+
+    package func encode(into builder: ByteBuilder) {
+        builder.append(bigEndian: status.rawValue)
+        builder.append(bigEndian: position.zxid)
+        builder.append(bigEndian: position.offset)
+        builder.append(bigEndian: newestZxid)
+        builder.append(juteBytes: records)
+    }
+}
+
+/// One change of one znode.
+package struct ChangeRecord: Equatable, Sendable {
+    package enum Kind: UInt8, Sendable {
+        case created = 1
+        case deleted, dataChanged, accessChanged
+    }
+
+    package var zxid: Int64
+    package var time: Int64
+    package var kind: Kind
+    package var path: [UInt8]
+    /// The new ACL, if the change sets one and the reader may see it.
+    package var acl: ACL?
+    /// Nil for a deletion.
+    package var stat: Stat?
+    package var data: [UInt8]?
+
+    package init(from reader: inout JuteReader) throws(JuteError) {
+        zxid = try reader.int64()
+        time = try reader.int64()
+        let code = try reader.byte()
+        guard let known = Kind(rawValue: code) else {
+            throw JuteError(.unreasonableCount(Int32(code)), offset: reader.offset)
+        }
+        kind = known
+        path = [UInt8](copying: try reader.string())
+        if let bytes = try reader.buffer() {
+            var list = JuteReader(bytes)
+            acl = bytes.byteCount == 0 ? .worldAnyoneAll : try ACL(from: &list)
+        }
+        guard kind != .deleted else { return }
+        stat = try Stat(from: &reader)
+        if let bytes = try reader.buffer() { data = [UInt8](copying: bytes) }
+    }
+}
+
+/// A reader's place in the change feed. It joins the parts of a transaction that spans several pages.
+package struct FeedCursor: Sendable {
+    package private(set) var position: FeedPosition
+    /// The changes received of the transaction after `position.zxid`.
+    private var partial: [ChangeRecord] = []
+
+    package init(after zxid: Int64) { position = FeedPosition(zxid: zxid) }
+
+    /// Takes the page that was requested for `position`, and returns the transactions that it completes. None is empty.
+    package mutating func advance(over page: ChangePage) throws(JuteError) -> [ArraySlice<ChangeRecord>] {
+        let bytes = page.records
+        var reader = unsafe JuteReader(bytes.span.bytes)
+        var new: [ChangeRecord] = []
+        while reader.remaining > 0 { new.append(try ChangeRecord(from: &reader)) }
+        position = page.position
+        partial += new
+        var (transactions, rest) = ([ArraySlice<ChangeRecord>](), partial[...])
+        while let zxid = rest.first?.zxid, zxid <= position.zxid {
+            let changes = rest.prefix { $0.zxid == zxid }
+            transactions.append(changes)
+            rest = rest.dropFirst(changes.count)
+        }
+        if !transactions.isEmpty { partial = Array(rest) }
+        return transactions
+    }
+}

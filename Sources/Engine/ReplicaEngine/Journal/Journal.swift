@@ -1,0 +1,284 @@
+internal import CoreTypes
+internal import PosixIO
+internal import SnapshotFile
+internal import Synchronization
+internal import SystemPackage
+internal import ZnodeTree
+package import ZooKeeperWire
+
+/// A replica's record of the results and changes of applied slots. See the article *Journal*.
+///
+/// Invariants:
+/// - Unless writing it fails, the journal is durable through the checkpoint. Replay supplies the later slots.
+/// - No failure of the journal fails a write. It leaves a gap, and the feed never reads across a gap.
+///
+/// Threading: the driver records. Any thread may read and flush.
+package final class Journal: Sendable {
+    /// The journal's contents, oldest first: files, closed blocks, and the open block from `start` to `end`.
+    private struct State: @unchecked Sendable {
+        // Sendable because the builders are used only under the lock, and only copies of their bytes leave it.
+        var files: [JournalFile]
+        var blocks: [JournalBlock] = []
+        var blockByteCount = 0
+        var start: JournalPosition
+        var end: JournalPosition
+        let results = ByteBuilder()
+        let changes = ByteBuilder()
+        /// The position after the last gap in the changes.
+        var oldest: Zxid
+        /// The results of the slots that the log still has are kept beyond the retention time.
+        var firstLoggedSlot = Slot.none
+        var notice: String?
+
+        var openBlock: JournalBlock {
+            JournalBlock(
+                start: start, end: end, results: [UInt8](copying: results.bytes),
+                changes: [UInt8](copying: changes.bytes))
+        }
+
+        mutating func closeBlock() {
+            guard start != end else { return }
+            blocks.append(openBlock)
+            blockByteCount += results.count + changes.count
+            start = end
+            results.removeAll()
+            changes.removeAll(keepingAtMost: 1_048_576)
+        }
+
+        mutating func removeBlocks(through slot: Slot) {
+            blocks.removeAll { $0.end.slot <= slot }
+            blockByteCount = blocks.reduce(0) { $0 + $1.byteCount }
+        }
+    }
+
+    private struct Writer {
+        let codec = BlockCodec()
+        /// The file that this process wrote last, and its contents if it is small enough to be extended.
+        var last: JournalFile?
+        let bytes = ByteBuilder()
+        var isFailing = false
+    }
+
+    package let options: JournalOptions
+    private let folder: JournalFolder
+    private let wallClock: @Sendable () -> WallClockTime
+    private let state: Mutex<State>
+    /// Held while files are written or removed. Take it before `state`.
+    private let writer = Mutex(Writer())
+    private let thread = Mutex<DedicatedThread?>(nil)
+    private let signal = WakeSignal()
+    private let isStopping = Atomic(false)
+
+    /// The limit on the closed blocks in memory, apart from the oldest and the newest, which can have any size.
+    private static let unwrittenByteCountMax = 128 * 1_048_576
+
+    /// Opens the journal, and drops its slots after the checkpoint.
+    init(
+        _ folder: JournalFolder, at checkpoint: JournalPosition, _ options: JournalOptions,
+        wallClock: @escaping @Sendable () -> WallClockTime
+    ) {
+        (self.folder, self.options, self.wallClock) = (folder, options, wallClock)
+        var (files, oldest, notice) = ([JournalFile](), checkpoint, String?.none)
+        do throws(FileError) {
+            files = try folder.files(through: checkpoint)
+            try folder.removeAll(except: files)
+        } catch {
+            notice = "cannot open the journal: \(error)"
+        }
+        for file in files.reversed() {
+            guard file.hasChanges, file.end == oldest else { break }
+            oldest = file.start
+        }
+        state = Mutex(State(files: files, start: checkpoint, end: checkpoint, oldest: oldest.zxid, notice: notice))
+    }
+
+    // MARK: Recording
+
+    func makeRecorder() -> ChangeRecorder? { options.keepsChanges ? ChangeRecorder() : nil }
+
+    /// - Returns: whether enough has accumulated for a file.
+    @discardableResult
+    func record(_ slot: Slot, lastZxid: Zxid, _ output: ApplyOutput) -> Bool {
+        let (position, changes) = (JournalPosition(slot: slot, zxid: lastZxid), output.changes?.bytes)
+        if let changes, changes.count > JournalBlock.byteCountMax - options.blockByteCount { skip(to: position) }
+        let isDue = state.withLock { state in
+            guard slot > state.end.slot else { return false }
+            ResultRun.append(output, of: slot, to: state.results)
+            if let changes { state.changes.append(changes.bytes) }
+            state.end = position
+            guard state.results.count + state.changes.count >= options.blockByteCount else { return false }
+            if state.blockByteCount - (state.blocks.first?.byteCount ?? 0) > Self.unwrittenByteCountMax {
+                state.removeBlocks(through: slot)
+                state.oldest = state.start.zxid
+                state.notice = "the journal dropped changes that it could not write in time; check the data disk"
+            }
+            state.closeBlock()
+            return state.blockByteCount >= options.fileByteCount
+        }
+        if isDue { signal.signal() }
+        return isDue
+    }
+
+    /// Leaves a gap for the slots that this replica did not apply itself.
+    func skip(to position: JournalPosition) {
+        state.withLock { state in
+            guard position.slot > state.end.slot else { return }
+            state.closeBlock()
+            (state.start, state.end, state.oldest) = (position, position, position.zxid)
+        }
+    }
+
+    func logBegins(at slot: Slot) { state.withLock { $0.firstLoggedSlot = slot } }
+
+    /// A line for the server log.
+    func takeNotice() -> String? { state.withLock { $0.notice.take() } }
+
+    // MARK: Writing
+
+    /// Starts the thread that writes changes between checkpoints. Results alone are too small to need it.
+    func start() {
+        guard options.keepsChanges else { return }
+        let started = DedicatedThread(name: "aviary-journal", niceness: 5) { [self] in
+            while !isStopping.load(ordering: .acquiring) {
+                _ = signal.wait(nanoseconds: 10_000_000_000)
+                writer.withLock { writer in
+                    // After a failure, only checkpoints try again.
+                    while !writer.isFailing, state.withLock({ $0.blockByteCount >= options.fileByteCount }) {
+                        writeFile(&writer)
+                    }
+                    prune()
+                }
+            }
+        }
+        thread.withLock { $0 = started }
+    }
+
+    func stop() {
+        isStopping.store(true, ordering: .releasing)
+        signal.signal()
+        thread.withLock { $0.take() }?.join()
+    }
+
+    /// Makes every recorded slot durable, if the disk allows. Call it before each checkpoint.
+    func flush() {
+        let last = state.withLock { state in
+            state.closeBlock()
+            return state.end.slot
+        }
+        writer.withLock { writer in
+            repeat {
+                writeFile(&writer)
+            } while !writer.isFailing && state.withLock({ $0.blocks.first?.start.slot ?? last }) < last
+            prune()
+        }
+    }
+
+    /// Writes the oldest closed blocks. They extend a copy of the last file if that is small, which bounds the number
+    /// of files.
+    private func writeFile(_ writer: inout Writer) {
+        let (blocks, newest, bytes) = (state.withLock { $0.blocks }, state.withLock { $0.files.last }, writer.bytes)
+        guard var end = blocks.first?.start else { return }
+        let extended = bytes.count > 0 && writer.last == newest && newest?.end == end ? newest : nil
+        if extended == nil { bytes.removeAll() }
+        let start = extended?.start ?? end
+        var size = 0
+        for block in blocks where block.start == end && size < options.fileByteCount {
+            block.encode(into: bytes, writer.codec)
+            (end, size) = (block.end, size + block.byteCount)
+        }
+        var file = JournalFile(
+            hasChanges: options.keepsChanges, start: start, end: end, time: UInt64(clamping: wallClock().rawValue),
+            byteCount: bytes.count)
+        do throws(FileError) {
+            if writer.last == nil { try folder.create() }
+            try folder.write(bytes.bytes, as: &file)
+            (writer.last, writer.isFailing) = (file, false)
+            state.withLock { [file] state in
+                if extended != nil { state.files.removeLast() }
+                state.files.append(file)
+                state.removeBlocks(through: file.end.slot)
+            }
+            if let extended { folder.remove(extended) }
+        } catch {
+            if !writer.isFailing { state.withLock { $0.notice = "cannot write the journal: \(error)" } }
+            (writer.last, writer.isFailing) = (nil, true)
+        }
+        if bytes.count >= options.blockByteCount { bytes.removeAll(keepingAtMost: 2 * options.fileByteCount) }
+    }
+
+    private func prune() {
+        let now = UInt64(clamping: wallClock().rawValue)
+        let obsolete = state.withLock { state in
+            var (size, count) = (state.files.reduce(0) { $0 + $1.byteCount }, 0)
+            for file in state.files {
+                let isExpired = file.time + options.retentionMilliseconds <= now
+                guard size > options.byteCountMax || isExpired else { break }
+                state.oldest = max(state.oldest, file.end.zxid)
+                guard size > options.byteCountMax || file.end.slot < state.firstLoggedSlot else { continue }
+                (size, count) = (size - file.byteCount, count + 1)
+            }
+            defer { state.files.removeFirst(count) }
+            return Array(state.files.prefix(count))
+        }
+        for file in obsolete { folder.remove(file) }
+    }
+
+    // MARK: Reading
+
+    /// Returns a page of the change feed. It reads one file, or about as much from memory, so the page can be empty
+    /// although more follows.
+    ///
+    /// - Parameters:
+    ///   - identities: the reader's; nil to check no ACL.
+    ///   - lastZxid: later changes are left out, so that a reply shows nothing newer than the zxid in its header.
+    /// - Throws: if a permission or a resource is missing.
+    package func page(_ request: ChangePageRequest, identities: [UInt8]?, through lastZxid: Int64 = .max)
+        throws(EngineError) -> ChangePage
+    {
+        guard options.keepsChanges else { return ChangePage(.disabled) }
+        let isUnread = { (end: JournalPosition) in end.zxid.wireValue > request.position.zxid }
+        while true {
+            var (file, blocks) = (JournalFile?.none, [JournalBlock]())
+            let (oldest, newest) = state.withLock { state in
+                file = state.files.last.map { isUnread($0.end) } == true ? state.files.first { isUnread($0.end) } : nil
+                if file == nil { blocks = state.blocks.filter { isUnread($0.end) } }
+                if file == nil, isUnread(state.end) { blocks.append(state.openBlock) }
+                return (state.oldest.wireValue, min(state.end.zxid.wireValue, lastZxid))
+            }
+            guard request.position.zxid >= oldest else {
+                return ChangePage(.tooOld, position: FeedPosition(zxid: oldest), newestZxid: newest)
+            }
+            var filter = ChangeFilter(request, identities: identities, byteCountMax: options.pageByteCount)
+            func add(_ block: JournalBlock) throws -> Bool {
+                let changes = block.changes
+                unsafe try filter.add(changes.span.bytes, through: min(block.end.zxid.wireValue, newest))
+                return !filter.isFull
+            }
+            do {
+                for block in blocks.prefix(64) { guard try add(block) else { break } }
+                if let file {
+                    let bytes = try folder.read(file) ?? []
+                    guard unsafe JournalBlock.decode(bytes.span.bytes, of: file, where: isUnread, add) else {
+                        noteUnreadable(file)
+                        continue
+                    }
+                }
+            } catch {
+                throw EngineError(.directoryNotUsable, "cannot read the journal: \(error)")
+            }
+            var page = ChangePage(.ok, position: filter.position, newestZxid: newest)
+            page.records = filter.records
+            return page
+        }
+    }
+
+    /// Turns a file into a gap, unless it was only replaced or pruned while it was being read.
+    private func noteUnreadable(_ file: JournalFile) {
+        state.withLock { state in
+            guard state.files.contains(file) else { return }
+            state.oldest = max(state.oldest, file.end.zxid)
+            state.notice =
+                "a journal file is corrupt or missing, so the change feed begins after it: \(folder.path)/\(file.name)"
+        }
+    }
+}

@@ -1,0 +1,116 @@
+import CoreTypes
+import PosixIO
+import Synchronization
+import SystemPackage
+import TestDoubles
+import Testing
+import ZnodeTree
+import ZooKeeperWire
+
+@testable import ReplicaEngine
+
+@Suite("The journal")
+final class JournalTests: Sendable {
+    private let disk = MemoryFileSystem()
+    private let time = Atomic<Int64>(0x100)
+    private let folder: JournalFolder
+
+    /// The deletion of /a at zxid 1 and time 9, without its ACL field.
+    private static let change = "0000000000000001 0000000000000009 02 00000002 2f61"
+
+    init() throws {
+        try disk.createDirectory("/data")
+        let directory = try DataDirectory("/data", logDirectory: nil, fileSystem: disk)
+        folder = JournalFolder(directory, Incarnation(Identifier128(high: 1, low: 0xAB)))
+    }
+
+    private func open(at slot: UInt64) -> Journal {
+        var options = JournalOptions()
+        options.retentionMilliseconds = 1_000
+        return Journal(folder, at: JournalPosition(slot: Slot(rawValue: slot), zxid: Zxid(rawValue: slot)), options) {
+            WallClockTime(rawValue: self.time.load(ordering: .relaxed))
+        }
+    }
+
+    /// Records and writes a slot that deletes /a. Its zxid equals its number.
+    private func record(_ slot: UInt64, in journal: Journal) {
+        let output = ApplyOutput()
+        output.changes = ChangeRecorder()
+        output.changes?.bytes.append(bigEndian: slot)
+        for byte in bytes(Self.change + "00000000").dropFirst(8) { output.changes?.bytes.append(bigEndian: byte) }
+        output.results = [
+            CommandResult(
+                CommandHeader(.reap, session: .none, attachment: .none), commandIndex: 0, zxid: Zxid(rawValue: slot))
+        ]
+        journal.record(Slot(rawValue: slot), lastZxid: Zxid(rawValue: slot), output)
+        journal.flush()
+    }
+
+    private func bytes(_ text: String) -> [UInt8] {
+        let digits = text.compactMap(\.hexDigitValue)
+        return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] * 16 + digits[$0 + 1]) }
+    }
+
+    /// Returns nil if the position is too old.
+    private func zxids(_ journal: Journal, after zxid: Int64) throws -> [Int64]? {
+        var (cursor, found) = (FeedCursor(after: zxid), [Int64]())
+        while true {
+            let page = try journal.page(ChangePageRequest(path: [47], after: cursor.position), identities: nil)
+            guard page.status == .ok else { return nil }
+            found += try cursor.advance(over: page).joined().map(\.zxid)
+            if page.position.zxid >= page.newestZxid { return found }
+        }
+    }
+
+    @Test("a file and a page match their golden bytes, and every flipped byte becomes a gap")
+    func golden() throws {
+        record(1, in: open(at: 0))
+        let path: FilePath = "/data/journal/j1-ab-0-0-1-1-100-6f-1"
+        let golden = bytes(
+            """
+            67000000 7c3f62a9 0000000000000000 0000000000000000 0100000000000000 0100000000000000
+            1c000000 1c000000 0100000000000000 00000000 01000000 0100000000000000 00000000
+            1b000000 1b000000 \(Self.change) 00000000
+            """)
+        #expect(try disk.readFile(path, byteCountMax: 1_000) == golden)
+        let (request, wire) = (ChangePageRequest(path: [47], after: FeedPosition(zxid: 0)), ByteBuilder())
+        request.encode(into: wire)
+        try open(at: 1).page(request, identities: nil).encode(into: wire)
+        let (sent, reply) = (
+            [UInt8](copying: wire.bytes), "00000000 0000000000000001 00000000 0000000000000001 0000001b"
+        )
+        #expect(sent == bytes("00000001 2f 0000000000000000 00000000 \(reply) \(Self.change) ffffffff"))
+        for offset in golden.indices {
+            let flipped = golden.indices.map { golden[$0] ^ ($0 == offset ? 0x80 : 0) }
+            try disk.replaceFile(path, with: flipped.span.bytes)
+            let journal = open(at: 1)
+            #expect(try zxids(journal, after: 0) == nil && journal.takeNotice() != nil)
+        }
+    }
+
+    @Test("slots after the checkpoint are recorded again without duplicates")
+    func replay() throws {
+        let first = open(at: 0)
+        for slot in 1...4 as ClosedRange<UInt64> { record(slot, in: first) }
+        #expect(try disk.list(folder.path).count == 1)
+        let second = open(at: 2)
+        #expect(try zxids(second, after: 0) == [1, 2])
+        record(3, in: second)
+        #expect(try zxids(open(at: 3), after: 0) == [1, 2, 3])
+    }
+
+    @Test("changes expire with time, and results with the log")
+    func retention() throws {
+        record(1, in: open(at: 0))
+        time.add(999, ordering: .relaxed)
+        let journal = open(at: 1)
+        record(2, in: journal)
+        #expect(try zxids(journal, after: 0) == [1, 2])
+        time.add(1, ordering: .relaxed)
+        journal.flush()
+        #expect(try zxids(journal, after: 0) == nil && disk.list(folder.path).count == 2)
+        journal.logBegins(at: Slot(rawValue: 3))
+        journal.flush()
+        #expect(try zxids(journal, after: 1) == [2] && disk.list(folder.path).count == 1)
+    }
+}

@@ -1,0 +1,77 @@
+import ArgumentParser
+import AviaryClient
+import CoreTypes
+import ZooKeeperWire
+
+struct WatchCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "watch",
+        abstract: "Print changes in a subtree of a running server until interrupted.",
+        discussion: """
+            With --from, prints the change feed: every transaction after that zxid, with its values. To resume, \
+            pass the zxid of the last complete line of --json. The servers need aviary.feedRetentionMinutes.
+            """)
+    @Argument(help: "The root of the subtree.") var path = "/"
+    @OptionGroup var server: ServerOptions
+    @Option(
+        help: ArgumentHelp("Print the transactions after this zxid, given in decimal or with 0x.", valueName: "zxid"))
+    var from: SessionNumber?
+    @Flag(help: "Print one JSON object per line.") var json = false
+
+    func run() async throws {
+        try await server.run { client in
+            if let from { return try await follow(client.changes(under: path, after: Int64(clamping: from.rawValue))) }
+            var lines = LineBuffer()
+            for try await event in try await client.watch(path, .subtree) {
+                _ = lines.add(
+                    json
+                        ? jsonObject([
+                            ("change", .text("\(event.kind)")), ("path", .text(event.path)),
+                            ("zxid", .signed(event.zxid)),
+                        ]) : "\(event.kind)  \(shown(event.path.utf8))")
+                lines.flush()
+                if !lines.isOpen { return }
+            }
+        }
+    }
+
+    private func follow(_ feed: ChangeFeed) async throws {
+        var lines = LineBuffer()
+        for try await transaction in feed.reportingProgress(every: .seconds(10)) {
+            if json {
+                let time: JSONValue = transaction.milliseconds.map { .signed($0) } ?? .none
+                _ = lines.add(
+                    jsonObject([
+                        ("zxid", .signed(transaction.zxid)), ("time_ms", time),
+                        ("changes", .list(transaction.changes.map(object))),
+                    ]))
+            } else {
+                for change in transaction.changes {
+                    let data = change.data.map { "  \(shown($0))" } ?? ""
+                    _ = lines.add(
+                        "\(hexadecimal(UInt64(bitPattern: transaction.zxid)))  \(change.kind)  \(shown(change.path.utf8))\(data)"
+                    )
+                }
+            }
+            lines.flush()
+            if !lines.isOpen { return }
+        }
+    }
+
+    private func object(_ change: ZnodeChange) -> JSONValue {
+        var members: [(name: String, value: JSONValue)] = [
+            ("change", .text("\(change.kind)")), ("path", .text(change.path)),
+        ]
+        if change.kind == .created || change.kind == .dataChanged {
+            members.append(ZnodeRecord.member(data: change.data))
+        }
+        if let stat = change.stat {
+            members += [("version", .signed(Int64(stat.version))), ("aversion", .signed(Int64(stat.accessVersion)))]
+            if stat.ephemeralOwner != 0 {
+                members.append(("session", .text(hexadecimal(UInt64(bitPattern: stat.ephemeralOwner)))))
+            }
+        }
+        if let access = change.access { members.append(ZnodeRecord.member(acl: ACL(access).entries)) }
+        return .object(members)
+    }
+}
