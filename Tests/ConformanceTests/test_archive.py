@@ -201,7 +201,8 @@ def test_every_source_can_be_read(server, archive, tmp_path):
         assert summary["znodes"] == 6 and "would_start" not in summary
         assert [child["name"] for child in aviaryctl_lines("store", "ls", source)] == ["new", "old", "zookeeper"]
         point = [] if source == snapshot else ["--to-zxid", past]
-        assert aviaryctl_json("export-zookeeper", source, tmp_path / f"{number}", *point)["znodes"] == (5 if point else 6)
+        exported = aviaryctl_json("export-zookeeper", source, tmp_path / f"{number}", *point)
+        assert exported["znodes"] == (5 if point else 6)
         if point:
             assert [child["name"] for child in aviaryctl_lines("store", "ls", source, *point)] == ["old", "zookeeper"]
             aviaryctl("store", "get", source, "/new", *point, status=66)
