@@ -82,7 +82,7 @@ struct LongWorkTests {
 
     @Test("a session with many ephemerals closes atomically, after a lookup spread over many iterations")
     func findsBeforeItDeletes() throws {
-        let cluster = try TestCluster.serving { $0.ephemeralCountPerIteration = 10 }
+        let cluster = try TestCluster.serving { $0.znodeCountPerStep = 1 }
         let owner = cluster[1]
         owner.create("/e")
         for number in 0..<600 {
@@ -94,7 +94,7 @@ struct LongWorkTests {
         cluster.settle()
         func ephemeralCounts() -> [Int?] { cluster.replicas.map { $0.engine?.read { $0.ephemeralCount } } }
         #expect(ephemeralCounts() == [600, 600, 600])
-        #expect(cluster.replicas.allSatisfy { $0.engine?.endingSearch != nil })
+        #expect(cluster.replicas.allSatisfy { $0.engine?.deferred.isPreparing == true })
         // Later writes wait for the close.
         cluster[2].create("/behind")
         var seen: Set<Int?> = []
@@ -106,6 +106,11 @@ struct LongWorkTests {
         #expect(seen == [600, 0])
         #expect(cluster[2].has("/behind"))
         #expect(owner.sessionEvents.last == .closed)
+        #expect(owner.engine?.hasDeferredWork == true)
+        for _ in 0..<600 where cluster.replicas.contains(where: { $0.engine?.hasDeferredWork == true }) {
+            cluster.pass(milliseconds: 10)
+        }
+        #expect(try #require(owner.engine).counters.largeWriteSteps > 600)
         cluster.expectAgreement()
     }
 
@@ -113,6 +118,7 @@ struct LongWorkTests {
     func keepsInTouch() throws {
         let clock = TestReplica.Clock()
         let cluster = try TestCluster.serving { options in
+            options.znodeCountPerStep = .max
             options.clock = { Tick(rawValue: UInt64(clock.time.rawValue)) }
         }
         let leader = try #require(cluster.leader)

@@ -53,9 +53,8 @@ package struct EngineOptions: Sendable {
     package var clock: @Sendable () -> Tick = { MonotonicClock.tick }
     /// The schedule and rate of the scrub; nil disables scrubbing.
     package var scrub: ScrubOptions? = ScrubOptions()
-    /// In a cluster, the maximum number of ephemeral znodes to look up per event-loop iteration, before applying a slot
-    /// that closes or expires their sessions. The limit lets the driver handle heartbeats in between.
-    package var ephemeralCountPerIteration = 10_000
+    /// The number of znodes that one step of a large write visits (article *LargeWrites*).
+    package var znodeCountPerStep = 1_024
     /// The granularity of session expiry.
     package var sessionPeriodMilliseconds: UInt64 = 500
 

@@ -15,6 +15,7 @@ extension ReplicaEngine {
         takeDurable()
         if isClustered { links.flush() }
         receiver.switchIfRecorded(self)
+        deferred.step(self)
         applyChosen()
         if let failure = log.failure { stop("the transaction log failed: \(failure)") }
         checkpointer.startDueWork(self)
@@ -75,10 +76,10 @@ extension ReplicaEngine {
         while appliedSlot < chosenSlot, stopReason == nil, mayApply {
             let slot = appliedSlot.next
             if let held = pending[slot], held.batch != nil || held.value.kind == .noOp {
-                guard hasFoundEndings(of: slot, held.batch) else { break }
+                guard isReady(held.batch) else { break }
                 apply(slot, held.batch, held.sequence)
             } else if !consensus.isDamaged(slot), let (entry, batch) = readChosen(slot) {
-                guard hasFoundEndings(of: slot, batch) else { break }
+                guard isReady(batch) else { break }
                 apply(slot, entry.byteCount == 0 ? nil : batch, log.lastSequence)
             } else {
                 reportDamage(of: slot)
@@ -117,28 +118,17 @@ extension ReplicaEngine {
         return isLeading || !checkpointer.schedule.mustWait(options) && !checkpointer.schedule.isStuck(options)
     }
 
-    /// Prefetches the ephemeral znodes that a slot will delete because it closes or expires their sessions. Only a
-    /// bounded number is looked up per event-loop iteration, so that heartbeats are handled in between. The deletion
-    /// itself is atomic. A standalone server has no heartbeats, and does all the work when it applies the slot.
-    ///
-    /// - Returns: false if the slot must wait for a later iteration.
-    private func hasFoundEndings(of slot: Slot, _ batch: ProposalBatch?) -> Bool {
-        let countMax = options.ephemeralCountPerIteration
-        guard isClustered, let batch, shared.withLock({ $0.ephemeralCount }) > countMax else { return true }
-        var place =
-            endingSearch?.slot == slot
-            ? endingSearch?.place ?? EphemeralPrefetchPosition() : EphemeralPrefetchPosition()
-        let bytes = batch.bytes
-        let isDone = shared.withLock { $0.prefetchEphemerals(of: bytes.bytes, from: &place, count: countMax) }
-        endingSearch = isDone ? nil : (slot, place)
-        return isDone
+    /// Whether the next slot can be applied now. The reads that must precede it run first, because they can set watches
+    /// that its preparation must know.
+    private func isReady(_ batch: ProposalBatch?) -> Bool {
+        if let batch { barriers.release(before: batch, self) }
+        return deferred.isReady(batch, self)
     }
 
     private func apply(_ slot: Slot, _ batch: ProposalBatch?, _ sequence: LogSequence) {
         invariant(slot <= chosenSlot && slot == pending.base.next, "a slot is applied out of order or unchosen")
         let bytes = batch?.bytes ?? noBytes
         if let refusal = options.refusal(of: bytes.bytes, in: slot) { return stop(refusal) }
-        if let batch { barriers.release(before: batch, self) }
         let output = output
         output.removeAll()
         output.keepsEvents = !inPlace(&watches) { $0.isEmpty } || keepsAllEvents
@@ -151,7 +141,8 @@ extension ReplicaEngine {
                 try tree.apply(slot: slot, proposal: bytes.bytes, into: output)
                 appliedZxid = tree.lastZxid
                 serverChangeCount = tree.serverChangeCount
-                return (tree.deltaByteCount, tree.membershipFirstSlot, tree.commandVersion)
+                deferred.note(tree)
+                return (tree.limitedByteCount, tree.membershipFirstSlot, tree.commandVersion)
             }
             (newestFirstSlot, version) = (firstSlot, commandVersion)
             checkpointer.schedule.noteApplied(
@@ -267,6 +258,7 @@ extension ReplicaEngine {
             lastStamp = max(lastStamp, tree.lastTime)
             sessions.reset(highest: tree.highestSessions[options.replica.rawValue])
             membership.adopt(tree, self)
+            deferred.adopt(&tree, stepSize: options.znodeCountPerStep)
             return (MembershipSchedule.memberships(of: tree, founding: identity.firstMembership), tree.commandVersion)
         }
         guard let memberships else { return stop(MembershipSchedule.unreadable(in: "\(directory.path)")) }
@@ -274,7 +266,7 @@ extension ReplicaEngine {
         followCommandVersion(version, since: slot)
         (appliedSlot, chosenSlot) = (slot, max(chosenSlot, slot))
         membership.readList(self)
-        (reportedDamage, endingSearch) = (nil, nil)
+        reportedDamage = nil
         pending.skip(through: slot)
         journal?.skip(to: JournalPosition(slot: slot, zxid: appliedZxid))
         barriers.removeAll()

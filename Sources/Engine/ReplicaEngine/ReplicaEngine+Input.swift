@@ -267,6 +267,10 @@ extension ReplicaEngine {
     }
 
     private func take(_ header: CommandHeader, identities: RawSpan, body: RawSpan) {
+        // Only the first command of a slot can be prepared in steps.
+        if header.endsSession, shared.withLock({ $0.ephemeralCount(of: header.session) }) > options.znodeCountPerStep {
+            closeCurrent()
+        }
         if isClustered, header.isDecision {
             let byteCount = CommandHeader.encodedByteCount + body.byteCount
             if !decisions.hasRoom(commandByteCount: byteCount) { closeDecisions() }

@@ -155,8 +155,9 @@ extension ReplicaEngine {
             }
             if let frozen = shared.withLock({ $0.frozenDelta }) {
                 try store.writeCheckpoint(frozen, allowsRuns: allowsRuns)
-                try dropFrozen()
+                try changeTree { tree throws(StorageFault) in try tree.dropFrozen() }
             }
+            try changeTree { tree throws(StorageFault) in try tree.finishDeferredWork() }
             try store.writeCheckpoint(shared.withLock { $0.freeze() }, allowsRuns: allowsRuns)
             return nil
         } catch {
@@ -164,9 +165,9 @@ extension ReplicaEngine {
         }
     }
 
-    private func dropFrozen() throws(MaintenanceFailure) {
+    private func changeTree(_ body: (inout ZnodeTree) throws(StorageFault) -> Void) throws(MaintenanceFailure) {
         do throws(StorageFault) {
-            try shared.withLock { tree throws(StorageFault) in try tree.dropFrozen() }
+            try shared.withLock(body)
         } catch {
             throw MaintenanceFailure(error.description)
         }

@@ -34,6 +34,7 @@ extension ReplicaEngine {
             proposeACLSetting()
         }
         if isClustered { clusterTick() }
+        deferred.step(self)
         checkpointer.tick(self)
         if let notice = journal?.takeNotice() { notices.append(notice) }
         if stopReason == nil { reads.noteStoreSize(self) }

@@ -87,8 +87,6 @@ package final class ReplicaEngine {
     /// Every slot up to here is applied. Invariant: at most `chosenSlot`.
     @safe @exclusivity(unchecked) package internal(set) var appliedSlot: Slot
     @safe @exclusivity(unchecked) var chosenSlot: Slot
-    /// The progress of looking up the ephemerals that the next slot deletes.
-    var endingSearch: (slot: Slot, place: EphemeralPrefetchPosition)?
     /// The last slot that could not be read when it was to be applied.
     var reportedDamage: Slot?
     /// The log position of the last applied slot's value.
@@ -119,6 +117,7 @@ package final class ReplicaEngine {
     let reaper: Reaper
     let barriers: Barriers
     let checkpointer: Checkpointer
+    let deferred: DeferredWork
     let membership: MembershipRecord
     let admission = Admission()
     let reports = ProgressReports()
@@ -151,6 +150,7 @@ package final class ReplicaEngine {
         output.changes = parts.journal?.makeRecorder()
         maintenance = parts.maintenance
         reads = parts.reads
+        deferred = parts.deferred
         prefetcher = Prefetcher(parts.shared)
         isClustered = parts.options.cluster != nil
         sessions = Sessions(
@@ -180,6 +180,7 @@ package final class ReplicaEngine {
         now = parts.now
         openTick = parts.now
         lastStamp = parts.lastStamp
+        shared.withLock { deferred.adopt(&$0, stepSize: options.znodeCountPerStep) }
         output.onLongWork = { [unowned self] in sender.sendDueHeartbeats(self) }
     }
 

@@ -14,7 +14,7 @@ final class HeavyClients {
     private var isScheduled = false
 
     /// Long enough for the event loop to find that no task is due.
-    private static let pause = TimeAmount.microseconds(20)
+    static let pause = TimeAmount.microseconds(20)
 
     /// Resumes a paused connection after the next poll, and after the connections that were added earlier.
     func add(_ connection: ClientConnection, _ server: ZooKeeperServer) {

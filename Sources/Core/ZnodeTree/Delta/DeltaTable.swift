@@ -27,6 +27,8 @@ struct DeltaTable: ~Copyable {
 
     var arena = ByteArena()
     var systemRows = SystemRowTable()
+    /// The part of `byteCount` that the steps of large writes have added.
+    var deferredByteCount = 0
 
     private static let blockShift: UInt32 = 8
     private static let blockCapacity = 1 << Int(blockShift)
@@ -116,7 +118,7 @@ struct DeltaTable: ~Copyable {
     @inline(__always)
     func find(parent: NodeID, keyName: RawSpan, nameHash: UInt64) -> DeltaIndex {
         let hash = DeltaTable.hash(parent: parent, nameHash: nameHash)
-        var slot = hash & mask
+        var slot = home(hash)
         while true {
             let word = unsafe slots[Int(slot)]
             if word == 0 { return .none }
@@ -203,8 +205,12 @@ struct DeltaTable: ~Copyable {
 
     // MARK: The hash table
 
+    /// The first bucket to probe. It depends only on the bits that a bucket holds, so moving one reads no entry.
+    @inline(__always)
+    private func home(_ hashOrBucket: UInt64) -> UInt64 { (hashOrBucket >> 32) & mask }
+
     private func place(_ hash: UInt64, _ index: DeltaIndex) {
-        var slot = hash & mask
+        var slot = home(hash)
         while unsafe slots[Int(slot)] != 0 { slot = (slot + 1) & mask }
         unsafe slots[Int(slot)] = (hash >> 32) << 32 | UInt64(index.rawValue + 1)
     }
@@ -212,12 +218,11 @@ struct DeltaTable: ~Copyable {
     /// Empties a bucket and shifts the later buckets of its probe sequence back, so that the hash table needs no
     /// deletion markers.
     private func unplace(_ hash: UInt64, _ index: DeltaIndex) {
-        var hole = hash & mask
+        var hole = home(hash)
         while unsafe UInt32(truncatingIfNeeded: slots[Int(hole)]) != index.rawValue + 1 { hole = (hole + 1) & mask }
         var slot = (hole + 1) & mask
         while unsafe slots[Int(slot)] != 0 {
-            let moved = DeltaIndex(rawValue: UInt32(truncatingIfNeeded: unsafe slots[Int(slot)]) - 1)
-            let home = self[moved].hash & mask
+            let home = home(unsafe slots[Int(slot)])
             if (slot &- home) & mask >= (slot &- hole) & mask {
                 unsafe slots[Int(hole)] = slots[Int(slot)]
                 hole = slot
@@ -237,7 +242,7 @@ struct DeltaTable: ~Copyable {
             let word = unsafe old[position]
             if word != 0 {
                 let index = DeltaIndex(rawValue: UInt32(truncatingIfNeeded: word) - 1)
-                place(self[index].hash, index)
+                place(word, index)
             }
         }
         unsafe old.deallocate()

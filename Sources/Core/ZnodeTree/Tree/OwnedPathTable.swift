@@ -68,6 +68,9 @@ struct OwnedPathTable {
         return end < entries.count ? end : nil
     }
 
+    /// The oldest znode of a list, which must not be empty.
+    func first(in list: List) -> (node: NodeID, path: [UInt8]) { (entries[list.first].node, entries[list.first].path) }
+
     /// Returns the znode after `place` in a list, or the first znode if `place` is nil. Returns nil at the end.
     func next(in list: List, behind place: Place?) -> (place: Place, path: [UInt8])? {
         let index = place.map { entries[$0.index].next } ?? list.first

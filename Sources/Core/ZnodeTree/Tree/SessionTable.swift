@@ -25,9 +25,11 @@ struct SessionTable {
     private var records: [Record] = []
     private var free: [Int] = []
     private var ephemerals = OwnedPathTable()
+    /// The entries of `ephemerals` whose session has ended.
+    private var detachedCount = 0
 
     var count: Int { indexes.count }
-    var ephemeralCount: Int { ephemerals.count }
+    var ephemeralCount: Int { ephemerals.count - detachedCount }
 
     /// The index of a session's record, or nil if the session is not open.
     func index(of session: SessionID) -> Int? { indexes[session.rawValue] }
@@ -98,6 +100,20 @@ struct SessionTable {
         guard let index = index(of: session) else { return false }
         ephemerals.append(node, path: path, to: &records[index].ephemerals)
         return true
+    }
+
+    /// Takes all ephemerals from a session that is ending. The caller frees them with `removeDetached`.
+    mutating func detachEphemerals(of session: SessionID) -> OwnedPathTable.List {
+        guard let index = index(of: session) else { return OwnedPathTable.List() }
+        detachedCount += records[index].ephemerals.count
+        return exchange(&records[index].ephemerals, with: OwnedPathTable.List())
+    }
+
+    func firstDetached(in list: OwnedPathTable.List) -> (node: NodeID, path: [UInt8]) { ephemerals.first(in: list) }
+
+    mutating func removeDetached(_ node: NodeID, from list: inout OwnedPathTable.List) {
+        ephemerals.remove(node, from: &list)
+        detachedCount -= 1
     }
 
     mutating func removeEphemeral(_ node: NodeID, of session: SessionID) {

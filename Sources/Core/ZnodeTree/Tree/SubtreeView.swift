@@ -23,6 +23,7 @@ package final class SubtreeView: @unchecked Sendable {
     private let reader: any ZnodeBaseReader
     private let frozen: Delta?
     private let firstNodeNotInBase: NodeID
+    private let hidden: HiddenOwners
     private var changes: [Change] = []
     private let names = ByteBuilder()
 
@@ -32,6 +33,9 @@ package final class SubtreeView: @unchecked Sendable {
     /// Whether a request is a list or count that a view can answer, and is large.
     package static func isNeeded(for operation: OpCode, path: RawSpan, _ tree: inout ZnodeTree) -> Bool {
         guard let node = try? tree.znode(at: path) else { return false }
+        // A list also visits the rows of deleted children, until a checkpoint has removed them.
+        let frozenCount = Int(tree.frozen?.table.children(of: node.id).count ?? 0)
+        if tree.large.cleanup.rowCount(below: node) + frozenCount > 16 * znodeCountMin { return true }
         guard operation == .getAllChildrenNumber else { return node.childCount > znodeCountMin }
         return (try? tree.countBelow(node, limit: znodeCountMin)) ?? 0 > znodeCountMin
     }
@@ -45,6 +49,7 @@ package final class SubtreeView: @unchecked Sendable {
         do throws(StorageFault) { reader = try tree.makeReader() } catch { throw .fault(error) }
         base = tree.base
         frozen = tree.frozen
+        hidden = tree.large.cleanup.hidden
         firstNodeNotInBase = tree.firstNodeNotInBase
         var changes: [Change] = []
         func copy(_ entry: DeltaEntry) {
@@ -52,7 +57,7 @@ package final class SubtreeView: @unchecked Sendable {
                 Change(
                     parent: entry.parent, id: entry.node.id, name: names.count..<names.count + entry.name.count,
                     childCount: entry.node.childCount, keyNameByteCount: entry.keyNameByteCount,
-                    isRemoved: entry.isRemoved))
+                    isRemoved: tree.isDeleted(entry)))
             unsafe names.append(RawSpan(entry.name))
         }
         if operation == .getAllChildrenNumber {
@@ -84,7 +89,8 @@ package final class SubtreeView: @unchecked Sendable {
                 node, parent: change.parent, keyName: keyName, nameHash: hash64(keyName),
                 longName: name.extracting(droppingFirst: keyName.byteCount), flags: change.isRemoved ? .removed : [])
         }
-        let tree = ZnodeTree(names: table, frozen, reader, firstNodeNotInBase: firstNodeNotInBase, base: base)
+        var tree = ZnodeTree(names: table, frozen, reader, firstNodeNotInBase: firstNodeNotInBase, base: base)
+        tree.large.cleanup = EphemeralCleanup(hiding: hidden)
         if operation == .getAllChildrenNumber {
             bytes.append(bigEndian: Int32(clamping: try tree.countBelow(top, limit: .max)))
         } else {

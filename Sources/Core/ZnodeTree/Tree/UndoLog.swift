@@ -13,6 +13,8 @@ struct UndoLog {
     var meta: MetaRow
     var eventCount: Int
     var byteCount: Int
+    var hiddenRowCount: Int
+    var quotaCount: QuotaCount?
     /// The entries of deleted znodes that need no tombstone, because there is nothing to hide in the frozen delta or
     /// the store. They are kept for a possible rollback, and removed from the delta when the multi succeeds.
     var removed: [DeltaIndex] = []

@@ -17,7 +17,10 @@ extension ZnodeTree {
         invariant(slot == meta.appliedSlot.next, "slot \(slot.rawValue) after \(meta.appliedSlot.rawValue)")
         try applyCommands(proposal, output)
         meta.appliedSlot = slot
-        if staleEntries.count >= Self.staleEntryCountMax { refreshEntries() }
+        if isPreparing { large.plan = nil }
+        if staleEntries.count >= Self.staleEntryCountMax {
+            refreshEntries(countMax: large.cleanup.isEmpty ? .max : 4 * Self.staleEntryCountMax)
+        }
         if dirtySessions.count >= Self.dirtySessionCountMax { refreshSessions() }
     }
 

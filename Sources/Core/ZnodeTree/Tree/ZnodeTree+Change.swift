@@ -79,23 +79,39 @@ extension ZnodeTree {
         active[parent].node.pzxid = zxid
         active[parent].node.childCount &-= 1
         active[parent].node.childNamesDigest &-= unsafe hash64(RawSpan(entry.fullName))
-        willChange(index)
-        active[index].checksum = 0
-        active[index].flags.remove(.stale)
-        active[index].flags.insert(.removed)
-        if !entry.flags.contains(.existsBelow) {
-            if undo != nil { undo?.removed.append(index) } else { active.remove(index) }
-        }
+        removeRow(index)
         paths.remove(path)
         meta.nodeCount &-= 1
         meta.approximateByteCount &-= UInt64(path.byteCount + Int(max(entry.node.dataByteCount, 0)))
         if entry.node.owner != .none { noteOwner(entry.node.id, entry.node.owner, path: path, isAdded: false) }
     }
 
+    /// Replaces the row of a hidden ephemeral with a tombstone. Its parent and its quotas are already up to date.
+    mutating func removeHidden(_ index: DeltaIndex) {
+        meta.approximateByteCount &-= UInt64(max(active[index].node.dataByteCount, 0))
+        large.cleanup.rowCount -= 1
+        // A tombstone has no checksum to recompute.
+        let staleCount = staleEntries.count
+        removeRow(index)
+        staleEntries.removeLast(staleEntries.count - staleCount)
+    }
+
+    private mutating func removeRow(_ index: DeltaIndex) {
+        willChange(index)
+        active[index].checksum = 0
+        active[index].flags.remove(.stale)
+        active[index].flags.insert(.removed)
+        if !active[index].flags.contains(.existsBelow) {
+            if undo != nil { undo?.removed.append(index) } else { active.remove(index) }
+        }
+    }
+
     // MARK: Multi
 
     mutating func beginUndo(_ output: ApplyOutput) {
-        undo = UndoLog(meta: meta, eventCount: output.events.count, byteCount: output.bytes.count)
+        undo = UndoLog(
+            meta: meta, eventCount: output.events.count, byteCount: output.bytes.count,
+            hiddenRowCount: large.cleanup.rowCount, quotaCount: large.count)
     }
 
     /// Called when the multi has succeeded.
@@ -125,6 +141,7 @@ extension ZnodeTree {
             }
         }
         meta = log.meta
+        (large.cleanup.rowCount, large.count) = (log.hiddenRowCount, log.quotaCount)
         mayHaveQuotas = true
         ownerChanges.removeAll(keepingCapacity: true)
         paths.removeAll()

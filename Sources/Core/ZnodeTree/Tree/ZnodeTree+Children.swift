@@ -10,17 +10,17 @@ extension ZnodeTree {
         var index = active.children(of: parent).first
         while !index.isNone {
             let entry = active[index]
-            if !entry.isRemoved { body(ZnodeTree.found(entry).view) }
+            if !isDeleted(entry) { body(ZnodeTree.found(entry).view) }
             index = entry.next
         }
         if let frozen {
             var index = frozen.table.children(of: parent).first
             while !index.isNone {
                 let entry = frozen.table[index]
-                let isHidden = unsafe !active.find(
+                let isOverridden = unsafe !active.find(
                     parent: parent, keyName: RawSpan(entry.keyName), nameHash: entry.nameHash
                 ).isNone
-                if !entry.isRemoved && !isHidden { body(ZnodeTree.found(entry).view) }
+                if !isDeleted(entry) && !isOverridden { body(ZnodeTree.found(entry).view) }
                 index = entry.next
             }
         }
@@ -130,7 +130,7 @@ extension ZnodeTree {
         func emitEntries(_ overlay: inout Overlay, before keyName: RawSpan, isBounded: Bool) {
             while !isDone, let entry = overlay.current {
                 if isBounded, unsafe !RawSpan(entry.keyName).precedes(keyName) { return }
-                if !entry.isRemoved {
+                if !isDeleted(entry) {
                     overlay.first = unsafe overlay.first ?? [UInt8](copying: RawSpan(entry.keyName))
                     isDone = !body(ZnodeTree.found(entry).view)
                 } else if overlay.first == nil {
@@ -188,6 +188,7 @@ extension ZnodeTree {
                     error.description, at: "the store's row of a child of \(parent.rawValue)",
                     remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
             }
+            if isHidden(buffer.node) { return true }
             let name = buffer.longName.byteCount > 0 ? buffer.longName : keyName
             return body(
                 ChildView(name: name, node: buffer.node, data: buffer.data, isDataLeftOut: buffer.isDataLeftOut))

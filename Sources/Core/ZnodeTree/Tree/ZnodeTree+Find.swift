@@ -7,6 +7,7 @@ extension ZnodeTree {
     /// validation.
     @inline(__always)
     mutating func find(_ path: RawSpan, wantsData: Bool = false) throws(TreeFailure) -> FoundNode? {
+        try completeQuotaCount(ifReachedThrough: path)
         guard let parts = PathParts(path), parts.isReachable,
             let parent = path.isRootPath ? NodeID.none : try findDirectory(parts.parent)
         else { return nil }
@@ -16,6 +17,14 @@ extension ZnodeTree {
             throw .fault(error)
         }
     }
+
+    /// Whether a row is that of an ephemeral whose session has ended; see `EphemeralCleanup`.
+    @inline(__always)
+    func isHidden(_ node: Znode) -> Bool { large.cleanup.hidden.contains(node.owner) }
+
+    /// Whether an entry is a tombstone or hidden.
+    @inline(__always)
+    func isDeleted(_ entry: DeltaEntry) -> Bool { entry.isRemoved || isHidden(entry.node) }
 
     /// Returns the ID of the parent znode at `path`, or nil if it does not exist.
     @inline(__always)
@@ -76,7 +85,7 @@ extension ZnodeTree {
         from index: DeltaIndex, _ parent: NodeID, keyName: RawSpan, nameHash: UInt64, _ wantsData: Bool
     ) throws(StorageFault) -> FoundNode? {
         if !index.isNone {
-            if active[index].isRemoved { return nil }
+            if isDeleted(active[index]) { return nil }
             if !wantsData || !active[index].flags.contains(.dataBelow) { return ZnodeTree.found(active[index]) }
         }
         return try lookBelow(index, parent, keyName: keyName, nameHash: nameHash, wantsData)
@@ -96,7 +105,7 @@ extension ZnodeTree {
             if !index.isNone {
                 let below = ZnodeTree.found(frozen.table[index])
                 if found == nil {
-                    if frozen.table[index].isRemoved { return nil }
+                    if isDeleted(frozen.table[index]) { return nil }
                     found = below
                 } else if !below.isDataBelow {
                     found?.data = below.data
@@ -119,6 +128,7 @@ extension ZnodeTree {
                 "large data is missing", at: "the store's row of a child of \(parent.rawValue)",
                 remedy: "rebuild the store from the newest snapshot and the log: aviaryctl rebuild")
         }
+        if isHidden(buffer.node) { return nil }
         let data = unsafe ByteRun(buffer.data)
         if var above {
             above.data = data
@@ -242,6 +252,7 @@ extension ZnodeTree {
     /// Returns the entry of the znode at a path, or `none`. The path is resolved component by component without
     /// validation, so a malformed path is simply not found.
     mutating func node(at path: RawSpan) throws(TreeFailure) -> DeltaIndex {
+        try completeQuotaCount(ifReachedThrough: path)
         if path.isRootPath { return try load(.none, nameKey(RawSpan())) }
         guard let parts = PathParts(path), parts.isReachable else { return .none }
         guard let parent = try directory(at: parts.parent) else { return .none }
@@ -279,6 +290,14 @@ extension ZnodeTree {
     ///
     /// The entry may belong to a different long name with the same hashes. Use `isNamed` to check.
     mutating func load(_ parent: NodeID, _ name: borrowing NameKey) throws(TreeFailure) -> DeltaIndex {
+        let index = try loadRow(parent, name)
+        guard !index.isNone, isHidden(active[index].node) else { return index }
+        removeHidden(index)
+        return .none
+    }
+
+    @inline(__always)
+    private mutating func loadRow(_ parent: NodeID, _ name: borrowing NameKey) throws(TreeFailure) -> DeltaIndex {
         let found = active.find(parent: parent, keyName: name.keyName, nameHash: name.hash)
         if !found.isNone { return active[found].isRemoved ? .none : found }
         if let frozen {

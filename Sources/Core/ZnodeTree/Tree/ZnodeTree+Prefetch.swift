@@ -22,7 +22,8 @@ extension ZnodeTree {
         var leftCount = 0
         while reader.remaining > 0, let command = try? reader.next() {
             let operation = OpCode(rawValue: command.header.kind)
-            guard operation.beginsWithPath else {
+            // A lookup could complete a quota count in one piece.
+            guard operation.beginsWithPath, large.count == nil else {
                 leftCount += 1
                 continue
             }

@@ -20,6 +20,8 @@ extension ZnodeTree {
         var stats: DeltaIndex
         /// The length of the path that the quota applies to.
         var pathByteCount: Int
+        /// Whether the initial count, if it is in progress, has passed the path of the change.
+        var isPassed = true
     }
 
     /// The usage of a subtree, or the amount by which a change alters it.
@@ -43,10 +45,21 @@ extension ZnodeTree {
             let index = try child(path.extracting(start..<end), of: parent)
             if index.isNone { break }
             parent = active[index].node.id
-            if let quota = try quota(in: parent, pathByteCount: end) { found.append(quota) }
+            if var quota = try quota(in: parent, pathByteCount: end) {
+                if let count = large.count, count.stats == quota.stats { quota.isPassed = count.hasPassed(path) }
+                found.append(quota)
+            }
             start = end + 1
         }
         return found
+    }
+
+    /// Whether a quota may cover a child of `path`.
+    mutating func mayHaveQuotas(overChildrenOf path: RawSpan) throws(TreeFailure) -> Bool {
+        guard mayHaveQuotas, try hasQuotas() else { return false }
+        guard !path.isRootPath, try quotas(over: path).isEmpty else { return true }
+        let directory = Array("/zookeeper/quota".utf8) + [UInt8](copying: path)
+        return unsafe try find(directory.span.bytes) != nil
     }
 
     /// Whether there may be a quota anywhere.
@@ -64,11 +77,15 @@ extension ZnodeTree {
 
     /// Rejects a change that exceeds a hard limit if the leader enforces quotas, and reports a change that exceeds a
     /// soft limit. A change that reduces usage is always allowed, even above the limit.
-    func check(
+    mutating func check(
         _ quotas: [Quota], _ path: RawSpan, adding change: QuotaUsage, context: borrowing CommandContext,
         _ output: ApplyOutput
     ) throws(TreeFailure) {
         for quota in quotas {
+            if large.count?.stats == quota.stats {
+                guard context.enforcesQuotas, mayReachHardLimit(quota.limits, adding: change) else { continue }
+                try completeQuotaCount()
+            }
             let limits = QuotaValues(bytes(quota.limits))
             let values = QuotaValues(bytes(quota.stats))
             let nodeCount = max(values.nodeCount, 0) &+ change.nodeCount
@@ -89,10 +106,26 @@ extension ZnodeTree {
         }
     }
 
+    /// Whether a change could exceed a hard limit if the quota covered the whole tree.
+    func mayReachHardLimit(_ limits: DeltaIndex, adding change: QuotaUsage) -> Bool {
+        let limits = QuotaValues(bytes(limits))
+        return (0..<Int64(meta.nodeCount) + max(change.nodeCount, 0)).contains(limits.nodeCountHardMax)
+            || (0..<Int64(meta.approximateByteCount) + max(change.byteCount, 0)).contains(limits.byteCountHardMax)
+    }
+
+    func usage(of quota: Quota) -> QuotaUsage {
+        let values = QuotaValues(bytes(quota.stats))
+        return QuotaUsage(nodeCount: max(values.nodeCount, 0), byteCount: max(values.byteCount, 0))
+    }
+
     /// Adds a completed change to each quota's usage. Skips a quota whose `zookeeper_stats` znode has been deleted
     /// since the lookup. That happens if the znode was an ephemeral of a session whose ephemerals are being deleted.
     mutating func count(_ change: QuotaUsage, for quotas: [Quota]) {
         for quota in quotas where !active[quota.stats].isRemoved {
+            guard large.count?.stats != quota.stats else {
+                large.count?.add(change, isPassed: quota.isPassed)
+                continue
+            }
             let values = QuotaValues(bytes(quota.stats))
             setUsage(
                 QuotaUsage(
@@ -110,7 +143,7 @@ extension ZnodeTree {
         return (1...256).contains(entry.node.dataByteCount) ? unsafe RawSpan(entry.data) : RawSpan()
     }
 
-    private mutating func setUsage(_ usage: QuotaUsage, in stats: DeltaIndex) {
+    mutating func setUsage(_ usage: QuotaUsage, in stats: DeltaIndex) {
         let text = usage.text
         willChange(stats)
         meta.approximateByteCount &-= UInt64(max(active[stats].node.dataByteCount, 0))
@@ -124,9 +157,12 @@ extension ZnodeTree {
     /// A quota that takes effect because the second of its two znodes, `zookeeper_limits` and `zookeeper_stats`, is
     /// being created. Holds the initial usage to write to `zookeeper_stats`.
     struct NewQuota {
-        /// The entry of the quota's `zookeeper_stats` znode; nil if that is the znode being created.
-        var stats: DeltaIndex?
-        var usage: QuotaUsage
+        /// The entry of the znode that already exists.
+        var sibling: DeltaIndex
+        var createsStats: Bool
+        var usage = QuotaUsage()
+        /// The quota's path, if `usage` is only that of the znode there and a `QuotaCount` must add its descendants.
+        var uncountedPath: [UInt8]?
     }
 
     /// If the znode being created at `path` is the second of a quota's two znodes, `zookeeper_limits` and
@@ -144,11 +180,33 @@ extension ZnodeTree {
         let sibling = try child((isStats ? QuotaName.limits : QuotaName.stats).bytes, of: active[parent].node.id)
         let subject = parts.parent.extracting((QuotaName.root.bytes.byteCount - 1)...)
         guard !sibling.isNone, !subject.isSystemPath else { return nil }
-        return NewQuota(stats: isStats ? nil : sibling, usage: try usage(at: subject, output))
+        try completeQuotaCount()
+        var quota = NewQuota(sibling: sibling, createsStats: isStats)
+        if large.stepSize < .max, !effort.hasCounted, let top = try find(subject)?.node,
+            try countBelow(top, limit: large.stepSize) > large.stepSize
+        {
+            quota.usage = QuotaUsage(nodeCount: 1, byteCount: Int64(max(top.dataByteCount, 0)))
+            quota.uncountedPath = [UInt8](copying: subject)
+        } else {
+            quota.usage = try usage(at: subject, output)
+        }
+        return quota
     }
 
-    /// Writes the initial usage of a new quota.
-    mutating func begin(_ quota: NewQuota, with index: DeltaIndex) { setUsage(quota.usage, in: quota.stats ?? index) }
+    /// Writes the initial usage of a new quota, or starts counting it.
+    mutating func begin(_ quota: NewQuota, with index: DeltaIndex) {
+        let (limits, stats) = quota.createsStats ? (quota.sibling, index) : (index, quota.sibling)
+        guard let path = quota.uncountedPath else { return setUsage(quota.usage, in: stats) }
+        large.count = QuotaCount(path: path, limits: limits, stats: stats, usage: quota.usage, zxid: meta.lastZxid.next)
+    }
+
+    @inline(__always)
+    mutating func completeQuotaCount(ifReachedThrough path: RawSpan) throws(TreeFailure) {
+        guard path.byteCount > QuotaName.root.bytes.byteCount, path.byte(at: 1) == UInt8(ascii: "z") else { return }
+        if large.count?.isReached(through: path) == true { try completeQuotaCount() }
+    }
+
+    mutating func completeQuotaCount() throws(TreeFailure) { try QuotaCount.advance(in: &self, stepSize: .max) }
 
     private mutating func usage(at path: RawSpan, _ output: ApplyOutput) throws(TreeFailure) -> QuotaUsage {
         guard let top = try find(path)?.node else { return QuotaUsage() }
@@ -221,11 +279,11 @@ extension ZnodeTree {
     }
 
     /// Returns the quotas, parents first, visiting at most `countMax` quota paths. A hard limit takes precedence over a
-    /// soft one.
+    /// soft one. A quota whose initial count is in progress is omitted.
     package mutating func quotas(countMax: Int) throws(TreeFailure) -> [QuotaStatus] {
         guard mayHaveQuotas else { return [] }
         var found: [QuotaStatus] = []
-        for place in try quotaPlaces(countMax: countMax) {
+        for place in try quotaPlaces(countMax: countMax) where place.path != large.count?.path {
             guard let limits = try values(QuotaName.limits, in: place.path),
                 let stats = try values(QuotaName.stats, in: place.path)
             else { continue }
@@ -242,114 +300,5 @@ extension ZnodeTree {
     private mutating func values(_ name: QuotaName, in path: [UInt8]) throws(TreeFailure) -> QuotaValues? {
         let path = Array("/zookeeper/quota".utf8) + path + [UInt8(ascii: "/")] + [UInt8](copying: name.bytes)
         return unsafe try find(path.span.bytes, wantsData: true).map { unsafe QuotaValues(RawSpan($0.data)) }
-    }
-}
-
-/// Tracks how many znodes one command visits besides those named in its request, as in a recursive delete or the
-/// initial count of a quota. This keeps a small request from causing unbounded work. The accounting is deterministic,
-/// so all replicas reject the same commands.
-struct CommandEffort {
-    /// The number of znodes counted for new quotas.
-    private var countedCount: UInt64 = 0
-    /// The number of znodes visited since the last call of `ApplyOutput.onLongWork`.
-    private var steppedCount = 0
-    /// The number of znodes removed by recursive deletes, and the total size of their paths.
-    var removedCount = 0
-    var removedByteCount = 0
-
-    private static let stepCount = 4_096
-
-    /// Records that `znodeCount` more znodes were counted for a new quota. Returns false once the command has exceeded
-    /// its budget: three times the number of znodes in the tree, but at least 100,000.
-    mutating func count(_ znodeCount: UInt64, of treeCount: UInt64) -> Bool {
-        countedCount += znodeCount
-        return countedCount <= max(3 * treeCount, 100_000)
-    }
-
-    mutating func step(_ znodeCount: Int, _ output: ApplyOutput) {
-        steppedCount += znodeCount
-        guard steppedCount >= Self.stepCount else { return }
-        steppedCount = 0
-        output.onLongWork()
-    }
-}
-
-/// The names that make up a quota.
-private struct QuotaName {
-    static let limits = QuotaName("zookeeper_limits")
-    static let stats = QuotaName("zookeeper_stats")
-    /// The prefix of all quota paths.
-    static let root = QuotaName("/zookeeper/quota/")
-
-    private let text: StaticString
-
-    private init(_ text: StaticString) { self.text = text }
-
-    var bytes: RawSpan {
-        @_lifetime(immortal)
-        get {
-            let span = unsafe RawSpan(_unsafeStart: UnsafeRawPointer(text.utf8Start), byteCount: text.utf8CodeUnitCount)
-            return unsafe _overrideLifetime(span, copying: ())
-        }
-    }
-}
-
-/// The parsed data of a quota znode, such as `count=10,bytes=-1=;byteHardLimit=100;countHardLimit=20`. A missing or
-/// non-numeric field is -1, which means no limit.
-private struct QuotaValues {
-    var nodeCount: Int64 = -1
-    var byteCount: Int64 = -1
-    var nodeCountHardMax: Int64 = -1
-    var byteCountHardMax: Int64 = -1
-
-    init(_ data: RawSpan) {
-        var start = 0
-        for end in 0...data.byteCount {
-            guard
-                end == data.byteCount || data.byte(at: end) == UInt8(ascii: ",")
-                    || data.byte(at: end) == UInt8(ascii: ";")
-            else { continue }
-            note(data.extracting(start..<end))
-            start = end + 1
-        }
-    }
-
-    private mutating func note(_ field: RawSpan) {
-        var equalsSign = 0
-        while equalsSign < field.byteCount, field.byte(at: equalsSign) != UInt8(ascii: "=") { equalsSign += 1 }
-        guard equalsSign < field.byteCount else { return }
-        let name = field.extracting(0..<equalsSign)
-        let value = Self.number(field.extracting((equalsSign + 1)...))
-        if name.equals("count") { nodeCount = value }
-        if name.equals("bytes") { byteCount = value }
-        if name.equals("countHardLimit") { nodeCountHardMax = value }
-        if name.equals("byteHardLimit") { byteCountHardMax = value }
-    }
-
-    /// Parses a non-negative number that ends at an equals sign or at the end of the text; -1 if it is invalid.
-    /// ZooKeeper appends an equals sign to the soft limits for backward compatibility.
-    private static func number(_ text: RawSpan) -> Int64 {
-        var value: Int64 = 0
-        for offset in 0..<text.byteCount {
-            let byte = text.byte(at: offset)
-            if byte == UInt8(ascii: "="), offset > 0 { break }
-            guard (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) else { return -1 }
-            let (product, isOver) = value.multipliedReportingOverflow(by: 10)
-            let (sum, isOverToo) = product.addingReportingOverflow(Int64(byte - UInt8(ascii: "0")))
-            guard !isOver, !isOverToo else { return -1 }
-            value = sum
-        }
-        return text.byteCount == 0 ? -1 : value
-    }
-}
-
-extension ZnodeTree.QuotaUsage {
-    fileprivate var text: [UInt8] { Array("count=\(nodeCount),bytes=\(byteCount)".utf8) }
-}
-
-extension RawSpan {
-    /// Whether the path is `/zookeeper` or one of its descendants. Such znodes count towards no quota.
-    var isSystemPath: Bool {
-        equals("/zookeeper") || byteCount > 11 && extracting(first: 11).equals("/zookeeper/")
     }
 }

@@ -14,6 +14,7 @@ extension ZnodeTree {
     package mutating func getData(_ path: RawSpan, identities: RawSpan, into bytes: ByteBuilder) throws(TreeFailure)
         -> Int
     {
+        try completeQuotaCount(ifReachedThrough: path)
         let found: FoundNode?
         if !path.isRootPath, let parts = PathParts(path), parts.isReachable,
             !ZnodeKey.isHashed(nameByteCount: parts.name.byteCount)
@@ -21,7 +22,9 @@ extension ZnodeTree {
             guard let parent = try findDirectory(parts.parent) else { throw .refused(.noNode) }
             let nameHash = hash64(parts.name)
             let index = active.find(parent: parent, keyName: parts.name, nameHash: nameHash)
-            if !index.isNone, active[index].flags.isDisjoint(with: [.removed, .dataBelow]) {
+            if !index.isNone, active[index].flags.isDisjoint(with: [.removed, .dataBelow]),
+                !isHidden(active[index].node)
+            {
                 return try answer(
                     active[index].node, active[index].acl, active[index].data, identities, into: bytes)
             }
@@ -181,6 +184,7 @@ extension ZnodeTree {
     /// Calls `body` with all children of a znode in unspecified order. Afterwards, throws a storage fault if the
     /// children found do not match the parent's child count and digest of child names.
     func forEveryChild(of node: Znode, _ body: (borrowing ChildView) -> Void) throws(TreeFailure) {
+        guard node.childCount > 0 || large.cleanup.isEmpty else { return }
         var count: UInt32 = 0
         var digest: UInt64 = 0
         try forEachChild(of: node.id) { child in

@@ -66,11 +66,17 @@ extension ZnodeTree {
         _ session: Session, _ kind: SessionEvent.Kind, _ commandIndex: Int32, _ output: ApplyOutput,
         result header: CommandHeader?
     ) throws(StorageFault) {
-        // Find all ephemerals before deleting any, so that a storage fault leaves the tree unchanged.
-        let owned = try findEphemerals(of: session.id, output)
-        let zxid = takeZxid(output)
-        delete(owned, zxid: zxid, commandIndex, output)
-        settleOwners()
+        let zxid: Zxid
+        if commandIndex == 0, let plan = large.plan.take(), plan.isValid(for: session.id, in: self) {
+            zxid = takeZxid(output)
+            plan.commit(to: &self, zxid: zxid, output)
+        } else {
+            // Find all ephemerals before deleting any, so that a storage fault leaves the tree unchanged.
+            let owned = try findEphemerals(of: session.id, output)
+            zxid = takeZxid(output)
+            delete(owned, zxid: zxid, commandIndex, output)
+            settleOwners()
+        }
         forget(session)
         if let header {
             output.results.append(CommandResult(header, commandIndex: commandIndex, zxid: zxid))
@@ -199,7 +205,7 @@ extension ZnodeTree {
         }
     }
 
-    private static func missingEphemeral(_ node: NodeID, of session: SessionID) -> StorageFault {
+    static func missingEphemeral(_ node: NodeID, of session: SessionID) -> StorageFault {
         StorageFault(
             "ephemeral znode \(node.rawValue) of session 0x\(String(session.rawValue, radix: 16)) is missing",
             at: "the store's rows of znodes",

@@ -65,6 +65,7 @@ package struct ZnodeTree: ~Copyable {
     var ownerChanges: [OwnerChange] = []
     /// True while the commands of a proposal are executed.
     var isApplying = false
+    var large = LargeWrites()
 
     let buffer = ZnodeBuffer()
     let longName = ByteBuilder(capacity: 1_024)
@@ -123,6 +124,11 @@ package struct ZnodeTree: ~Copyable {
 
     /// Bytes of both deltas in memory.
     package var deltaByteCount: Int { active.byteCount + (frozen?.byteCount ?? 0) }
+    /// The part of `deltaByteCount` that counts against the limit at which writers wait. The rows of a large write are
+    /// exempt, because they alone can exceed it.
+    package var limitedByteCount: Int {
+        deltaByteCount - active.deferredByteCount - (frozen?.table.deferredByteCount ?? 0)
+    }
     /// Bytes of the active delta in memory.
     package var activeByteCount: Int { active.byteCount }
 
@@ -158,13 +164,15 @@ package struct ZnodeTree: ~Copyable {
 
     /// Freezes the active delta for a checkpoint and starts a new, empty one.
     ///
-    /// There must be no frozen delta. The time is proportional to the changes since the digest was last computed.
+    /// There must be no frozen delta and no deferred work. The time is proportional to the changes since the digest was last computed.
     package mutating func freeze() -> Delta {
         invariant(frozen == nil, "a delta is frozen already")
+        invariant(!hasDeferredWork, "a checkpoint would hold part of a large write")
+        large.plan = nil
         refreshDigest()
         putMeta()
         // The next delta will probably reach the same size, and allocating that size now is cheaper than growing to it.
-        var table = DeltaTable(capacity: active.tableCapacity)
+        var table = DeltaTable(capacity: min(active.tableCapacity, 1 << 18))
         frozenOrders = active.takeOrders()
         swap(&table, &active)
         let delta = Delta(table, meta: meta)
@@ -210,8 +218,10 @@ package struct ZnodeTree: ~Copyable {
 
     /// The sums over all row checksums. They are equal on replicas that have applied the same slots.
     ///
-    /// - Complexity: O(changes since the last call).
+    /// - Complexity: O(changes since the last call), which includes all deferred work.
     package mutating func digest() -> TreeDigest {
+        // After a storage fault the work stays pending, and its next step reports the fault.
+        try? finishDeferredWork()
         refreshDigest()
         return meta.digest
     }
@@ -237,8 +247,10 @@ package struct ZnodeTree: ~Copyable {
     }
 
     /// Brings the checksums of znodes' rows up to date.
-    mutating func refreshEntries() {
-        for index in staleEntries {
+    mutating func refreshEntries(countMax: Int = .max) {
+        let count = min(countMax, staleEntries.count)
+        for position in staleEntries.count - count..<staleEntries.count {
+            let index = staleEntries[position]
             let flags = active[index].flags
             guard flags.contains(.stale), !flags.contains(.free), !flags.contains(.removed) else { continue }
             let checksum = encodeRow(index)
@@ -246,7 +258,7 @@ package struct ZnodeTree: ~Copyable {
             active[index].flags.remove(.stale)
             meta.digest.znodes &+= checksum
         }
-        staleEntries.removeAll(keepingCapacity: true)
+        staleEntries.removeLast(count)
     }
 
     private mutating func encodeRow(_ index: DeltaIndex) -> UInt64 {

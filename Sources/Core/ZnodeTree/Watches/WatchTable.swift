@@ -33,6 +33,9 @@ package struct WatchTable: Sendable {
     /// listed. Their watches no longer fire.
     private var remains: [(watcher: AttachmentID, sets: [Int])] = []
 
+    /// The paths of the watches that were set since `recordNewPaths`.
+    private var newPaths: [[UInt8]]?
+
     private struct WatcherEntry: Sendable {
         /// The indexes in `WatchTable.sets` of the paths that this watcher watches. The list may contain duplicates and
         /// paths that it no longer watches. It is compacted when it grows to about twice the number of watches.
@@ -62,6 +65,7 @@ package struct WatchTable: Sendable {
         count += 1
         if kind == .persistentRecursive { recursiveCount += 1 }
         note(watcher, in: set)
+        newPaths?.append([UInt8](copying: path))
     }
 
     /// Whether a watch of this kind is set.
@@ -130,6 +134,26 @@ package struct WatchTable: Sendable {
         if recursiveCount > 0 && type != .nodeChildrenChanged { addRecursive(above: path, into: &fired) }
         fired.settle()
     }
+
+    // MARK: Large deletions
+
+    /// The deletions among the children of a znode that trigger a watch on that znode or an ancestor.
+    enum ChildInterest { case none, first, every }
+
+    func interest(inChildrenOf path: RawSpan) -> ChildInterest {
+        guard count > 0 else { return .none }
+        var recursive = FiredWatches()
+        if recursiveCount > 0 { addRecursive(above: path, into: &recursive) }
+        guard recursive.isEmpty else { return .every }
+        guard let set = setIndex(of: path) else { return .none }
+        return !sets[set].persistent.isEmpty ? .every : sets[set].child.isEmpty ? .none : .first
+    }
+
+    func isWatched(_ path: RawSpan) -> Bool { count > 0 && setIndex(of: path) != nil }
+
+    mutating func recordNewPaths() { newPaths = [] }
+
+    mutating func takeNewPaths() -> [[UInt8]] { newPaths.take() ?? [] }
 
     // MARK: Internals
 

@@ -47,7 +47,7 @@ final class DigestExchange {
 
     private func report(_ engine: ReplicaEngine) {
         let (slot, own) = (engine.appliedSlot, engine.options.replica)
-        guard slot > .none, !engine.isInstalling, engine.stopReason == nil else { return }
+        guard slot > .none, !engine.isInstalling, !engine.deferred.isPending, engine.stopReason == nil else { return }
         let digest = engine.shared.withLock { $0.digest() }
         let number = digest.znodes ^ (digest.sessions << 1 | digest.sessions >> 63)
         engine.links.broadcast(.digest(slot: slot, digest: number), engine)

@@ -9,6 +9,8 @@ package struct CheckpointSchedule {
 
     /// A frozen delta is being written to the store.
     var isRunning = false
+    /// The next checkpoint waits for the clean-up of a large write.
+    var isDeferred = false
     /// Bytes of the deltas in memory.
     var deltaByteCount = 0
     private(set) var commandsSinceCheckpoint = 0
@@ -133,7 +135,7 @@ package struct CheckpointSchedule {
     /// While the checkpoint waits for the merge, each merge step releases a little more of these limits. Writers then
     /// slow down to the merge's pace, instead of using up the limits at once and stopping until it has caught up.
     func mustWait(_ options: EngineOptions) -> Bool {
-        guard isRunning else { return false }
+        guard isRunning else { return isDeferred && deltaByteCount >= options.deltaByteCountMax }
         let (share, whole) = heldStepCount.map { ($0 + 2, $0 + 14) } ?? (1, 1)
         let headroom = max(options.deltaByteCountMax - options.deltaByteCountCheckpoint, 0)
         return deltaByteCount >= options.deltaByteCountMax - headroom / whole * (whole - share)

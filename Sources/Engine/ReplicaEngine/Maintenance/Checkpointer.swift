@@ -148,6 +148,7 @@ final class Checkpointer {
     func startDueWork(_ engine: ReplicaEngine) {
         guard engine.stopReason == nil else { return }
         let now = engine.now
+        schedule.isDeferred = engine.deferred.isPending
         writeFrozen(engine)
         guard !engine.isInstalling else { return }
         if engine.isAppliedRecorded, schedule.isCheckpointDue(now: now, options: engine.options) { freeze(engine) }
@@ -176,13 +177,14 @@ final class Checkpointer {
         engine.maintenance.scrubs.perform(job) { .scrub(nil) }
     }
 
-    /// Freezes the active delta, unless the delta of a failed checkpoint is still frozen.
+    /// Freezes the active delta, unless the delta of a failed checkpoint is still frozen or a large write is in progress.
     private func freeze(_ engine: ReplicaEngine) {
         invariant(frozen == nil && !schedule.isRunning, "two checkpoints at a time")
-        let (delta, isNew): (Delta, Bool) = engine.shared.withLock { tree in
+        let due: (Delta, Bool)? = engine.shared.withLock { tree in
             if let frozen = tree.frozenDelta { return (frozen, false) }
-            return (tree.freeze(), true)
+            return tree.hasDeferredWork || tree.isPreparing ? nil : (tree.freeze(), true)
         }
+        guard let (delta, isNew) = due else { return }
         schedule.checkpointBegan(now: engine.now, isNew: isNew)
         invariant(delta.meta.appliedSlot <= engine.appliedSlot, "a checkpoint beyond the applied slot")
         frozen = FrozenDelta(delta: delta, sequence: engine.appliedSequence)
@@ -264,7 +266,7 @@ final class Checkpointer {
         do throws(StorageFault) {
             let deltaByteCount = try engine.shared.withLock { tree throws(StorageFault) in
                 try tree.dropFrozen()
-                return tree.deltaByteCount
+                return tree.limitedByteCount
             }
             schedule.checkpointEnded(slot: report.slot, deltaByteCount: deltaByteCount)
             upkeep.poll(engine)

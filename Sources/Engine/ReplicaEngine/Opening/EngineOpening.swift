@@ -401,8 +401,8 @@ struct EngineOpening {
         let nextSessionNumber = firstSessionNumber(tree, time)
         var parts = EngineParts(
             options: options, directory: directory, identity: identity, shared: SharedTree(tree), store: store,
-            log: log, maintenance: maintenance, reads: BackgroundReads(onProgress: onOutcome), consensus: consensus,
-            progress: progress, wallClock: wallClock,
+            log: log, maintenance: maintenance, reads: BackgroundReads(onProgress: onOutcome),
+            deferred: DeferredWork(wake: onOutcome), consensus: consensus, progress: progress, wallClock: wallClock,
             now: now, runNumber: runNumber, appliedSlot: appliedSlot, chosenSlot: state.chosenThrough,
             appliedZxid: appliedZxid, lastStamp: options.cluster == nil ? time : treeTime,
             snapshotSlot: newestSnapshot(directory, through: appliedSlot),

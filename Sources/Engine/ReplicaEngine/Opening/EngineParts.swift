@@ -13,6 +13,7 @@ struct EngineParts {
     var log: DurableLog
     var maintenance: Maintenance
     var reads: BackgroundReads
+    var deferred: DeferredWork
     var consensus: ConsensusReplica
     var progress: WakeSignal
     var wallClock: @Sendable () -> WallClockTime

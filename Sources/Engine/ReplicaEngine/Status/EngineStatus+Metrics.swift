@@ -69,6 +69,7 @@ extension EngineStatus {
             ("checkpoints_hurried", "0"),
             ("store_cold_lookups", "\(counters.coldLookups)"),
             ("large_reads", "\(counters.largeReads)"),
+            ("large_write_steps", "\(counters.largeWriteSteps)"),
             ("checkpoints_held", "\(counters.heldCheckpoints)"),
             ("snap_count", "\(counters.snapshots)"),
             ("snapshot_error_count", "\(counters.failedSnapshots)"),

@@ -84,6 +84,7 @@ package struct EngineCounters: Sendable {
     package var heldCheckpoints: UInt64 = 0
     package var coldLookups: UInt64 = 0
     package var largeReads: UInt64 = 0
+    package var largeWriteSteps: UInt64 = 0
     package var snapshots: UInt64 = 0
     package var failedSnapshots: UInt64 = 0
     /// The number of completed scrubs. `scrubFindings` holds the corruption that the last one found.

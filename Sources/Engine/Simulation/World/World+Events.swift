@@ -165,6 +165,8 @@ extension World {
         for attachment in replica.detaching { engine.detach(attachment) }
         replica.detaching.removeAll()
         engine.endOfInput()
+        // A step of a large write takes time, in which other slots are chosen.
+        if engine.hasDeferredWork, generator.oneIn(2) { scheduleCompletions(replica) }
         scheduleLogWrite(replica)
     }
 

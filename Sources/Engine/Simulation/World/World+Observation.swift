@@ -41,6 +41,8 @@ extension World {
     }
 
     func noteDigest(of engine: ReplicaEngine, at replica: SimulatedReplica, _ slot: Slot? = nil) {
+        // Computing the digest would complete the deferred work. The digests of later slots cover its result.
+        guard !engine.read({ $0.hasDeferredWork }) else { return counters.deferredSlots += 1 }
         let digest = engine.read { $0.digest() }
         let number = mixedBits(digest.znodes) ^ digest.sessions
         trace.add(number)

@@ -37,6 +37,7 @@ package struct WorldCounters: Hashable, Sendable {
     /// Runs in which one replica was faulty throughout.
     package var ailingReplicas = 0
     package var longSteps = 0
+    package var deferredSlots = 0
     package var directoriesReturned = 0
     package var damageDenied = 0
     package var tearsDenied = 0
@@ -137,7 +138,7 @@ package struct WorldCounters: Hashable, Sendable {
             (\.fullDisks, "full disks"), (\.startsWithoutRoom, "starts without room"),
             (\.refusedStarts, "starts refused for a block"), (\.diskFailures, "failing disks"),
             (\.stops, "engines stopped"), (\.ailingReplicas, "replicas bad for a whole run"),
-            (\.longSteps, "slots that took long"),
+            (\.longSteps, "slots that took long"), (\.deferredSlots, "slots applied during a large write"),
             (\.directoriesReturned, "lost directories that came back"),
             (\.segmentHeadersDamaged, "damaged segment headers"),
             (\.damageDenied, "damage denied"), (\.tearsDenied, "tears denied"),

@@ -103,7 +103,8 @@ extension ClientConnection {
         // While this replica holds a lease, its local reads are linearizable without a barrier. One check of the lease
         // covers all requests in the buffer, because they all arrived before the check.
         if readsAreLinearizable { machine.readsAreLinearizable = !engine.isFreshByLease() }
-        let mayBeSlow = engine.reads.looksAhead || server.heavyClients.isScanQueued(before: self)
+        let mayBeSlow =
+            engine.reads.looksAhead || engine.hasDeferredWork || server.heavyClients.isScanQueued(before: self)
         while bytes.byteCount - offset >= FrameLength.byteCount {
             switch machine.phase {
             case .awaitingConnect: break
@@ -147,12 +148,16 @@ extension ClientConnection {
         return offset
     }
 
-    /// Whether a request must wait, for its pages to be read or for the large reads of other clients. If so, this
+    /// Whether a request must wait, for its pages to be read, a quota count, or the large reads of other clients. If so, this
     /// arranges for the connection to resume.
     private func postpones(frameAt frame: Range<Int>, in bytes: RawSpan) -> Bool {
         let bodyStart = frame.lowerBound + FrameLength.byteCount + RequestHeader.byteCount
         guard machine.phase == .served, !login.isRequired, lifecycle.state != .closed, bodyStart <= frame.upperBound
         else { return false }
+        if engine.shouldPostpone(bytes.extracting(frame)) {
+            server.heavyClients.add(self, server)
+            return true
+        }
         if frame.lowerBound >= cold.examinedByteCount, engine.reads.looksAhead,
             let lookups = cold.examine(bytes, from: frame.lowerBound, in: tree)
         {

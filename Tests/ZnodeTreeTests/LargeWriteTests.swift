@@ -1,0 +1,215 @@
+import CoreTypes
+import TestDoubles
+import Testing
+import ZooKeeperWire
+
+@testable import ZnodeTree
+
+/// Applies the same random commands to a tree that executes large writes in steps, and to one that does not.
+private final class TreePair {
+    private final class Side {
+        let base = ModelZnodeBase()
+        var tree: ZnodeTree
+        var watches = WatchTable()
+
+        init() throws { tree = try ZnodeTree.open(base) }
+
+        /// Returns the results and the notifications.
+        func apply(_ proposal: ByteBuilder) throws -> [String] {
+            let output = ApplyOutput()
+            try tree.apply(slot: tree.appliedSlot.next, proposal: proposal.bytes, into: output)
+            var lines = output.results.map { "\($0.zxid) \($0.error) \([UInt8](copying: output.body(of: $0)))" }
+            var fired = FiredWatches()
+            for event in output.events {
+                watches.fire(event.type, path: output.path(of: event), into: &fired)
+                if !fired.isEmpty { lines.append("\(event.type) \([UInt8](copying: output.path(of: event)))") }
+            }
+            return lines + ["\(tree.nodeCount) \(tree.ephemeralCount)"]
+        }
+
+        func read(_ path: [UInt8]) throws -> [[UInt8]] {
+            let data = ByteBuilder()
+            guard (try? tree.getData(path.span.bytes, identities: RawSpan(), into: data)) != nil,
+                let node = try tree.znode(at: path.span.bytes)
+            else { return [] }
+            let view = try SubtreeView(for: .getAllChildrenNumber, path: path.span.bytes, identities: RawSpan(), &tree)
+            try view.answer(into: data)
+            try tree.forEachChild(of: node, after: []) { child in
+                data.append(child.name)
+                return true
+            }
+            return try [[UInt8](copying: data.bytes)] + tree.childNames(of: node)
+        }
+    }
+
+    private let whole: Side
+    private let stepwise: Side
+    private var random: SplitMix64
+    private var sessions: [(id: UInt64, sequence: UInt64)] = []
+    private var lastSession: UInt64 = 1 << 56
+    private(set) var hiddenSlotCount = 0
+    private(set) var countingSlotCount = 0
+
+    init(seed: UInt64) throws {
+        (whole, stepwise, random) = (try Side(), try Side(), SplitMix64(seed: seed))
+        stepwise.tree.spreadLargeWrites(stepSize: 1)
+    }
+
+    private func draw(_ count: Int) -> Int { Int.random(in: 0..<count, using: &random) }
+
+    private func drawPath() -> String {
+        let names = ["a", "b", "c", String(repeating: "l", count: 600)]
+        return (0..<[0, 1, 1, 2, 2, 2][draw(6)]).reduce(["/a", "/b"][draw(2)]) { path, _ in "\(path)/\(names[draw(4)])"
+        }
+    }
+
+    private func drawQuotaPath() -> String {
+        "/zookeeper/quota" + ["/a", "/a", "/a/b"][draw(3)] + ["", "/zookeeper_limits", "/zookeeper_stats"][draw(3)]
+    }
+
+    private func drawOperation(into body: ByteBuilder) -> OpCode {
+        let isQuota = draw(stepwise.tree.large.count == nil ? 4 : 60) == 0
+        let path = isQuota ? drawQuotaPath() : drawPath()
+        let data =
+            isQuota
+            ? Array("count=1,bytes=1;countHardLimit=\([15, 999, 999][draw(3)])".utf8)
+            : [UInt8](repeating: 7, count: [0, 3, 2_000][draw(3)])
+        switch draw(100) {
+        case 0..<65:
+            let isEphemeral = isQuota ? draw(30) == 0 : draw(4) < [0, 0, 1, 3][path.count { $0 == "/" }]
+            body.append(createRequest: path, data: data, mode: isEphemeral ? .ephemeral : .persistent)
+            return .create2
+        case 65..<77:
+            body.append(setDataRequest: path, data: data, version: -1)
+            return .setData
+        case let number:
+            body.append(deleteRequest: path, version: -1)
+            return number == 99 ? .removeRecursive : .delete
+        }
+    }
+
+    private func drawCommand(into proposal: ByteBuilder) {
+        let body = ByteBuilder()
+        var kind = OpCode.multi.rawValue
+        let index = sessions.count < 2 ? sessions.count : draw(2)
+        if index == sessions.count {
+            lastSession += 1
+            sessions.append((lastSession, 0))
+            kind = InternalCommand.openSession.rawValue
+            OpenSessionBody(replica: .none, timeoutMilliseconds: 9, password: .zero, isHidden: false).append(to: body)
+        } else if draw(50) == 0 {
+            kind = OpCode.closeSession.rawValue
+        } else if draw(4) > 0 {
+            kind = drawOperation(into: body).rawValue
+        } else {
+            for _ in 0...draw(3) {
+                let part = ByteBuilder()
+                MultiHeader(operation: drawOperation(into: part), error: .ok).encode(into: body)
+                body.append(part.bytes)
+            }
+            MultiHeader.end.encode(into: body)
+        }
+        let (id, sequence) = sessions[index]
+        let header = CommandHeader(
+            kind: kind, session: SessionID(rawValue: id), attachment: AttachmentID(rawValue: id), sequence: sequence)
+        CommandWriter.append(header, identities: RawSpan(), body: body.bytes, to: proposal)
+        sessions[index].sequence += 1
+        if header.endsSession { sessions.remove(at: index) }
+    }
+
+    private func changeWatch() {
+        let (path, kind) = (Array(drawPath().utf8), WatchKind.allCases[draw(4)])
+        let (watcher, isAdded) = (AttachmentID(rawValue: 4), draw(5) == 0)
+        for side in [whole, stepwise] {
+            _ = side.watches.remove(watcher, .any, path: path.span.bytes)
+            if isAdded { side.watches.add(watcher, kind, path: path.span.bytes) }
+        }
+    }
+
+    func step() throws {
+        let (proposal, count) = (ByteBuilder(), 1 + draw(2))
+        ProposalHeader(commandCount: UInt32(count), time: .zero, version: 2, enforcesQuotas: true).append(to: proposal)
+        for _ in 0..<count { drawCommand(into: proposal) }
+        changeWatch()
+        // Applying a proposal without its preparation must be correct too.
+        while !stepwise.tree.prepare(proposal.bytes, watches: &stepwise.watches, keepsAllEvents: false), draw(12) > 0 {
+            try stepwise.tree.continueDeferredWork()
+            changeWatch()
+        }
+        if draw(2) == 0 { stepwise.tree.prefetch(proposal.bytes) }
+        if !stepwise.tree.large.cleanup.isEmpty { hiddenSlotCount += 1 }
+        if stepwise.tree.large.count != nil { countingSlotCount += 1 }
+        try #require(try stepwise.apply(proposal) == whole.apply(proposal))
+        if draw(3) == 0 { try stepwise.tree.continueDeferredWork() }
+        let path = Array((draw(40) == 0 ? drawQuotaPath() : drawPath()).utf8)
+        try #require(try stepwise.read(path) == whole.read(path))
+        if !stepwise.tree.hasDeferredWork { try #require(stepwise.tree.digest() == whole.tree.digest()) }
+        if draw(10) == 0 { try stepCheckpoint() }
+    }
+
+    private func stepCheckpoint() throws {
+        if stepwise.tree.frozenDelta != nil {
+            for side in [whole, stepwise] { try side.tree.dropFrozen() }
+        } else if !stepwise.tree.hasDeferredWork {
+            for side in [whole, stepwise] { side.base.writeCheckpoint(side.tree.freeze()) }
+            try #require(stepwise.base.rows.map(\.value) == whole.base.rows.map(\.value))
+            try #require(stepwise.base.systemRows.map(\.value) == whole.base.systemRows.map(\.value))
+        }
+    }
+}
+
+@Suite("Large writes")
+struct LargeWriteTests {
+    @Test("results, notifications, reads and checkpoints do not depend on the steps", arguments: 1...6)
+    func equivalence(seed: Int) throws {
+        let pair = try TreePair(seed: UInt64(seed))
+        for _ in 0..<3_000 { try pair.step() }
+        #expect(pair.hiddenSlotCount > 50 && pair.countingSlotCount > 50)
+    }
+
+    /// A tree with a step size of 10, and a checkpoint with 1,000 ephemerals under `/a`.
+    private func makeDriver() throws -> TreeDriver {
+        let driver = try TreeDriver()
+        driver.version = 2
+        driver.tree.spreadLargeWrites(stepSize: 10)
+        try driver.open()
+        _ = try driver.create("/a")
+        for number in 0..<1_000 { _ = try driver.create("/a/\(number)", .ephemeral) }
+        driver.base.writeCheckpoint(driver.tree.freeze())
+        try driver.tree.dropFrozen()
+        return driver
+    }
+
+    @Test("ending a session changes one row, and each step of the clean-up changes a fixed number")
+    func sessionSteps() throws {
+        let (driver, proposal) = (try makeDriver(), ByteBuilder())
+        let header = CommandHeader(.expireSession, session: driver.session, attachment: driver.attachment)
+        ProposalHeader(commandCount: 1, time: .zero).append(to: proposal)
+        CommandWriter.append(header, identities: RawSpan(), body: RawSpan(), to: proposal)
+        var (watches, stepCount) = (WatchTable(), 1)
+        while !driver.tree.prepare(proposal.bytes, watches: &watches, keepsAllEvents: false) { stepCount += 1 }
+        #expect(stepCount == 7)
+        try driver.apply(header, body: ByteBuilder())
+        #expect(try driver.stat("/a").numChildren == 0)
+        #expect(throws: TreeFailure.refused(.noNode)) { try driver.stat("/a/999") }
+        var rowCounts: [Int] = []
+        while driver.tree.hasDeferredWork {
+            rowCounts.append(driver.tree.active.count)
+            try driver.tree.continueDeferredWork()
+        }
+        #expect(rowCounts == Array(stride(from: 1, to: 1_000, by: 10)))
+    }
+
+    @Test("each step of a quota count visits a fixed number of znodes")
+    func quotaSteps() throws {
+        let driver = try makeDriver()
+        for name in ["", "/zookeeper_limits", "/zookeeper_stats"] { _ = try driver.create("/zookeeper/quota/a\(name)") }
+        var stepCount = 0
+        while driver.tree.hasDeferredWork {
+            stepCount += 1
+            try driver.tree.continueDeferredWork()
+        }
+        #expect(stepCount == 101)
+        #expect(try driver.data("/zookeeper/quota/a/zookeeper_stats") == Array("count=1001,bytes=1001".utf8))
+    }
+}
