@@ -74,6 +74,31 @@ struct ServerListTests {
         return cluster
     }
 
+    @Test("a removed server becomes stale in an idle cluster, so that its clients do not wait forever")
+    func removedServerBecomesStale() throws {
+        let cluster = try changeableCluster()
+        let leader = try #require(cluster.leader?.engine)
+        let removed = try #require(cluster.replicas.first { $0.engine !== leader }?.engine)
+        var change = ServerChange()
+        change.leaving = ["\(removed.options.replica.rawValue)"]
+        leader.submit(try leader.plan(change))
+        cluster.wait("the end of the grace period") { leader.isCutOff(removed.options.replica) }
+        cluster.pass(milliseconds: 1_000)
+        #expect(removed.appliedSlot == leader.appliedSlot)
+        #expect(try #require(removed.unconfirmedMilliseconds) >= 1_000)
+    }
+
+    @Test("a replica that waits for a snapshot does not let a peer wait for its own")
+    func noCircularWait() throws {
+        let cluster = try changeableCluster()
+        let replica = try #require(cluster.replicas.first { !$0.isServing })
+        let engine = try #require(replica.engine)
+        replica.isMaintenanceHeld = true
+        #expect(engine.checkpointer.requestSnapshotForPeer(engine) && engine.checkpointer.isSnapshotComing(engine))
+        engine.storeFailed("test")
+        #expect(engine.isInstalling && !engine.checkpointer.isSnapshotComing(engine))
+    }
+
     @Test("a leader can be removed by a change that fills the list")
     func fullList() throws {
         let cluster = try changeableCluster()

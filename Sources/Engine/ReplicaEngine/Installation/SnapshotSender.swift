@@ -25,7 +25,7 @@ final class SnapshotSender {
         let now = engine.now
         requests.heard(now: now)
         if requests.awaitsSnapshot {
-            if engine.checkpointer.isSnapshotComing(now: now) {
+            if engine.checkpointer.isSnapshotComing(engine) {
                 return sendProgress(TransferStatus(step: .writing, peer: request.receiver), engine)
             }
             requests.awaitsSnapshot = false

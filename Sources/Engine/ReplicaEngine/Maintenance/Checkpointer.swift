@@ -85,7 +85,7 @@ final class Checkpointer {
         guard !engine.isInstalling, engine.stopReason == nil, schedule.mayTakeSnapshot(now: engine.now) else {
             return false
         }
-        if !isSnapshotComing(now: engine.now) { add(SnapshotRequest(slot: engine.appliedSlot), engine) }
+        if !isSnapshotComing(engine) { add(SnapshotRequest(slot: engine.appliedSlot), engine) }
         return true
     }
 
@@ -95,8 +95,11 @@ final class Checkpointer {
         if slot > .none, schedule.snapshotSlot == .none { requests.append(SnapshotRequest(slot: slot)) }
     }
 
-    func isSnapshotComing(now: Tick) -> Bool {
-        schedule.isSnapshotRunning || requests.contains(where: \.isOwn) && schedule.mayTakeSnapshot(now: now)
+    /// Whether a peer should wait for a snapshot. A queued one does not start while this replica waits for a snapshot
+    /// itself, possibly from that same peer.
+    func isSnapshotComing(_ engine: ReplicaEngine) -> Bool {
+        if schedule.isSnapshotRunning { return true }
+        return !engine.isInstalling && requests.contains(where: \.isOwn) && schedule.mayTakeSnapshot(now: engine.now)
     }
 
     func failRequests(_ reason: String) {

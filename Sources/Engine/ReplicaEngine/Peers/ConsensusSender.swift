@@ -53,7 +53,7 @@ final class ConsensusSender {
         var effects = Effects()
         engine.consensus.sendDueHeartbeats(at: engine.options.clock(), into: &effects)
         guard !effects.send.isEmpty else { return }
-        for envelope in effects.send { engine.links.send(.consensus(envelope.message), to: envelope.receiver) }
+        for envelope in effects.send { send(envelope, engine) }
         engine.links.flush()
     }
 
@@ -70,7 +70,14 @@ final class ConsensusSender {
     }
 
     private func send(_ envelope: Envelope, _ engine: ReplicaEngine) {
-        let (message, receiver) = (envelope.message, envelope.receiver)
+        let receiver = envelope.receiver
+        var message = envelope.message
+        // A removed server's requests are dropped. It must become stale and disconnect its clients, even if the cluster
+        // is idle and it misses no slot.
+        if case .heartbeat(var heartbeat) = message, engine.isCutOff(receiver) {
+            heartbeat.confirmedTick = Tick(rawValue: 0)
+            message = .heartbeat(heartbeat)
+        }
         // Do not fetch values while the local disk lags, because they would be dropped on arrival. Consensus repeats
         // the fetch later.
         if case .fetch = message, engine.records.isDiskBehind { return }
