@@ -115,6 +115,40 @@ def test_a_large_read_keeps_its_place_among_writes_and_events(server):
     assert server.figure("large_reads") == 3
 
 
+def test_a_large_multi_read_does_not_see_later_writes(server):
+    with connect(server.start()) as wire:
+        make_wide(wire)
+        wire.create("/value", b"old")
+        reads = multi_body(multi_get("/wide", op=Op.GET_CHILDREN), multi_get("/value"), multi_get("/missing"))
+        wire.submit_together(multi_set("/value", b"now"), (Op.MULTI_READ, reads), multi_set("/value", b"new"))
+        _, reply, _ = (wire.receive() for _ in range(3))
+        listed, value, missing, _ = reply.body
+        assert (len(listed[2]), value[2][0], missing[2]) == (WIDE_COUNT, b"now", -101)
+    assert server.figure("large_reads") == 1
+
+
+def test_large_keeper_lists(server):
+    with connect(server.start()) as wire:
+        make_wide(wire)
+        wire.set("/wide/0", b"x")
+        listing = Writer().string("/wide").boolean(True).raw(bytes([0, 1, 1])).bytes
+        names, _, stats, data = wire.call(Op.FILTERED_LIST_WITH_DATA, listing).body
+        assert (len(names), len(stats), data[0]) == (WIDE_COUNT, WIDE_COUNT, b"x")
+        assert len(wire.call(Op.LIST_RECURSIVE, Writer().string("/wide").int32(-1).bytes).body) == WIDE_COUNT
+        wire.submit(*multi_create("/wide/new"))
+        assert isinstance(wire.receive(), Event)
+    assert server.figure("large_reads") == 2
+
+
+def test_a_connection_yields_after_a_fixed_number_of_rows(server):
+    with connect(server.start()) as wire:
+        create_all(wire, [multi_create("/d")] + [multi_create(f"/d/{number}") for number in range(4_000)])
+        before = server.figure("connection_yields")
+        wire.submit_together(*[(Op.GET_ALL_CHILDREN_NUMBER, Writer().string("/d").bytes)] * 100)
+        assert [wire.receive().body for _ in range(100)] == [4_000] * 100
+    assert server.figure("connection_yields") - before >= 15
+
+
 def test_large_reads_check_the_acl(server):
     with connect(server.start()) as wire:
         make_wide(wire)

@@ -126,12 +126,20 @@ struct LookaheadTests {
         } else {
             expected.append(bigEndian: Int32(601))
         }
-        let view = try SubtreeView(for: operation, path: path.span.bytes, identities: RawSpan(), &driver.tree)
+        let view = try SubtreeView(
+            of: &driver.tree, directory: path.span.bytes.extracting(first: operation == .getChildren2 ? 4 : 0),
+            for: RawSpan())
         if !isFrozenStored { try driver.store.writeCheckpoint(delta, allowsRuns: true) }
         try driver.tree.dropFrozen()
         for name in ["frozen", "z101", "z500", "z102/a/b"] { try driver.delete("/dir/" + name) }
         try driver.store.writeCheckpoint(driver.tree.freeze(), allowsRuns: true)
-        try view.answer(into: found)
+        try view.read { tree in
+            if operation == .getChildren2 {
+                try tree.getChildren(path.span.bytes, identities: RawSpan(), withStat: true, into: found)
+            } else {
+                found.append(bigEndian: Int32(try tree.countBelow(path.span.bytes, identities: RawSpan())))
+            }
+        }
         let (left, right) = (found.bytes.copied, expected.bytes.copied)
         #expect(left == right)
     }

@@ -32,8 +32,11 @@ private final class TreePair {
             guard (try? tree.getData(path.span.bytes, identities: RawSpan(), into: data)) != nil,
                 let node = try tree.znode(at: path.span.bytes)
             else { return [] }
-            let view = try SubtreeView(for: .getAllChildrenNumber, path: path.span.bytes, identities: RawSpan(), &tree)
-            try view.answer(into: data)
+            let view = try SubtreeView(of: &tree, directory: RawSpan(), for: path.span.bytes)
+            try view.read { data.append(bigEndian: Int32(try $0.countBelow(path.span.bytes, identities: RawSpan()))) }
+            let directory = try SubtreeView(of: &tree, directory: path.span.bytes, for: path.span.bytes)
+            #expect(try directory.read { try $0.znode(at: path.span.bytes) } == node)
+            #expect(try directory.read { try $0.childNames(of: node) } == tree.childNames(of: node))
             try tree.forEachChild(of: node, after: []) { child in
                 data.append(child.name)
                 return true

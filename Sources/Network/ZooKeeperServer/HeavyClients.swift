@@ -12,6 +12,7 @@ final class HeavyClients {
     /// The connection that may start the next large read.
     private var admitted: ClientConnection?
     private var isScheduled = false
+    @exclusivity(unchecked) var share = FairShare()
 
     /// Long enough for the event loop to find that no task is due.
     static let pause = TimeAmount.microseconds(20)

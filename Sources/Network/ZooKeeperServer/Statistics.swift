@@ -10,6 +10,7 @@ struct ServerStatistics {
     var receivedByteCount: UInt64 = 0
     /// Socket reads that bypassed the channel pipeline (`DirectReads`).
     var directReadCount: UInt64 = 0
+    var yieldCount: UInt64 = 0
     var sentByteCount: UInt64 = 0
     var latency = LatencySummary()
     var readLatency = LatencySummary()

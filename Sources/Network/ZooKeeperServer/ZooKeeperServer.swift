@@ -51,9 +51,6 @@ package final class ZooKeeperServer {
     /// A buffer for channel writes. Its memory is reused if the channel has written all of it.
     var channelBytes = ByteBuffer()
 
-    /// The number of znodes that the list operations of the current request have visited.
-    var seenZnodeCount = 0
-
     @exclusivity(unchecked) private(set) var connections = ConnectionList()
     private var connectionByAttachment: [AttachmentID: ClientConnection] = [:]
     /// Caches the last lookup by attachment, because consecutive results usually belong to one connection.

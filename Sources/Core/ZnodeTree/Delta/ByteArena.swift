@@ -5,7 +5,15 @@ internal import CoreTypes
 /// Blocks never move, so allocated bytes keep their address. A large allocation gets a block of its own.
 @safe
 struct ByteArena: ~Copyable {
-    private var blocks: [UnsafeMutableRawPointer]
+    /// Owns the memory. A reference keeps the bytes valid after the arena is destroyed.
+    @safe
+    final class Blocks {
+        fileprivate var all = unsafe [UnsafeMutableRawPointer]()
+
+        deinit { unsafe all.forEach { block in unsafe block.deallocate() } }
+    }
+
+    let blocks = Blocks()
     private var cursor: UnsafeMutableRawPointer?
     private var left = 0
 
@@ -15,11 +23,7 @@ struct ByteArena: ~Copyable {
     private static let blockByteCount = 256 * 1_024
     private static let alignment = 8
 
-    init() { unsafe blocks = [] }
-
-    deinit {
-        unsafe blocks.forEach { block in unsafe block.deallocate() }
-    }
+    init() {}
 
     /// Rounds a size up to the size that `allocate` reserves for it.
     static func rounded(_ count: Int) -> Int { (count + (alignment - 1)) & ~(alignment - 1) }
@@ -41,7 +45,7 @@ struct ByteArena: ~Copyable {
         let isOwnBlock = wanted > ByteArena.blockByteCount / 4
         let size = isOwnBlock ? wanted : ByteArena.blockByteCount
         let block = UnsafeMutableRawPointer.allocate(byteCount: size, alignment: 16)
-        unsafe blocks.append(block)
+        unsafe blocks.all.append(block)
         if !isOwnBlock {
             unsafe cursor = block + wanted
             left = size - wanted

@@ -303,6 +303,12 @@ struct DeltaTable: ~Copyable {
     @_lifetime(borrow self)
     func bytes(_ run: ByteRun) -> RawSpan { unsafe _overrideLifetime(RawSpan(run), borrowing: self) }
 
+    /// Returns a copy of an entry, whose bytes no later change overwrites.
+    mutating func share(_ index: DeltaIndex) -> DeltaEntry {
+        self[index].dataCapacity = 0
+        return self[index]
+    }
+
     /// Replaces the ACL of an entry.
     mutating func setACL(_ index: DeltaIndex, _ list: RawSpan) { self[index].acl = arena.copy(list) }
 

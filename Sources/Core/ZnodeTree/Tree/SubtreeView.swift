@@ -1,100 +1,96 @@
-package import CoreTypes
-package import ZooKeeperWire
+internal import CoreTypes
+internal import ZooKeeperWire
 
-/// The names below one znode at one zxid. Another thread can list or count them while the tree changes.
+/// The znodes of a tree at one zxid. Another thread can read them while the tree changes.
 ///
-/// A view holds a reader of the store, the frozen delta, and a copy of the active delta's names. The store may have
-/// gained the frozen delta already, which changes nothing, because entries hold absolute values.
+/// A view holds a reader of the store, the frozen delta, and a copy of the active delta's entries, whose bytes it
+/// shares. The store may have gained the frozen delta already, which changes nothing, because entries hold absolute
+/// values.
 // Safe to share: one thread creates a view, and one other thread then uses it.
 package final class SubtreeView: @unchecked Sendable {
-    /// An entry of the active delta. Its name is in `names`, in the form of `DeltaEntry.name`.
-    private struct Change {
-        var parent: NodeID
-        var id: NodeID
-        var name: Range<Int>
-        var childCount: UInt32
-        var keyNameByteCount: UInt16
-        var isRemoved: Bool
-    }
-
-    private let operation: OpCode
-    private let top: Znode
     private let base: any ZnodeBase
     private let reader: any ZnodeBaseReader
     private let frozen: Delta?
     private let firstNodeNotInBase: NodeID
     private let hidden: HiddenOwners
-    private var changes: [Change] = []
-    private let names = ByteBuilder()
+    private let meta: MetaRow
+    private let entries: [DeltaEntry]
+    private let bytes: ByteArena.Blocks
 
     /// A request is large if it visits more znodes than this, which takes about a millisecond.
     package static let znodeCountMin = 4_096
 
-    /// Whether a request is a list or count that a view can answer, and is large.
-    package static func isNeeded(for operation: OpCode, path: RawSpan, _ tree: inout ZnodeTree) -> Bool {
-        guard let node = try? tree.znode(at: path) else { return false }
-        // A list also visits the rows of deleted children, until a checkpoint has removed them.
-        let frozenCount = Int(tree.frozen?.table.children(of: node.id).count ?? 0)
-        if tree.large.cleanup.rowCount(below: node) + frozenCount > 16 * znodeCountMin { return true }
-        guard operation == .getAllChildrenNumber else { return node.childCount > znodeCountMin }
-        return (try? tree.countBelow(node, limit: znodeCountMin)) ?? 0 > znodeCountMin
+    /// Estimates the number of znodes that a list of children or descendants visits. Above `znodeCountMin`, the result
+    /// is only a lower bound.
+    package static func cost(ofListing path: RawSpan, isRecursive: Bool, _ tree: inout ZnodeTree) -> Int {
+        guard let node = try? tree.znode(at: path) else { return 0 }
+        // A list also skips the rows of deleted children, until a checkpoint has removed them.
+        let rowCount =
+            tree.large.cleanup.rowCount(below: node) + Int(tree.frozen?.table.children(of: node.id).count ?? 0)
+        let cost = max(Int(node.childCount), rowCount / 16)
+        guard isRecursive, cost <= znodeCountMin else { return cost }
+        return tree.large.cleanup.isEmpty ? (try? tree.countBelow(node, limit: znodeCountMin)) ?? 0 : znodeCountMin + 1
     }
 
-    /// - Parameter operation: `getChildren`, `getChildren2` or `getAllChildrenNumber`.
+    /// - Parameter directory: if not empty, the view is valid only for the znode at this path and its children.
+    /// - Parameter request: the encoded request that the view will answer.
     /// - Complexity: O(entries of the active delta), which the checkpoints bound.
-    package init(for operation: OpCode, path: RawSpan, identities: RawSpan, _ tree: inout ZnodeTree) throws(TreeFailure)
-    {
-        self.operation = operation
-        top = try tree.readable(path, identities, wantsData: false).node
-        do throws(StorageFault) { reader = try tree.makeReader() } catch { throw .fault(error) }
-        base = tree.base
-        frozen = tree.frozen
-        hidden = tree.large.cleanup.hidden
-        firstNodeNotInBase = tree.firstNodeNotInBase
-        var changes: [Change] = []
-        func copy(_ entry: DeltaEntry) {
-            changes.append(
-                Change(
-                    parent: entry.parent, id: entry.node.id, name: names.count..<names.count + entry.name.count,
-                    childCount: entry.node.childCount, keyNameByteCount: entry.keyNameByteCount,
-                    isRemoved: tree.isDeleted(entry)))
-            unsafe names.append(RawSpan(entry.name))
-        }
-        if operation == .getAllChildrenNumber {
-            changes.reserveCapacity(tree.active.count)
+    package init(of tree: inout ZnodeTree, directory: RawSpan, for request: RawSpan) throws(TreeFailure) {
+        if tree.mayNeedQuotaCount(request, enforcesQuotas: false) { try tree.completeQuotaCount() }
+        var entries: [DeltaEntry] = []
+        if directory.byteCount == 0 {
+            entries.reserveCapacity(tree.active.count)
             for number in 0..<tree.active.entryLimit {
-                let entry = tree.active[DeltaIndex(rawValue: number)]
-                if !entry.flags.contains(.free) { copy(entry) }
+                let index = DeltaIndex(rawValue: number)
+                if !tree.active[index].flags.contains(.free) { entries.append(tree.active.share(index)) }
             }
         } else {
-            var index = tree.active.children(of: top.id).first
-            while !index.isNone {
-                copy(tree.active[index])
-                index = tree.active[index].next
-            }
+            entries = try Self.entries(around: directory, &tree)
         }
-        self.changes = changes
+        do throws(StorageFault) { reader = try tree.makeReader() } catch { throw .fault(error) }
+        self.entries = entries
+        (base, frozen, firstNodeNotInBase) = (tree.base, tree.frozen, tree.firstNodeNotInBase)
+        (hidden, meta, bytes) = (tree.large.cleanup.hidden, tree.meta, tree.active.arena.blocks)
     }
 
-    /// Appends the body of the reply.
-    package func answer(into bytes: ByteBuilder) throws(TreeFailure) {
-        var table = DeltaTable()
-        let names = names
-        for change in changes.reversed() {
-            let name = names.bytes.extracting(change.name)
-            let keyName = name.extracting(first: Int(change.keyNameByteCount))
-            var node = Znode.empty
-            (node.id, node.childCount) = (change.id, change.childCount)
-            _ = table.insert(
-                node, parent: change.parent, keyName: keyName, nameHash: hash64(keyName),
-                longName: name.extracting(droppingFirst: keyName.byteCount), flags: change.isRemoved ? .removed : [])
+    /// The active delta's entries for a znode, its ancestors and its children.
+    private static func entries(around path: RawSpan, _ tree: inout ZnodeTree) throws(TreeFailure) -> [DeltaEntry] {
+        guard try tree.find(path) != nil else { throw .refused(.noNode) }
+        var (entries, parent, start) = ([DeltaEntry](), path.isRootPath ? NodeID.none : .root, 1)
+        repeat {
+            let end = path.endOfComponent(at: start)
+            let name = tree.nameKey(path.extracting(start..<end))
+            let index = tree.active.find(parent: parent, keyName: name.keyName, nameHash: name.hash)
+            if !index.isNone { entries.append(tree.active.share(index)) }
+            do throws(StorageFault) {
+                parent = try tree.look(parent, keyName: name.keyName, nameHash: name.hash, false)?.node.id ?? .none
+            } catch {
+                throw .fault(error)
+            }
+            start = end + 1
+        } while start < path.byteCount
+        var index = tree.active.children(of: parent).first
+        entries.reserveCapacity(entries.count + Int(tree.active.children(of: parent).count))
+        while !index.isNone {
+            entries.append(tree.active.share(index))
+            index = tree.active[index].next
         }
-        var tree = ZnodeTree(names: table, frozen, reader, firstNodeNotInBase: firstNodeNotInBase, base: base)
+        return entries
+    }
+
+    /// Calls `body` with a tree that has no sessions, and must only be read.
+    package func read<Result>(_ body: (inout ZnodeTree) throws -> Result) rethrows -> Result {
+        defer { extendLifetime(bytes) }
+        var tree = ZnodeTree(base, reader, meta)
+        (tree.frozen, tree.firstNodeNotInBase) = (frozen, firstNodeNotInBase)
         tree.large.cleanup = EphemeralCleanup(hiding: hidden)
-        if operation == .getAllChildrenNumber {
-            bytes.append(bigEndian: Int32(clamping: try tree.countBelow(top, limit: .max)))
-        } else {
-            try tree.appendChildren(of: top, withStat: operation == .getChildren2, to: bytes)
+        for entry in entries.reversed() {
+            let index = unsafe tree.active.insert(
+                entry.node, parent: entry.parent, keyName: RawSpan(entry.keyName), nameHash: entry.nameHash,
+                longName: RawSpan(entry.longName), flags: entry.flags)
+            tree.active[index].acl = entry.acl
+            tree.active[index].data = entry.data
         }
+        return try body(&tree)
     }
 }

@@ -83,22 +83,11 @@ package struct ZnodeTree: ~Copyable {
         return tree
     }
 
-    private init(_ base: any ZnodeBase, _ reader: any ZnodeBaseReader, _ meta: MetaRow) {
+    init(_ base: any ZnodeBase, _ reader: any ZnodeBaseReader, _ meta: MetaRow) {
         self.base = base
         self.reader = reader
         self.meta = meta
         firstNodeNotInBase = meta.nextNodeID
-    }
-
-    /// A tree that can only list names, for `SubtreeView`.
-    init(
-        names: consuming DeltaTable, _ frozen: Delta?, _ reader: any ZnodeBaseReader, firstNodeNotInBase: NodeID,
-        base: any ZnodeBase
-    ) {
-        self.init(base, reader, MetaRow())
-        swap(&active, &names)
-        self.frozen = frozen
-        self.firstNodeNotInBase = firstNodeNotInBase
     }
 
     /// A reader of the store's newest state, for another thread.

@@ -12,6 +12,7 @@ enum MetricCatalog {
     private static let counters: [String: String] = [
         "packets_received": "Requests and pings received from clients.",
         "packets_sent": "Responses and watch events sent to clients.",
+        "connection_yields": "Times that a connection used up its share of an event-loop iteration.",
         "direct_read_count": "Socket reads that bypassed the channel pipeline.",
         "client_loop_crossings": "Hand-offs between the client event loops and the engine's event loop.",
         "bytes_received_count": "Bytes received from clients.",

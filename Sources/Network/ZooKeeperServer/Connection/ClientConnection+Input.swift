@@ -19,11 +19,9 @@ extension ClientConnection {
         let outstanding = inPlace(&machine) { $0.outstandingCount }
         if outstanding == 0 { return isBehindInReading }
         return outstanding >= server.configuration.outstandingRequestsPerConnectionMax || server.isCongested
-            || submittedByteCount >= Self.submittedByteCountPause || isBehindInReading
+            || submittedByteCount >= server.heavyClients.share.queuedByteCount(for: attachment, at: server.now)
+            || isBehindInReading
     }
-
-    /// One connection's share of the write queue. Other clients' writes wait behind at most this much, plus one request.
-    private static let submittedByteCountPause = 4 << 20
 
     /// Whether the connection's input waits for the server's own work.
     var isDelayed: Bool { cold.isLoading || isQueued || !largeReads.isEmpty }
@@ -88,7 +86,8 @@ extension ClientConnection {
     /// - Returns: the number of bytes consumed; all of them if the connection is closing.
     private func takeFrames(_ bytes: RawSpan) -> Int {
         var offset = 0
-        var hasTaken = false
+        var takenCount = 0
+        visitedCount = 0
         if lifecycle.state == .identifying {
             guard bytes.byteCount >= FrameLength.byteCount else { return 0 }
             switch recognise(bytes) {
@@ -133,19 +132,39 @@ extension ClientConnection {
                 if !expect(frameOf: count) { return bytes.byteCount }
                 break
             }
-            if mayBeSlow, postpones(frameAt: offset..<start + count, in: bytes) {
-                hasTaken = true
+            takenCount += 1
+            if yields(after: takenCount - 1, byteCount: offset)
+                || mayBeSlow && postpones(frameAt: offset..<start + count, in: bytes)
+            {
                 lifecycle.handle(.inputPaused)
                 break
             }
             guard let next = take(frameAt: offset..<start + count, in: bytes) else { break }
-            (offset, hasTaken) = (next, true)
+            offset = next
         }
-        if hasTaken {
-            server.heard(from: machine.session, attachment)
-            lastContactAt = server.now
-        }
+        if takenCount > 0 { noteContact(isSingle: takenCount == 1 && offset == bytes.byteCount) }
         return offset
+    }
+
+    /// - Parameter isSingle: the input was one request, or one run of `getData` requests.
+    private func noteContact(isSingle: Bool) {
+        server.heard(from: machine.session, attachment)
+        lastContactAt = server.now
+        if isSingle, submittedCount <= 1 {
+            server.heavyClients.share.noteSingleRequest(from: attachment, at: server.now)
+        }
+    }
+
+    /// Whether the connection has used its share of this event-loop iteration. If so, it resumes in a later one.
+    @inline(__always)
+    private func yields(after requestCount: Int, byteCount: Int) -> Bool {
+        let cost = FairShare.cost(requestCount: requestCount, byteCount: byteCount, znodeCount: visitedCount)
+        guard cost >= FairShare.costMin, cost >= server.heavyClients.share.cost(for: attachment, at: server.now),
+            machine.phase == .served, lifecycle.state != .closed
+        else { return false }
+        server.heavyClients.add(self, server)
+        server.statistics.yieldCount += 1
+        return true
     }
 
     /// Whether a request must wait, for its pages to be read, a quota count, or the large reads of other clients. If so, this

@@ -49,7 +49,10 @@ extension ClientConnection {
     private func answer(_ operation: OpCode, body: RawSpan, into bytes: ByteBuilder) -> LocalAnswer {
         do {
             var reader = JuteReader(body)
-            if let answer = try read(operation, &reader, setsWatch: true, into: bytes) { return answer }
+            var seenCount = 0
+            if let answer = try read(operation, &reader, setsWatch: true, seenCount: &seenCount, into: bytes) {
+                return answer
+            }
             switch operation {
             case .ping: return .body
             case .sasl:
@@ -87,42 +90,24 @@ extension ClientConnection {
 
     /// Answers a read that can be sent on its own or inside a `multiRead`; nil for other operations.
     private func read(
-        _ operation: OpCode, _ reader: inout JuteReader, setsWatch: Bool, into bytes: ByteBuilder
+        _ operation: OpCode, _ reader: inout JuteReader, setsWatch: Bool, seenCount: inout Int, into bytes: ByteBuilder
     ) throws -> LocalAnswer? {
         switch operation {
         case .getData: return try getData(&reader, setsWatch: setsWatch, into: bytes)
         case .exists:
             let request = try PathRequest(from: &reader, hasWatch: true)
             return try exists(request.path, setsWatch: request.wantsWatch && setsWatch, into: bytes)
-        case .getChildren, .getChildren2:
-            let request = try PathRequest(from: &reader, hasWatch: true)
-            try withTree { tree, identities throws(TreeFailure) in
-                try tree.getChildren(
-                    request.path, identities: identities, withStat: operation == .getChildren2, into: bytes)
+        case .getChildren, .getChildren2, .filteredList, .filteredListWithData, .listRecursive:
+            var copy = reader
+            let request = try ZnodeRead(operation, from: &copy)
+            let (identities, byteCountMax) = (encodedIdentities, server.configuration.unreadReplyByteCountMax)
+            seenCount += try tree.withLock {
+                try ZnodeRead.answer(
+                    operation, &reader, from: &$0, identities: identities.bytes, byteCountMax: byteCountMax, into: bytes
+                )
             }
             if operation == .getChildren2 { presentConfig(at: request.path, in: bytes) }
             return request.wantsWatch && setsWatch ? watch(request.path, .child) : .body
-        case .filteredList, .filteredListWithData:
-            let hasData = operation == .filteredListWithData
-            let request = try ListRequest(from: &reader, hasData: hasData)
-            let byteCountMax = server.configuration.unreadReplyByteCountMax
-            let childCount = try withTree { tree, identities throws(TreeFailure) in
-                try tree.list(
-                    request, hasData: hasData, identities: identities, byteCountMax: byteCountMax, into: bytes)
-            }
-            // Count the children against the request's limit on visited znodes only if each child was looked up.
-            // Listing all names needs no lookups, and the size of the reply bounds its cost, as with `getChildren`.
-            if request.filter != .all || request.wantsStats || request.wantsData { server.seenZnodeCount += childCount }
-            return request.wantsWatch && setsWatch ? watch(request.path, .child) : .body
-        case .listRecursive:
-            let request = try PathNumberRequest(from: &reader)
-            let byteCountMax = server.configuration.unreadReplyByteCountMax
-            server.seenZnodeCount += try withTree { tree, identities throws(TreeFailure) in
-                try tree.listRecursive(
-                    request.path, countMax: Int(UInt32(bitPattern: request.number)), identities: identities,
-                    byteCountMax: byteCountMax, into: bytes)
-            }
-            return .body
         default: return nil
         }
     }
@@ -185,8 +170,10 @@ extension ClientConnection {
         return isOfVersion ? KeeperFeatures.version : KeeperFeatures.flags
     }
 
+    static func isWatchable(_ path: RawSpan) -> Bool { path.byteCount <= Limits.pathByteCountMax && !path.contains(0) }
+
     private func exists(_ path: RawSpan, setsWatch: Bool, into bytes: ByteBuilder) throws -> LocalAnswer {
-        if path.byteCount > Limits.pathByteCountMax || path.contains(0) { return .failed(.badArguments) }
+        if !Self.isWatchable(path) { return .failed(.badArguments) }
         // `exists` sets its watch on a missing znode too, so that the client learns of its creation.
         let stat = try statIfThere(path)
         if setsWatch, watch(path, .data) == .tooManyWatches { return .tooManyWatches }
@@ -247,54 +234,11 @@ extension ClientConnection {
         return .body
     }
 
-    /// Once a request has visited this many znodes, it may not start another list operation.
-    private static let seenZnodeCountMax = 100_000
-
-    /// Executes a `multiRead`. Each operation has its own result or error.
-    ///
-    /// As in ZooKeeper, only `getData` and `getChildren` are allowed, and their watch flags are ignored. ClickHouse
-    /// Keeper's clients may use more operations and set watches, and they expect errors in another format.
     private func multiRead(_ body: RawSpan, into bytes: ByteBuilder) throws -> LocalAnswer {
-        var reader = JuteReader(body)
-        let isKeeper = isOfKeeperClient
-        server.seenZnodeCount = 0
-        while true {
-            let header = try MultiHeader(from: &reader)
-            if header.isDone { break }
-            guard isKeeper || header.operation == .getData || header.operation == .getChildren else {
-                return .failed(.marshallingError)
-            }
-            let start = bytes.count
-            // Limit the size of the reply and the number of visited znodes. A small request could otherwise ask for
-            // gigabytes, or scan the whole tree repeatedly.
-            guard start <= server.configuration.unreadReplyByteCountMax,
-                server.seenZnodeCount <= Self.seenZnodeCountMax
-            else { return .failed(.badArguments) }
-            let operation = header.operation == .filteredList ? .getChildren2 : header.operation
-            MultiHeader(operation: operation, error: .ok).encode(into: bytes)
-            let answer: LocalAnswer?
-            do {
-                answer = try read(header.operation, &reader, setsWatch: isKeeper, into: bytes)
-            } catch let failure as TreeFailure {
-                answer = .failed(server.code(of: failure))
-            }
-            switch answer {
-            case .body?: break
-            case .failed(let code)?:
-                // A list operation that failed has still used CPU time. So one that exceeded the size limit ends the
-                // whole request, and one that an ACL denied counts against the limit on visited znodes.
-                if isKeeper, code == .badArguments { return .failed(.badArguments) }
-                let isList = header.operation == .filteredList || header.operation == .filteredListWithData
-                if code == .noAuth, isList { server.seenZnodeCount += Self.seenZnodeCountMax / 100 }
-                bytes.truncate(to: start)
-                MultiHeader(operation: isKeeper ? operation : .error, error: code).encode(into: bytes)
-                if !isKeeper { bytes.append(bigEndian: code.rawValue) }
-            case .tooManyWatches?: return .tooManyWatches
-            case nil: return .failed(.marshallingError)
-            }
+        let multi = MultiRead(self)
+        return try multi.answer(body, into: bytes, code: server.code) { operation, reader, seenCount in
+            try read(operation, &reader, setsWatch: multi.isKeeper, seenCount: &seenCount, into: bytes)
         }
-        MultiHeader.end.encode(into: bytes)
-        return .body
     }
 
     // MARK: This connection

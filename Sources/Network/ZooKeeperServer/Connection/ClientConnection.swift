@@ -76,6 +76,8 @@ final class ClientConnection: ChannelDuplexHandler {
     /// The number and the approximate size of the submitted commands that have no result yet.
     @exclusivity(unchecked) var submittedCount = 0
     @exclusivity(unchecked) var submittedByteCount = 0
+    /// The approximate number of znodes that lists have visited since the connection last took input.
+    @exclusivity(unchecked) var visitedCount = 0
     /// `sync` requests that have not been answered yet.
     var pendingSyncCount = 0
     /// The number of the engine's batch of commands to which this connection's last command or barrier was added.

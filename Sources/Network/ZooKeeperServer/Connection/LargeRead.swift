@@ -4,7 +4,7 @@ import ReplicaEngine
 import ZnodeTree
 import ZooKeeperWire
 
-/// A list or count of many znodes, whose reply another thread encodes.
+/// A read of many znodes, whose reply another thread encodes.
 ///
 /// The request takes effect at once: it takes a view of the tree, sets its watch, and reserves its place in the output.
 /// Later replies and watch events wait for it, so the client receives the same bytes as from an immediate reply.
@@ -23,36 +23,77 @@ final class LargeRead {
     }
 
     static func mayBeLarge(_ operation: OpCode) -> Bool {
-        operation == .getChildren || operation == .getChildren2 || operation == .getAllChildrenNumber
-            || operation == .changePage
+        switch operation {
+        case .getChildren, .getChildren2, .getAllChildrenNumber, .filteredList, .filteredListWithData, .listRecursive,
+            .multiRead, .changePage:
+            true
+        default: false
+        }
     }
 
     static func isLarge(_ operation: OpCode, body: RawSpan, in tree: SharedTree) -> Bool {
-        guard mayBeLarge(operation) else { return false }
-        if operation == .changePage { return true }
+        operation == .changePage || cost(of: operation, body: body, in: tree) > SubtreeView.znodeCountMin
+    }
+
+    /// Estimates the number of znodes that a request visits. Returns 0 if only the connection can answer it.
+    private static func cost(of operation: OpCode, body: RawSpan, in tree: SharedTree) -> Int {
+        var (cost, isSpecial) = (0, false)
+        let decoded: Void? = try? ZnodeRead.forEach(in: operation, body) { read in
+            if read.isSpecial { isSpecial = true }
+            cost += 1
+            guard read.isList, cost <= SubtreeView.znodeCountMin else { return }
+            let (path, isRecursive) = (read.path, read.isRecursive)
+            cost += tree.withLock { SubtreeView.cost(ofListing: path, isRecursive: isRecursive, &$0) }
+        }
+        return decoded == nil || isSpecial ? 0 : cost
+    }
+
+    /// Sets the watches of the reads whose znode is readable. Returns false if the connection has too many.
+    private static func setWatches(_ operation: OpCode, body: RawSpan, on connection: ClientConnection) -> Bool {
+        guard operation != .multiRead || connection.isOfKeeperClient else { return true }
+        let identities = connection.encodedIdentities
+        var hasCapacity = true
+        try? ZnodeRead.forEach(in: operation, body) { read in
+            guard read.wantsWatch else { return }
+            let path = read.path
+            do {
+                let stat = try connection.tree.withLock { try $0.statForWatch(path, identities: identities.bytes) }
+                if stat == nil, read.operation != .exists { return }
+            } catch {
+                return
+            }
+            if connection.watch(path, read.isList ? .child : .data) != .body { hasCapacity = false }
+        }
+        return hasCapacity
+    }
+
+    private static func makeView(_ operation: OpCode, body: RawSpan, of tree: inout ZnodeTree) throws -> SubtreeView {
         var reader = JuteReader(body)
-        guard let path = try? reader.requiredString(), !ClientConnection.hasSyntheticReply(path) else { return false }
-        return tree.withLock { SubtreeView.isNeeded(for: operation, path: path, &$0) }
+        if operation != .multiRead {
+            let read = try ZnodeRead(operation, from: &reader)
+            if !read.isRecursive { return try SubtreeView(of: &tree, directory: read.path, for: body) }
+        }
+        return try SubtreeView(of: &tree, directory: RawSpan(), for: body)
     }
 
     /// - Returns: false if the caller must answer the request, because it is small or will be refused.
     static func start(
         _ operation: OpCode, xid: Int32, body: RawSpan, receivedAt: Int64, on connection: ClientConnection
     ) -> Bool {
-        if operation == .changePage {
-            return FeedRead.start(xid: xid, body: body, receivedAt: receivedAt, on: connection)
-        }
-        let (engine, identities) = (connection.engine, connection.encodedIdentities)
-        var reader = JuteReader(body)
-        guard isLarge(operation, body: body, in: connection.tree), engine.reads.hasScanCapacity,
-            let request = try? PathRequest(from: &reader, hasWatch: operation != .getAllChildrenNumber)
-        else { return false }
+        guard mayBeLarge(operation) else { return false }
+        if operation == .changePage { return FeedRead.start(xid: xid, body: body, receivedAt: receivedAt, on: connection) }
+        let (engine, cost) = (connection.engine, cost(of: operation, body: body, in: connection.tree))
+        connection.visitedCount += cost
+        guard cost > SubtreeView.znodeCountMin, engine.reads.hasScanCapacity else { return false }
         guard connection.lifecycle.state != .closed else { return true }
-        let view = connection.tree.withLock {
-            try? SubtreeView(for: operation, path: request.path, identities: identities.bytes, &$0)
-        }
-        guard let view, !request.wantsWatch || connection.watch(request.path, .child) == .body else { return false }
-        run(operation, xid: xid, receivedAt: receivedAt, on: connection) { encode(view, xid: xid, zxid: $0) }
+        guard let view = connection.tree.withLock({ try? makeView(operation, body: body, of: &$0) }),
+            setWatches(operation, body: body, on: connection)
+        else { return false }
+        let identities = connection.encodedIdentities
+        let job = Job(
+            operation: operation, body: [UInt8](copying: body), identities: [UInt8](copying: identities.bytes),
+            multi: MultiRead(connection), view: view)
+        run(operation, xid: xid, receivedAt: receivedAt, on: connection) { job.encode(xid: xid, zxid: $0) }
         return true
     }
 
@@ -77,20 +118,57 @@ final class LargeRead {
         }
     }
 
-    private static func encode(_ view: SubtreeView, xid: Int32, zxid: Int64) -> (ByteBuffer, TreeFailure?) {
-        let bytes = ByteBuilder()
-        var failure: TreeFailure?
-        do throws(TreeFailure) {
+    /// The part that runs on the other thread.
+    private struct Job: Sendable {
+        let operation: OpCode
+        let body: [UInt8]
+        let identities: [UInt8]
+        let multi: MultiRead
+        let view: SubtreeView
+
+        /// Returns the reply, and a storage fault if one occurred.
+        func encode(xid: Int32, zxid: Int64) -> (ByteBuffer, TreeFailure?) {
+            let bytes = ByteBuilder()
+            var fault: TreeFailure?
+            func code(_ failure: TreeFailure) -> ErrorCode {
+                if case .refused(let code) = failure { return code }
+                fault = failure
+                return .systemError
+            }
             bytes.append(replyTo: xid, zxid: zxid, error: .ok, bodyByteCount: 0)
-            try view.answer(into: bytes)
-            _ = bytes.endReply(at: 0)
-        } catch {
-            failure = error
-            bytes.removeAll()
-            bytes.append(replyTo: xid, zxid: zxid, error: .systemError, bodyByteCount: 0)
+            do {
+                let answer = try view.read { try self.answer(from: &$0, into: bytes, code: code) }
+                if case .failed(let code) = answer { throw TreeFailure.refused(code) }
+                _ = bytes.endReply(at: 0)
+            } catch {
+                bytes.removeAll()
+                let code = (error as? TreeFailure).map(code) ?? .marshallingError
+                bytes.append(replyTo: xid, zxid: zxid, error: code, bodyByteCount: 0)
+            }
+            var reply = ByteBuffer()
+            reply.writeBytes(bytes.bytes)
+            return (reply, fault)
         }
-        var reply = ByteBuffer()
-        reply.writeBytes(bytes.bytes)
-        return (reply, failure)
+
+        private func answer(
+            from tree: inout ZnodeTree, into bytes: ByteBuilder, code: (TreeFailure) -> ErrorCode
+        ) throws -> LocalAnswer {
+            let (body, identities) = (body, identities)
+            guard operation == .multiRead else {
+                var reader = JuteReader(body.span.bytes)
+                _ = try ZnodeRead.answer(
+                    operation, &reader, from: &tree, identities: identities.span.bytes,
+                    byteCountMax: multi.byteCountMax,
+                    into: bytes)
+                return .body
+            }
+            return try multi.answer(body.span.bytes, into: bytes, code: code) { operation, reader, seenCount in
+                seenCount += try ZnodeRead.answer(
+                    operation, &reader, from: &tree, identities: identities.span.bytes,
+                    byteCountMax: multi.byteCountMax,
+                    into: bytes)
+                return .body
+            }
+        }
     }
 }

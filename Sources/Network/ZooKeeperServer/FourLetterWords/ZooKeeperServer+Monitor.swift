@@ -55,6 +55,7 @@ extension ZooKeeperServer {
             ("num_alive_connections", "\(connections.count)"),
             ("outstanding_requests", "\(outstandingCount)"),
             ("client_loops", "\(clientLoops?.lines.count ?? 0)"),
+            ("connection_yields", "\(statistics.yieldCount)"),
             ("direct_read_count", "\(statistics.directReadCount)"),
             ("client_loop_crossings", "\(clientLoops?.crossingCount ?? 0)"),
             ("znode_count", "\(replica.znodeCount)"),

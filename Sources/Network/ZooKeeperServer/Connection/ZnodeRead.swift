@@ -1,0 +1,82 @@
+import CoreTypes
+import ZnodeTree
+import ZooKeeperWire
+
+/// The parts of a read request that decide its cost and its watch. Such a read is sent alone or inside a `multiRead`.
+struct ZnodeRead: ~Escapable {
+    let operation: OpCode
+    let path: RawSpan
+    let wantsWatch: Bool
+
+    /// Consumes the request.
+    @_lifetime(copy reader)
+    @_lifetime(reader: copy reader)
+    init(_ operation: OpCode, from reader: inout JuteReader) throws {
+        self.operation = operation
+        switch operation {
+        case .getData, .exists, .getChildren, .getChildren2, .getAllChildrenNumber:
+            let request = try PathRequest(from: &reader, hasWatch: operation != .getAllChildrenNumber)
+            path = request.path
+            wantsWatch = request.wantsWatch
+        case .filteredList, .filteredListWithData:
+            let request = try ListRequest(from: &reader, hasData: operation == .filteredListWithData)
+            path = request.path
+            wantsWatch = request.wantsWatch
+        case .listRecursive:
+            path = try PathNumberRequest(from: &reader).path
+            wantsWatch = false
+        default: throw TreeFailure.refused(.marshallingError)
+        }
+    }
+
+    var isList: Bool { operation != .getData && operation != .exists }
+    var isRecursive: Bool { operation == .listRecursive || operation == .getAllChildrenNumber }
+
+    /// Whether the connection answers the read in a special way, instead of only reading the tree.
+    var isSpecial: Bool {
+        ClientConnection.hasSyntheticReply(path) || operation == .exists && !ClientConnection.isWatchable(path)
+    }
+
+    /// Calls `body` with a single read, or with each read of a `multiRead`.
+    static func forEach(in operation: OpCode, _ bytes: RawSpan, _ body: (borrowing ZnodeRead) -> Void) throws {
+        var reader = JuteReader(bytes)
+        guard operation == .multiRead else { return body(try ZnodeRead(operation, from: &reader)) }
+        while case let header = try MultiHeader(from: &reader), !header.isDone {
+            guard header.operation != .getAllChildrenNumber else { throw TreeFailure.refused(.marshallingError) }
+            body(try ZnodeRead(header.operation, from: &reader))
+        }
+    }
+
+    /// Consumes a request and appends the body of its reply. Sets no watch.
+    ///
+    /// - Returns: the number of znodes that count against the limit of a `multiRead`.
+    @_lifetime(reader: copy reader)
+    static func answer(
+        _ operation: OpCode, _ reader: inout JuteReader, from tree: inout ZnodeTree, identities: RawSpan,
+        byteCountMax: Int, into bytes: ByteBuilder
+    ) throws -> Int {
+        if operation == .filteredList || operation == .filteredListWithData {
+            let hasData = operation == .filteredListWithData
+            let request = try ListRequest(from: &reader, hasData: hasData)
+            let count = try tree.list(
+                request, hasData: hasData, identities: identities, byteCountMax: byteCountMax, into: bytes)
+            // Listing all names needs no lookups, and the size of the reply bounds its cost, as with `getChildren`.
+            return request.filter != .all || request.wantsStats || request.wantsData ? count : 0
+        }
+        if operation == .listRecursive {
+            let request = try PathNumberRequest(from: &reader)
+            return try tree.listRecursive(
+                request.path, countMax: Int(UInt32(bitPattern: request.number)), identities: identities,
+                byteCountMax: byteCountMax, into: bytes)
+        }
+        let path = try ZnodeRead(operation, from: &reader).path
+        switch operation {
+        case .getData: try tree.getData(path, identities: identities, into: bytes)
+        case .exists: try tree.stat(path, identities: identities).encode(into: bytes)
+        case .getAllChildrenNumber:
+            bytes.append(bigEndian: Int32(clamping: try tree.countBelow(path, identities: identities)))
+        default: try tree.getChildren(path, identities: identities, withStat: operation == .getChildren2, into: bytes)
+        }
+        return 0
+    }
+}

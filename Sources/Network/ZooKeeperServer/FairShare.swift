@@ -1,0 +1,36 @@
+import CoreTypes
+
+/// Limits the cost of the requests that one connection executes or submits before the event loop serves the others.
+///
+/// Small shares cost throughput, so they apply only while they help: when another client has recently sent a single
+/// request and waited for its reply.
+struct FairShare {
+    private var lightClient = AttachmentID.none
+    private var lightUntil: Int64 = 0
+
+    static let costMin = 32
+    private static let lightNanoseconds: Int64 = 200_000_000
+
+    /// The unit of cost is one small request, which takes a few microseconds.
+    static func cost(requestCount: Int, byteCount: Int, znodeCount: Int) -> Int {
+        requestCount + byteCount / 1_024 + znodeCount / 8
+    }
+
+    mutating func noteSingleRequest(from attachment: AttachmentID, at now: Int64) {
+        (lightClient, lightUntil) = (attachment, now + Self.lightNanoseconds)
+    }
+
+    private func isContended(for attachment: AttachmentID, at now: Int64) -> Bool {
+        now < lightUntil && attachment != lightClient
+    }
+
+    /// The cost after which a connection yields.
+    func cost(for attachment: AttachmentID, at now: Int64) -> Int {
+        isContended(for: attachment, at: now) ? Self.costMin : 2_048
+    }
+
+    /// A connection's share of the write queue. Other clients' writes wait for at most this much, plus one request.
+    func queuedByteCount(for attachment: AttachmentID, at now: Int64) -> Int {
+        isContended(for: attachment, at: now) ? 1 << 20 : 4 << 20
+    }
+}
