@@ -34,6 +34,7 @@ let unixSignals: Target.Dependency = .product(name: "UnixSignals", package: "swi
 /// The modules that embedded replicas need to connect over TCP. They bring in SwiftNIO and OpenSSL.
 let overNetwork: Target.Dependency = .target(name: "PeerTransport", condition: .when(traits: ["Network"]))
 let overTLS: Target.Dependency = .target(name: "TLS", condition: .when(traits: ["Network"]))
+let clientServer: Target.Dependency = .target(name: "ZooKeeperServer", condition: .when(traits: ["Network"]))
 let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
 let histogram: Target.Dependency = .product(name: "Histogram", package: "hdrhistogram-swift")
 
@@ -43,6 +44,9 @@ let core: [Target] = [
         name: "CoreTypes", dependencies: ["CIntrinsics"], path: "Sources/Core/CoreTypes", swiftSettings: strict),
     .target(
         name: "ZooKeeperWire", dependencies: ["CoreTypes", deque], path: "Sources/Core/ZooKeeperWire",
+        swiftSettings: strict),
+    .target(
+        name: "ZnodeTransactions", dependencies: ["CoreTypes", "ZooKeeperWire"], path: "Sources/Core/ZnodeTransactions",
         swiftSettings: strict),
     .target(
         name: "Consensus", dependencies: ["CoreTypes", deque], path: "Sources/Core/Consensus", swiftSettings: strict),
@@ -122,7 +126,8 @@ let network: [Target] = [
         name: "Simulation",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO",
-            "DurableLog", "SnapshotFile", "ReplicaEngine", "Clustering", "TestDoubles", logging, system,
+            "DurableLog", "SnapshotFile", "ReplicaEngine", "Clustering", "TestDoubles", "ZnodeTransactions", logging,
+            system,
         ],
         path: "Sources/Engine/Simulation", swiftSettings: strict),
     .target(
@@ -151,20 +156,22 @@ let network: [Target] = [
 
 let facade: [Target] = [
     .target(
-        name: "AviaryCommon", dependencies: ["CoreTypes", "ZooKeeperWire", deque], path: "Sources/AviaryCommon",
+        name: "AviaryCommon", dependencies: ["CoreTypes", "ZooKeeperWire", "ZnodeTransactions", deque],
+        path: "Sources/AviaryCommon",
         swiftSettings: standard),
     .target(
         name: "Aviary",
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "ZnodeTree", "PosixIO", "DurableLog", "ZnodeStore",
             "SnapshotFile", "ReplicaEngine", "DirectoryTools", "Clustering", "AviaryCommon", overNetwork, overTLS,
-            system, deque, logging, metrics,
+            "ZnodeTransactions", clientServer, system, deque, logging, metrics,
         ],
         path: "Sources/Aviary", swiftSettings: standard),
     .target(
         name: "AviaryClient",
         dependencies: [
-            "AviaryCommon", "CoreTypes", "ZooKeeperWire", "TLS", "Login", nioCore, nioPosix, logging, deque,
+            "AviaryCommon", "CoreTypes", "ZooKeeperWire", "ZnodeTransactions", "TLS", "Login", nioCore, nioPosix,
+            logging, deque,
         ],
         path: "Sources/AviaryClient", swiftSettings: standard),
     .target(
@@ -195,13 +202,14 @@ let tools: [Target] = [
         path: "Tools/simulate",
         swiftSettings: standard),
     .executableTarget(name: "lint", path: "Tools/lint", swiftSettings: standard),
+    .systemLibrary(name: "CSQLite", path: "Benchmarks/CSQLite", providers: [.apt(["libsqlite3-dev"])]),
     .target(name: "CBenchmark", path: "Benchmarks/CBenchmark"),
     .target(
         name: "BenchmarkSupport", dependencies: ["CBenchmark", "CLMDB", "CoreTypes", "ToolOutput", histogram],
         path: "Benchmarks/BenchmarkSupport", swiftSettings: standard),
     .executableTarget(
         name: "aviary-bench",
-        dependencies: ["BenchmarkSupport", "Aviary", "CoreTypes", "ToolOutput", argumentParser],
+        dependencies: ["BenchmarkSupport", "CSQLite", "Aviary", "CoreTypes", "ToolOutput", argumentParser],
         path: "Benchmarks/aviary-bench", swiftSettings: standard),
 ]
 
@@ -221,6 +229,7 @@ let verification: [Target] = [
         swiftSettings: standard),
     tests("CoreTypes"),
     tests("ZooKeeperWire", "CoreTypes", data: "Golden"),
+    tests("ZnodeTransactions", "CoreTypes", "ZooKeeperWire", "ZnodeTree", "ReplicaEngine", data: "Golden"),
     tests("Consensus", "CoreTypes", data: "testdata"),
     tests("PeerWire", "CoreTypes", "Consensus", data: "testdata"),
     tests("ZnodeTree", "CoreTypes", "ZooKeeperWire", data: "Golden"),
@@ -270,7 +279,7 @@ let verification: [Target] = [
         nioPosix,
         logging, system),
     tests("AviaryCommon", "CoreTypes", "ZooKeeperWire"),
-    tests("Aviary", "CoreTypes", "ZooKeeperWire", "ReplicaEngine", "PosixIO", system),
+    tests("Aviary", "AviaryClient", "CoreTypes", "ZooKeeperWire", "ReplicaEngine", "PosixIO", system),
     // Tests of programs that embed a store, compiled with an application's ordinary settings.
     .testTarget(
         name: "ProgramTests",

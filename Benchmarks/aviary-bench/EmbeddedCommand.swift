@@ -8,9 +8,12 @@ import ToolOutput
 struct EmbeddedCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "embedded",
-        abstract: "Compare the embedded library with raw synced writes and raw LMDB.",
+        abstract: "Compare the embedded library with SQLite, raw synced writes and raw LMDB.",
         discussion: """
-            Reports five ratios, from rounds that alternate with their baselines:
+            First runs the same loads, writes, gets and transactions on Aviary and on SQLite (WAL mode, \
+            synchronous=FULL), and compares their rates and disk use.
+
+            Then reports five ratios, from rounds that alternate with their baselines:
               write1       p50 of a set by a single writer / p50 of a raw synced
                            4 KiB write
               write64-own  throughput of 64 writers, each with its own znode /
@@ -41,6 +44,8 @@ struct EmbeddedCommand: AsyncParsableCommand {
 
     @Option(help: "Number of znodes in the tree.")
     var keys = 100_000
+    @Option(help: "Number of rows in the comparison with SQLite; 0 skips the comparison.")
+    var rows = 200_000
     @Option(name: .customLong("value-bytes"), help: "Value size in bytes.")
     var valueByteCount = 100
     @Option(help: "Number of rounds.")
@@ -66,6 +71,9 @@ struct EmbeddedCommand: AsyncParsableCommand {
                 and --writers at least 1
                 """)
         }
+        guard rows == 0 || 100...10_000_000 ~= rows else {
+            throw ValidationError("--rows must be 0, or 100 to 10,000,000")
+        }
         try validating(bounds)
     }
 
@@ -74,8 +82,20 @@ struct EmbeddedCommand: AsyncParsableCommand {
     func run() async throws {
         let directory = try common.prepareDirectory()
         let machine = MachineDescription(directory: directory)
-        common.print(machine.lines + ["\(keys) znodes of \(valueByteCount) bytes at depth 3, \(rounds) rounds", ""])
-        try report(await measure(in: directory), machine)
+        common.print(machine.lines)
+        let comparison = try await compareWithSQLite(in: directory)
+        common.print(["\(keys) znodes of \(valueByteCount) bytes at depth 3, \(rounds) rounds", ""])
+        try report(await measure(in: directory), comparison, machine)
+    }
+
+    private func compareWithSQLite(in directory: String) async throws -> JSONValue {
+        guard rows > 0 else { return .object([]) }
+        let results = try await SQLiteComparison(
+            directory: "\(directory)/sqlite-comparison", keys: (0..<rows).map { "/rows/\(10_000_000 + $0)" },
+            valueByteCount: 100, writerCount: writers, nanoseconds: UInt64(seconds * 1e9)
+        ).run(roundCount: rounds)
+        common.print(["\(rows) rows of 100 bytes, \(writers) concurrent writers, \(rounds) rounds", results.text, ""])
+        return results.json
     }
 
     func measure(in directory: String) async throws -> EmbeddedRounds {
@@ -168,7 +188,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
 
     private func rate(_ series: [Double]) -> String { Format.rate(series.last ?? 0) }
 
-    private func report(_ figures: EmbeddedRounds, _ machine: MachineDescription) throws {
+    private func report(_ figures: EmbeddedRounds, _ comparison: JSONValue, _ machine: MachineDescription) throws {
         common.print(figures.lines(writerCount: writers) + [""])
         var isKept = true
         var verdicts: [JSONValue] = []
@@ -183,6 +203,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
             "embedded", figures.findings(writerCount: writers), machine,
             [
                 ("rounds", figures.json),
+                ("sqlite", comparison),
                 ("ratios", .object(Self.names.map { ($0, .rounded(figures.spread($0).median)) })),
                 ("requirements", .list(verdicts)),
             ])

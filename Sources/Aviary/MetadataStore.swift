@@ -33,6 +33,7 @@ public final class MetadataStore: Sendable {
     let driver: EngineDriver
     let tree: SharedTree
     let options: StoreOptions
+    let transactions = TransactionRunner()
     /// The store's built-in session, which is hidden from the caller. Writes made directly on the store run in it.
     let own: LocalSession
     /// Whether the store is part of a cluster, so that writes depend on peers that may be unavailable.
@@ -137,6 +138,9 @@ public final class MetadataStore: Sendable {
         driver.join()
         if let error { throw AviaryError(.stopped, error.description) }
     }
+
+    /// The port on which the store serves ZooKeeper clients, or nil. See `StoreOptions.clientPort`.
+    public var clientPort: Int? { driver.server?.port }
 
     /// Returns the current status of the store.
     ///

@@ -41,11 +41,23 @@ public struct StoreOptions: Sendable {
     /// acknowledged writes and can corrupt the store. Every status reports that this option is on.
     public var unsafeNoSync = false
 
+    /// The time after which a read view expires. It also limits one attempt of a transaction.
+    public var viewLifetimeMilliseconds = 60_000
+    /// The memory for the old versions of znodes that open views need, in bytes. Above it, the oldest views expire.
+    public var viewByteCountMax = 64 * 1_048_576
+    /// Whether to open the control socket in the data directory, so that `aviaryctl` can inspect and back up the store
+    /// while the program runs.
+    public var opensControlSocket = false
+    /// A port on 127.0.0.1 on which to serve ZooKeeper clients, or nil for none. Zero selects a free port; see
+    /// `MetadataStore.clientPort`. Any local user can connect, and ACLs apply. This also opens the control socket.
+    public var clientPort: Int?
     /// The logger for recovery notices and later errors, or nil for no logging.
     public var logger: Logger?
     /// The factory that receives the store's metrics, or nil for none. Each metric is a gauge named `aviary_` followed
     /// by its key in `docs/reference/metrics.md`.
     public var metrics: (any MetricsFactory)?
+    /// Set for an in-memory store.
+    var memoryDirectory: MemoryDirectory?
 
     /// Creates the default options.
     public init() {}
@@ -65,6 +77,11 @@ extension StoreOptions {
     ///
     /// - Throws: `badArguments`.
     func check() throws(AviaryError) {
+        try checkServer()
+        if viewLifetimeMilliseconds < 1 || viewByteCountMax < 1_048_576 {
+            throw AviaryError(
+                .badArguments, "viewLifetimeMilliseconds must be at least 1, and viewByteCountMax at least 1048576")
+        }
         if !(0...Self.dataByteCountCeiling).contains(dataByteCountMax) {
             throw AviaryError(
                 .badArguments,
@@ -82,11 +99,22 @@ extension StoreOptions {
         }
     }
 
+    var viewLimits: ViewLimits {
+        var limits = ViewLimits()
+        limits.lifetimeMilliseconds = UInt64(clamping: min(viewLifetimeMilliseconds, Self.secondsMax * 1_000))
+        limits.byteCountMax = viewByteCountMax
+        return limits
+    }
+
     /// The equivalent engine options.
     var engineOptions: EngineOptions {
         func milliseconds(_ seconds: Int) -> UInt64 { UInt64(min(max(seconds, 1), Self.secondsMax)) * 1_000 }
         var made = EngineOptions()
         made.logDirectory = logDirectory
+        made.views = viewLimits
+        // Segments grow from 512 KiB to 8 MiB.
+        (made.log.segmentByteCount, made.log.segmentDoublingCount) = (512 * 1_024, 4)
+        made.log.spareCountMax = 8
         made.storeByteCountMax = storeByteCountMax
         made.deltaByteCountCheckpoint = min(max(checkpointByteCount, 0), Self.checkpointByteCountMax)
         made.deltaByteCountMax = max(made.deltaByteCountCheckpoint * 8 / 3, made.deltaByteCountMax)
@@ -105,6 +133,11 @@ extension StoreOptions {
         }
         made.enforcesQuotas = enforcesQuotas
         if unsafeNoSync { made.log.syncMode = .unsafeNoSync }
+        if memoryDirectory != nil {
+            // A container's `/dev/shm` often has only 64 MiB.
+            (made.log.segmentDoublingCount, made.log.retainedTailByteCount) = (0, 0)
+            (made.logByteCountPerSnapshot, made.snapshotCountKept) = (8 * 1_048_576, 1)
+        }
         return made
     }
 }

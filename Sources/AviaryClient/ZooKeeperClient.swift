@@ -48,6 +48,7 @@ public final class ZooKeeperClient: Sendable {
     let servers: [ServerAddress]
     let chroot: Chroot
     let options: Options
+    let transactionLock = TransactionLock()
 
     private init(_ session: ClientSession, _ servers: [ServerAddress], _ chroot: Chroot, _ options: Options) {
         self.session = session
@@ -336,7 +337,7 @@ public final class ZooKeeperClient: Sendable {
         return try await session.call(operation, isRead: true, body).body(path)
     }
 
-    private func checkSize(_ bytes: ByteBuilder, _ name: String) throws(AviaryError) {
+    func checkSize(_ bytes: ByteBuilder, _ name: String) throws(AviaryError) {
         let count = bytes.count + RequestHeader.byteCount
         guard count > options.requestByteCountMax else { return }
         throw AviaryError(

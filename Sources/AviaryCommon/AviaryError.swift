@@ -6,6 +6,7 @@ public struct AviaryError: Error, Hashable, Sendable, CustomStringConvertible {
     public struct Code: Hashable, Sendable, CustomStringConvertible {
         private enum Value: String, Hashable, Sendable {
             case noNode, nodeExists, notEmpty, badVersion, noChildrenForEphemerals, notAuthorized, invalidAccess
+            case viewExpired, unsupported
             case badArguments, sessionExpired, tooLarge, closed, stopped, diskFull, directoryInUse, newerVersion
             case directoryNotUsable, damaged, system, transactionAborted, overflow, notReady
             case positionTooOld, feedDisabled
@@ -63,6 +64,10 @@ public struct AviaryError: Error, Hashable, Sendable, CustomStringConvertible {
         public static let positionTooOld = Code(.positionTooOld)
         /// The store or server records no change feed.
         public static let feedDisabled = Code(.feedDisabled)
+        /// The read view has ended. Open a new view and read again.
+        public static let viewExpired = Code(.viewExpired)
+        /// The server lacks the protocol extension that the call needs.
+        public static let unsupported = Code(.unsupported)
         /// The cluster did not become available in time. The message gives the cause.
         public static let notReady = Code(.notReady)
         /// The write may or may not be applied, now or later. Check before you retry.

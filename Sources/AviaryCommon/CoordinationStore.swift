@@ -98,7 +98,7 @@ extension CoordinationStore {
         return try await exists(path)
     }
 
-    private func catchUp() async throws(AviaryError) {
+    func catchUp() async throws(AviaryError) {
         if let store = self as? any LeaseReading { try await store.sync(mayUseLease: true) } else { try await sync() }
     }
 

@@ -1,6 +1,7 @@
 // Checks the client against a server, Apache ZooKeeper or aviaryd:
 //
 //   client-check SERVERS calls          every call once, with its errors and watches
+//   client-check SERVERS views          transactions, and a view during which the server is restarted
 //   client-check SERVERS nobody         no server is listening
 //   client-check SERVERS watches        the server is restarted during the check
 //   client-check SERVERS sessions       this process is suspended for longer than the session timeout
@@ -70,6 +71,7 @@ do {
         try await readmeExample(arguments[1])
         try await client.deleteTree("/config")
         try await client.deleteTree("/locks")
+    case "views": try await checkViews(client)
     case "watches": try await Interruptions(client: client).watches()
     case "sessions": try await Interruptions(client: client).sessions()
     case "identity": try await Reconnection(client: client).identity()

@@ -5,7 +5,7 @@
 //
 // With NUMBER and ports, the program runs that replica of a local cluster. Without them, the store is standalone. With
 // HOST:PORT, the program is a client. NAME identifies it in the journal. "quit" on standard input shuts it down
-// cleanly.
+// cleanly. If the variable CLIENT_PORT is set, an embedded store serves ZooKeeper clients on that port.
 
 import Aviary
 import AviaryClient
@@ -25,9 +25,12 @@ if arguments.count > 6, let number = Int(arguments[5]) {
     cluster?.sessionTimeoutMilliseconds = 1_000
 }
 
+var options = StoreOptions()
+options.clientPort = getenv("CLIENT_PORT").map { atol($0) }
 let store: any CoordinationStore =
     directory.contains(":")
-    ? try await ZooKeeperClient.connect(directory) : try await MetadataStore.open(directory, cluster: cluster)
+    ? try await ZooKeeperClient.connect(directory)
+    : try await MetadataStore.open(directory, cluster: cluster, options: options)
 journal.write("open \(name)")
 let work = Task {
     switch program {

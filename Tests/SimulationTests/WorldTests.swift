@@ -112,6 +112,20 @@ struct WorldTests {
         #expect(report.failure == nil && report.counters.standalonesGrown == 1, "\(report)")
     }
 
+    @Test("views are consistent and transactions are serializable", arguments: [1, 3])
+    func transactions(voterCount: Int) {
+        var counters = WorldCounters()
+        for seed: UInt64 in 1...10
+        where min(counters.pipelinedCommits, counters.failedCommits, counters.oldViewReads) == 0 {
+            var options = options(seed)
+            (options.voterCount, options.runsTransactions) = (voterCount, true)
+            let report = World(options).run()
+            #expect(report.failure == nil, "\(report)")
+            counters.add(report.counters)
+        }
+        #expect(counters.pipelinedCommits > 0 && counters.failedCommits > 0 && counters.oldViewReads > 0)
+    }
+
     @Test("five voters and one observer meet all guarantees")
     func manyReplicas() {
         var options = options(3)

@@ -106,6 +106,14 @@ struct RunTests {
                 return true
             }
             #expect(listed == children, note)
+            var (descending, rest) = ([[UInt8]](), ChildRange(limit: 7, isDescending: true))
+            while case let keys = rest.select(from: try reader.lastKeyNames(of: parent, before: rest.before, count: 7)),
+                let last = keys.last
+            {
+                descending += keys
+                rest.advance(past: last)
+            }
+            #expect(Set(descending.map { prefix + $0 }).isSuperset(of: children.map(\.key)), note)
             for name in (0..<60).map({ Array("\($0)".utf8) }) {
                 let isFound = try reader.read(
                     parent: parent, keyName: name.span.bytes, includingLargeData: true, into: buffer)

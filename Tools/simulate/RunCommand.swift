@@ -23,6 +23,7 @@ struct RunCommand: ParsableCommand {
     @Option(help: "Number of voters. A single voter is standalone in most seeds.") var replicas = 3
     @Option(help: "Number of observers.") var observers = 0
     @Flag(help: "Start the first replica standalone or as the sole voter.") var growing = false
+    @Flag(help: "Also run and check read views and read-write transactions.") var transactions = false
     @Flag(help: "Keep changing the server list, roles and leases.") var changing = false
     @Option(help: "Number of clients per replica.") var clients = 2
     @Option(help: "Number of events in the fault-injection phase.") var steps = 20_000
@@ -58,6 +59,7 @@ struct RunCommand: ParsableCommand {
         options.voterCount = replicas
         options.observerCount = observers
         options.isGrowing = growing
+        options.runsTransactions = transactions
         options.isChanging = changing
         options.clientCount = clients
         options.stepCount = steps

@@ -6,7 +6,7 @@ installer=''
 
 prepare_build() {
     phase "prepare"
-    need_swift && need_packages liblmdb-dev liblz4-dev libssl-dev && return 0
+    need_swift && need_packages liblmdb-dev liblz4-dev libssl-dev libsqlite3-dev && return 0
     fail "prepare: cannot build here, see above"
     finish
 }

@@ -65,6 +65,8 @@ start_simulation() {
         "$simulate --first-seed $first --seeds 250" \
         "$simulate --first-seed $((first + 250)) --seeds 250" \
         "$simulate --mutant all --first-seed 5021" \
+        "$simulate --transactions --first-seed $first --seeds 40" \
+        "$simulate --transactions --growing --changing --first-seed $first --seeds 10" \
         "$simulate --growing --first-seed $first --seeds 50" \
         "$simulate --replicas 1 --first-seed $first --seeds 30" \
         "$simulate --replicas 1 --observers 1 --first-seed $first --seeds 20" \

@@ -82,6 +82,7 @@ final class EmbeddedGateway: ClientGateway {
             identities: identities.span.bytes, body: body)
         switch result {
         case .accepted:
+            if case .tracked(let write) = completion { write.takeUnretainedValue().accepted(in: session) }
             session.nextSequence += 1
             session.waiting.append(completion)
         case .diskFull: completion?.resume(returning: .diskFull(engine.writeRefusal.message))

@@ -27,6 +27,10 @@ final class EngineDriver: @unchecked Sendable {
     /// The cluster side of the store, or nil for a standalone store.
     private let replica: EmbeddedReplica?
     private let reporter: StoreReporter?
+    /// If there is a server, every iteration runs on its event loop while the store's thread waits.
+    let server: (any StoreServer)?
+    private let memoryDirectory: MemoryDirectory?
+    let priority: WritePriority
     private let mailbox = Mailbox()
     private let wake: EngineWake
     private let thread = Mutex<DedicatedThread?>(nil)
@@ -43,6 +47,7 @@ final class EngineDriver: @unchecked Sendable {
     /// The number of writers that were resumed in the last iteration and are expected to write again in the next.
     private var releasedCount = 0
     private var gathering = WriterGathering()
+    private var tickets = PriorityTickets()
     /// Whether the last drain of the mailbox found a job or a stop request. The driver then stops waiting for more
     /// writes.
     private var isInterrupted = false
@@ -55,9 +60,10 @@ final class EngineDriver: @unchecked Sendable {
     private var tick = Tick(rawValue: 0)
     private var touchTick = Tick(rawValue: 0)
     private var writerIterationCount = 0
+    private var closingFailure: EngineError?
     /// Whether a writing task may ever act as the driver. This is false on a single core, where that task would keep
     /// other writers from running and adding their writes to its batch.
-    private let canWritersDrive = DedicatedThread.processorCount > 1
+    private let canWritersDrive: Bool
 
     /// The maximum sleep of the store's thread, which is also the timer resolution.
     private let tickMilliseconds: UInt64
@@ -96,31 +102,45 @@ final class EngineDriver: @unchecked Sendable {
     /// - Parameter wake: the signal that the engine's background threads raise.
     init(
         engine: ReplicaEngine, gateway: EmbeddedGateway, wake: EngineWake, replica: EmbeddedReplica? = nil,
-        reporter: StoreReporter? = nil
-    ) {
+        options: StoreOptions, directory: String
+    ) throws(AviaryError) {
+        reporter = StoreReporter(options, directory: directory)
+        reporter?.opened(engine.status)
+        do throws(AviaryError) {
+            server = try options.startServer(for: engine)
+        } catch {
+            replica?.stop()
+            reporter?.closed()
+            throw error
+        }
+        canWritersDrive = server == nil && DedicatedThread.processorCount > 1
+        memoryDirectory = options.memoryDirectory
+        priority = WritePriority(wake: wake)
         self.engine = engine
         self.gateway = gateway
         self.wake = wake
         self.replica = replica
-        self.reporter = reporter
         tickMilliseconds = replica == nil ? Self.tickMillisecondsStandalone : Self.tickMillisecondsInCluster
     }
 
     func start() {
-        reporter?.opened(engine.status)
         thread.withLock { $0 = DedicatedThread(name: "aviary-engine") { [self] in run() } }
     }
 
     /// Submits a command. The driver, which may be the calling thread, resumes `completion`.
     ///
-    /// - Parameter mayDrive: whether the calling thread may act as the driver, and therefore block on the disk.
+    /// - Parameters:
+    ///   - mayDrive: whether the calling thread may act as the driver, and therefore block on the disk.
+    ///   - afterQueueing: called once the command has its place in the order, before this thread may block.
     /// - Returns: whether the caller must call `yield`. A task that acts as the driver never suspends, so without
     ///   yielding it would starve other tasks on its thread.
     func submit(
         kind: Int32, session: LocalSession, completion: WriteCompletion, mayDrive: Bool = true,
-        body: (ByteBuilder) -> Void
+        body: (ByteBuilder) -> Void, afterQueueing: () -> Void = {}
     ) -> Bool {
-        switch mailbox.append(kind: kind, session: session, completion: completion, body: body) {
+        let outcome = mailbox.append(kind: kind, session: session, completion: completion, body: body)
+        afterQueueing()
+        switch outcome {
         case .refused: completion.resume(returning: .stopped(EmbeddedGateway.closedReason))
         case .tooLarge: completion.resume(returning: .tooLarge)
         case .willBeSeen: break
@@ -195,7 +215,11 @@ final class EngineDriver: @unchecked Sendable {
         while true {
             if let stop = mailbox.stop { return end(stop) }
             if driverLock.tryLock() {
-                runIteration(writesLog: true, gathers: true)
+                if let server {
+                    server.perform { [self] in runIteration(writesLog: true, gathers: true) }
+                } else {
+                    runIteration(writesLog: true, gathers: true)
+                }
                 let goesOn = releasedCount > 0
                 if !goesOn { mailbox.endPolling() }
                 driverLock.unlock()
@@ -213,20 +237,25 @@ final class EngineDriver: @unchecked Sendable {
     /// engine.
     private func end(_ stop: @Sendable (EngineError?) -> Void) {
         driverLock.lock()
+        if let server { server.stop { [self] in closeEngine() } } else { closeEngine() }
+        priority.pass(to: .nobody)
+        memoryDirectory?.remove()
+        stop(closingFailure)
+    }
+
+    private func closeEngine() {
         runIteration(writesLog: false)
         if let replica {
             leaveCluster(replica.member)
             replica.stop()
         }
-        var failure: EngineError?
         do throws(EngineError) {
             try engine.close()
         } catch {
-            failure = error
+            closingFailure = error
         }
         gateway.close()
         reporter?.closed()
-        stop(failure)
     }
 
     /// Closes the sessions, waits for pending results and transfers leadership. Each wait ends early if the quorum is
@@ -277,6 +306,7 @@ final class EngineDriver: @unchecked Sendable {
         engine.endOfInput(writesLog: writesLog && isDiskFast)
         engine.processCompletions()
         if gateway.resubmitPending(with: engine) { engine.endOfInput() }
+        if tickets.update(priority, engine, gateway) { engine.endOfInput() }
         let resumedCount = gateway.takeResumedCount()
         let (isUnbatched, isDiskFast) = (writeCount <= 1 && resumedCount <= 1, isDiskFast)
         isForWriters.store(canWritersDrive && isUnbatched && isDiskFast, ordering: .relaxed)

@@ -88,8 +88,8 @@ final class Opening: Sendable {
         let gateway = EmbeddedGateway(member: nil)
         engine.register(gateway)
         let tree = engine.shared
-        let driver = EngineDriver(
-            engine: engine, gateway: gateway, wake: wake, reporter: StoreReporter(options, directory: directory))
+        let driver = try EngineDriver(
+            engine: engine, gateway: gateway, wake: wake, options: options, directory: directory)
         driver.start()
         openOwnSession(driver, tree, done)
     }
@@ -123,9 +123,9 @@ final class Opening: Sendable {
         let gateway = EmbeddedGateway(member: replica.member)
         engine.register(gateway)
         let tree = engine.shared
-        let driver = EngineDriver(
+        let driver = try EngineDriver(
             engine: engine, gateway: gateway, wake: wake, replica: replica,
-            reporter: StoreReporter(options, directory: directory))
+            options: options, directory: directory)
         driver.start()
         switch openOwnSession(driver, cluster, until: deadline) {
         case .success(let own): done(.opened(driver, tree, own))

@@ -65,6 +65,8 @@ enum WriteCompletion {
     case writer(UnsafeContinuation<WriteOutcome, Never>)
     /// A waiter that can time out or be cancelled. Create it with `limited(_:)`.
     case retained(Unmanaged<LimitedCall<WriteOutcome>>)
+    /// See `TrackedWrite.completion(resuming:)`.
+    case tracked(Unmanaged<TrackedWrite>)
 
     /// Wraps a call that can time out or be cancelled. The call is retained here and released in `resume`, so that a
     /// `WriteRequest` holds no managed reference and can be copied without reference counting.
@@ -74,6 +76,7 @@ enum WriteCompletion {
         switch self {
         case .writer(let continuation): continuation.resume(returning: outcome)
         case .retained(let call): call.takeRetainedValue().end(outcome)
+        case .tracked(let write): write.takeRetainedValue().finish(outcome)
         }
     }
 }

@@ -93,14 +93,17 @@ final class ClientSession: @unchecked Sendable {
     /// Sends a request and waits for its outcome, subject to the task's deadline and cancellation.
     func call(_ operation: OpCode, isRead: Bool, _ body: [UInt8]) async -> CallOutcome {
         await limited(isRead: isRead) { number, completion in
-            let call = ClientCall(
-                number: number, operation: operation, body: body, isRead: isRead, completion: completion)
-            let isFirst = submissions.withLock { list in
-                list.append(call)
-                return list.count == 1
-            }
-            if isFirst { loop.execute { self.takeSubmissions() } }
+            post(ClientCall(number: number, operation: operation, body: body, isRead: isRead, completion: completion))
         }
+    }
+
+    /// Queues a request without waiting for its outcome.
+    func post(_ call: ClientCall) {
+        let isFirst = submissions.withLock { list in
+            list.append(call)
+            return list.count == 1
+        }
+        if isFirst { loop.execute { self.takeSubmissions() } }
     }
 
     /// Sets a watch by sending `addWatch`, followed by an `exists` request that records the znode's current state.

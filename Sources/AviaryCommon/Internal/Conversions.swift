@@ -76,6 +76,13 @@ extension AviaryError {
         case .authFailed: self.init(.notAuthorized, "authentication failed: the server rejected the credentials")
         case .sessionClosedRequireSASLAuth: self.init(.notAuthorized, "the server requires authentication")
         case .noAuth: self.init(.notAuthorized, "\(name): the ACL does not allow this operation")
+        case .viewExpired:
+            self.init(
+                .viewExpired,
+                """
+                \(name): the view has ended, because it was closed, exceeded its time or memory limit, or lost its \
+                connection or replica state; read again in a new view
+                """)
         case .invalidACL:
             self.init(.invalidAccess, "\(name): the ACL is empty or uses an unknown scheme")
         case .badArguments:

@@ -356,6 +356,7 @@ package enum RequestKind: Equatable {
         case .childPage, .administer: self = .local
         case .sync: self = .barrier
         case .changePage: self = .local
+        case .openView, .closeView, .viewZnode, .viewChildren: self = .local
         case .closeSession: self = .closeSession
         case .auth: self = .auth
         default: self = .unknown
@@ -371,6 +372,7 @@ extension OpCode {
             .filteredList, .filteredListWithData, .listRecursive, .checkNotExists, .checkStat:
             true
         case .childPage: true
+        case .openView: true
         default: false
         }
     }

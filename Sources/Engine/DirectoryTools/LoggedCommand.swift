@@ -136,6 +136,9 @@ package struct LoggedCommand: Sendable {
             return made
         case .checkNotExists:
             return make("check absence", try DeleteRequest(from: &reader).path)
+        case .checkRead:
+            let request = try CheckReadRequest(from: &reader)
+            return make(request.condition.presence == .absent ? "check absence" : "check", request.path)
         case .checkStat:
             let request = try CheckStatRequest(from: &reader)
             return make("check", request.path, request.version)

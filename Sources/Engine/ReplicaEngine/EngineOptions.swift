@@ -14,6 +14,7 @@ package struct EngineOptions: Sendable {
     package var log = LogOptions()
     /// Nil to keep no journal.
     package var journal: JournalOptions?
+    package var views = ViewLimits()
     /// The address space reserved for the store, in bytes, which limits the store's size. Less is reserved if this much
     /// is not available.
     package var storeByteCountMax = 1 << 40

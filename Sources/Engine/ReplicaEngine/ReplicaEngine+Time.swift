@@ -28,6 +28,7 @@ extension ReplicaEngine {
         appendRecords()
         let stepCount = Int(min(max(elapsed, 1), Self.stepMillisecondsMax)) * Self.stepCountPerMillisecond
         watches.clear(pathCount: stepCount)
+        shared.withLock { $0.views.expire(at: now) }
         if isProposing {
             sessions.expire(stepCount: stepCount, self)
             reaper.reap(stepCount: stepCount, self)

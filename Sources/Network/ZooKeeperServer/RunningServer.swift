@@ -11,7 +11,7 @@ package final class RunningServer: Sendable {
     package var addresses: [SocketAddress] { listeners.compactMap(\.localAddress) }
     private let eventLoop: any EventLoop
     private let listeners: [any Channel]
-    private let server: NIOLoopBound<ZooKeeperServer>
+    let server: NIOLoopBound<ZooKeeperServer>
     private let ticker: RepeatedTask
     private let opening: NIOLoopBound<ServerOpening>
     /// The control socket for `aviaryctl`; nil if it could not be created.
@@ -180,6 +180,22 @@ package final class RunningServer: Sendable {
         try await eventLoop.submit { [server, opening] in
             opening.value.forgetServer()
             try server.value.close()
+        }.get()
+    }
+
+    /// Closes all sockets at once, and leaves the engine open for the program that embeds it.
+    func detach() async throws {
+        for listener in listeners { try? await listener.close().get() }
+        await control?.stop()
+        await pages.stop()
+        ticker.cancel()
+        try await eventLoop.flatSubmit { [server] in
+            server.value.cutOffAll("the store is closing")
+            return server.value.drain()
+        }.get()
+        try await eventLoop.submit { [server, opening] in
+            opening.value.forgetServer()
+            server.value.stopServing()
         }.get()
     }
 

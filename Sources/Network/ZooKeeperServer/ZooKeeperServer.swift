@@ -436,6 +436,7 @@ package final class ZooKeeperServer {
 
     func connectionClosed(_ connection: ClientConnection) {
         guard connections.remove(connection) else { return }
+        connection.views.closeAll(engine)
         if connection.attachment != .none {
             connectionByAttachment[connection.attachment] = nil
             recent = nil
@@ -476,12 +477,16 @@ package final class ZooKeeperServer {
 
     /// Closes the engine. Nothing may be called afterwards.
     func close() throws {
+        stopServing()
+        try engine.close()
+    }
+
+    func stopServing() {
         endWait(nil)
         admissionControl.stop()
         wideWrite.end()
         listings.stop()
         writeNotices(isLast: true)
-        try engine.close()
     }
 
     func resetStatistics() { statistics = ServerStatistics() }

@@ -244,7 +244,7 @@ package final class DurableLog: @unchecked Sendable {
         }
         if longest <= usualRecordByteCountMax { return true }
         let options = shared.options
-        let needed = options.segmentByteCount(forRecordOf: longest) + 2 * options.segmentByteCount
+        let needed = options.segmentByteCount(forRecordOf: longest) + 2 * shared.locked { shared.usualSegmentByteCount }
         return (try? shared.fileSystem.freeByteCount(shared.directory)).map { $0 >= UInt64(needed) } ?? false
     }
 

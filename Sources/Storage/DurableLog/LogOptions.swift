@@ -7,6 +7,9 @@ package struct LogOptions: Sendable {
     /// The size of a new segment: a multiple of 4096, at least 64 KiB. Existing segments of other sizes remain
     /// readable.
     package var segmentByteCount = 32 * 1_048_576
+    /// How many times the size of new segments doubles as the log gets longer. Limits on groups and records always
+    /// derive from `segmentByteCount`, so that they hold for every segment.
+    package var segmentDoublingCount = 0
     /// How groups are synced. Nil selects the fastest mode that the file system supports.
     package var syncMode: SyncMode?
     package var policy = RecoveryPolicy.alone
@@ -57,6 +60,11 @@ package struct LogOptions: Sendable {
     /// The longest payload that fits in every segment. A longer one, up to `Limits.proposalByteCountMax`, gets an
     /// oversized segment.
     package var usualRecordByteCountMax: Int { segmentByteCount - overheadByteCount }
+
+    /// The usual size of the segment with this ordinal. The size doubles after every fourth segment.
+    func segmentByteCount(ordinal: UInt64) -> Int {
+        segmentByteCount << min(Int(clamping: (max(ordinal, 1) - 1) / 4), segmentDoublingCount)
+    }
 
     /// Returns the segment size needed for a payload. An oversized segment includes a reserve for promises, in case the
     /// disk is full by then.

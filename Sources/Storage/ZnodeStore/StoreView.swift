@@ -156,6 +156,29 @@ struct StoreView: ~Copyable {
         }
     }
 
+    /// The last `count` keys before `keyName` in each database that has children of `parent`.
+    func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]] {
+        let (start, end, name) = (ByteBuilder(), ByteBuilder(), keyName ?? [])
+        ZnodeKey.append(parent: parent, keyName: RawSpan(), to: start)
+        let endParent = keyName == nil ? NodeID(rawValue: parent.rawValue + 1) : parent
+        unsafe ZnodeKey.append(parent: endParent, keyName: name.span.bytes, to: end)
+        var names: [[UInt8]] = []
+        for database in (runs?.databases(withChildrenOf: start.bytes) ?? []) + [databases.nodes] {
+            var cursor = try cursor(database, "nodes")
+            let countMax = names.count + count
+            do throws(LMDBError) {
+                var isAtRow = try cursor.move(toOrAfter: end.bytes) ? cursor.moveToPrevious() : cursor.moveToLast()
+                while isAtRow, names.count < countMax, cursor.key.begins(with: start.bytes) {
+                    names.append([UInt8](copying: cursor.key.extracting(droppingFirst: start.count)))
+                    isAtRow = try cursor.moveToPrevious()
+                }
+            } catch {
+                throw StorageFault(error, "nodes", key: end.bytes)
+            }
+        }
+        return names
+    }
+
     /// Calls `body` with the newest row of each znode from a key on, until it returns false.
     func forEachNode(
         from start: RawSpan, _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool

@@ -51,6 +51,11 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
         look()
     }
 
+    package func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]]
+    {
+        unsafe try view.lastKeyNames(of: parent, before: keyName, count: count)
+    }
+
     package func forEachSystemRow(
         prefix: [UInt8], _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Void
     ) throws(StorageFault) {

@@ -61,6 +61,15 @@ final class ModelZnodeBaseReader: ZnodeBaseReader {
         }
     }
 
+    func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]] {
+        var names: [[UInt8]] = []
+        try forEachChild(of: parent, after: RawSpan()) { name, _ throws(StorageFault) in
+            names.append([UInt8](copying: name))
+            return true
+        }
+        return names.filter { keyName.map($0.lexicographicallyPrecedes) ?? true }.suffix(count)
+    }
+
     func forEachSystemRow(
         prefix: [UInt8], _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Void
     ) throws(StorageFault) {

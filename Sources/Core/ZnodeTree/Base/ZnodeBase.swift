@@ -38,6 +38,10 @@ package protocol ZnodeBaseReader: AnyObject {
         _ body: (_ keyName: RawSpan, _ value: RawSpan) throws(StorageFault) -> Bool
     ) throws(StorageFault)
 
+    /// Returns candidates for the last children before a key, or before the end for nil, in any order. The keys of
+    /// deleted children may be among them. No child is missing from the span of the highest `count` distinct keys.
+    func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]]
+
     /// Calls `body` with all system rows (rows that hold metadata rather than znodes) whose key begins with `prefix`,
     /// in key order. The spans are valid during the call only.
     func forEachSystemRow(
@@ -82,6 +86,10 @@ final class ClosedReader: ZnodeBaseReader {
     func forEachSystemRow(
         prefix: [UInt8], _ body: (_ key: RawSpan, _ value: RawSpan) throws(StorageFault) -> Void
     ) throws(StorageFault) {
+        throw fault
+    }
+
+    func lastKeyNames(of parent: NodeID, before keyName: [UInt8]?, count: Int) throws(StorageFault) -> [[UInt8]] {
         throw fault
     }
 

@@ -11,6 +11,7 @@ package enum CommandVersion {
     /// Allows the schemes `x509`, `sasl` and `user` in ACLs.
     package static let fourth: UInt16 = 4
     /// ACL checks can be skipped, the SASL user `super` matches every `sasl` entry, and server IDs can be 0 or above 254.
+    /// A multi can hold `checkRead`.
     package static let fifth: UInt16 = 5
 
     /// Whether the proposal has a write by the SASL user `super` on a connection that is not also the superuser. The
@@ -62,6 +63,9 @@ package enum CommandVersion {
             case .tryRemove, .removeRecursive, .checkNotExists:
                 _ = try DeleteRequest(from: &reader)
                 return second
+            case .checkRead:
+                _ = try CheckReadRequest(from: &reader)
+                return fifth
             case .checkStat:
                 _ = try CheckStatRequest(from: &reader)
                 return second

@@ -54,6 +54,17 @@ struct ChildOrder {
         if runs[place.run].isEmpty { runs.remove(at: place.run) }
     }
 
+    /// The last `count` entries before a key, or before the end for nil, in descending order.
+    func last(_ count: Int, before keyName: [UInt8]?, in table: borrowing DeltaTable) -> [DeltaIndex] {
+        var end = Place(run: runs.count, offset: 0)
+        if let keyName { end = unsafe place(of: keyName.span.bytes, in: table) }
+        var found = end.run < runs.count ? Array(runs[end.run][..<end.offset].suffix(count).reversed()) : []
+        for run in runs[..<end.run].reversed() where found.count < count {
+            found += run.suffix(count - found.count).reversed()
+        }
+        return found
+    }
+
     /// Iterates over the entries in key order.
     struct Cursor {
         private let order: ChildOrder

@@ -13,7 +13,7 @@ struct EphemeralCleanup {
     }
 
     private var remains: [Remains] = []
-    private(set) var hidden = HiddenOwners()
+    var hidden = HiddenOwners()
     /// The number of hidden rows that have no tombstone yet.
     var rowCount = 0
 

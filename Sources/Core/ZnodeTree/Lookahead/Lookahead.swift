@@ -127,7 +127,8 @@ extension OpCode {
     fileprivate var need: LookupList.Need? {
         switch self {
         case .getData: .data
-        case .setData, .exists, .getACL, .setACL, .check, .checkNotExists, .checkStat: .row
+        case .setData, .exists, .getACL, .setACL, .check, .checkNotExists, .checkStat, .checkRead: .row
+        case .viewZnode, .viewChildren: .row
         case .getChildren, .getChildren2, .filteredList, .filteredListWithData, .getAllChildrenNumber, .listRecursive,
             .removeRecursive, .childPage:
             .children

@@ -12,12 +12,10 @@ package enum ZnodeKey {
     package static let hashedNameByteCount = Limits.inlineNameByteCountMax
 
     /// The number of leading name bytes that the hashed form keeps.
-    package static let hashedPrefixByteCount = hashedNameByteCount - 17
+    package static let hashedPrefixByteCount = KeyName.hashedPrefixByteCount
 
     /// The longest key.
     package static let byteCountMax = 8 + Limits.inlineNameByteCountMax
-
-    private static let secondSeed: UInt64 = 0xA5A5_5A5A_0F0F_F0F0
 
     /// Whether a name is too long for a key, so that the key holds a prefix and a hash of it instead.
     @inlinable
@@ -31,10 +29,7 @@ package enum ZnodeKey {
 
     /// Appends the key form of a name that is too long for a key: a prefix of the name, "/" and a 16-byte hash.
     package static func appendHashedForm(of name: RawSpan, to builder: ByteBuilder) {
-        builder.append(name.extracting(0..<hashedPrefixByteCount))
-        builder.append(bigEndian: UInt8(ascii: "/"))
-        builder.append(bigEndian: hash64(name))
-        builder.append(bigEndian: hash64(name, seed: secondSeed))
+        KeyName.appendHashedForm(of: name, to: builder)
     }
 
     /// Appends a name in its key form: unchanged, or hashed if it is long.

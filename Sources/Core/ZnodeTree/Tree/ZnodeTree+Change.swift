@@ -7,6 +7,7 @@ extension ZnodeTree {
     /// Call this before changing an entry. It saves the entry for a multi's rollback, and marks its row checksum as out
     /// of date.
     mutating func willChange(_ index: DeltaIndex) {
+        if views.isRecording { saveForViews(index) }
         keep(index)
         markStale(index)
     }
@@ -26,6 +27,7 @@ extension ZnodeTree {
         path: RawSpan
     ) -> DeltaIndex {
         let index = place(node, name, parent: active[parent].node.id)
+        if views.isRecording { saveForViews(index, isNew: true) }
         active.setACL(index, acl)
         active.setData(index, data, isInPlaceAllowed: false)
         willChange(parent)

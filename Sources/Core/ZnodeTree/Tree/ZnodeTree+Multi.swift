@@ -61,6 +61,7 @@ extension ZnodeTree {
         case .delete: _ = try DeleteRequest(from: &reader)
         case .setData: _ = try SetDataRequest(from: &reader)
         case .check: _ = try PathNumberRequest(from: &reader)
+        case .checkRead where meta.commandVersion >= CommandVersion.fifth: _ = try CheckReadRequest(from: &reader)
         case _ where hasKeeperOperations && operation.isKeeperWrite:
             try Self.skipKeeper(operation, &reader)
         default: throw JuteError(.unreasonableCount(operation.rawValue), offset: reader.offset)
@@ -84,6 +85,9 @@ extension ZnodeTree {
             case .check:
                 let request = try PathNumberRequest(from: &reader)
                 try checkVersion(at: request.path, request.number, context: context)
+                output.beginBody()
+            case .checkRead:
+                try checkRead(try CheckReadRequest(from: &reader), identities: context.identities)
                 output.beginBody()
             case _ where operation.isKeeperWrite:
                 try executeKeeper(operation, &reader, context: context, output: output)

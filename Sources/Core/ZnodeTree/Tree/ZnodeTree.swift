@@ -26,6 +26,7 @@ package struct ZnodeTree: ~Copyable {
     /// those children.
     var frozenOrders = ByParent<ChildOrder>()
     var heads = ChildHeads()
+    package var views = ViewHistory()
     var reader: any ZnodeBaseReader
     /// Znodes with this ID or a higher one were created after the last checkpoint. They have no children in the store,
     /// so a lookup of their children can skip it.
@@ -149,7 +150,10 @@ package struct ZnodeTree: ~Copyable {
     package var frozenDelta: Delta? { frozen }
 
     /// Releases the reader of the store. Afterwards, only znodes in the deltas can be read.
-    package mutating func close() { reader = ClosedReader() }
+    package mutating func close() {
+        views.expireAll()
+        reader = ClosedReader()
+    }
 
     /// Freezes the active delta for a checkpoint and starts a new, empty one.
     ///

@@ -32,7 +32,7 @@ final class DeferredWork {
     func isReady(_ batch: ProposalBatch?, _ engine: ReplicaEngine) -> Bool {
         guard mayNeedPreparation || isPreparing, let bytes = batch?.bytes else { return true }
         guard !hasPrepared else { return false }
-        let keepsAllEvents = engine.keepsAllEvents
+        let keepsAllEvents = engine.keepsAllEvents || engine.output.changes != nil
         isPreparing = !engine.shared.withLock {
             $0.prepare(bytes.bytes, watches: &engine.watches, keepsAllEvents: keepsAllEvents)
         }

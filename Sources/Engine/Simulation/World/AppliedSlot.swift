@@ -1,5 +1,6 @@
 import CoreTypes
 import ZnodeTree
+import ZooKeeperWire
 
 /// The information that the checkers need about an applied slot.
 struct AppliedSlot {
@@ -10,6 +11,8 @@ struct AppliedSlot {
     var lastZxid: Zxid
     var results: [CommandResult]
     var sessionEvents: [SessionEvent]
+    /// The multis that were rolled back. Their results have no error code.
+    var failedMultis: [Zxid] = []
 
     init(_ slot: Slot, proposal: RawSpan, lastZxid: Zxid, output: ApplyOutput) {
         self.slot = slot
@@ -17,5 +20,10 @@ struct AppliedSlot {
         checksum = hash64(proposal)
         time = (try? ProposalHeader(proposal))?.time
         (results, sessionEvents) = (output.results, output.sessionEvents)
+        for result in results where result.kind == OpCode.multi.rawValue {
+            var reader = JuteReader(output.body(of: result))
+            guard let first = try? MultiHeader(from: &reader), !first.isDone else { continue }
+            if first.operation == .error { failedMultis.append(result.zxid) }
+        }
     }
 }

@@ -102,6 +102,24 @@ package enum Mutant: String, CaseIterable, Sendable {
     /// Injected bug: the reply to a write is also used for the next write.
     case answerTwice
 
+    // MARK: Views and transactions
+
+    /// Injected bug: a view returns the current data of a znode.
+    case viewSeesNewData
+    /// Injected bug: a view lists the current children of a znode.
+    case viewSeesNewChildren
+    /// Injected bug: a commit does not validate reads of absent znodes.
+    case absenceUnchecked
+    /// Injected bug: a commit does not validate child lists.
+    case childrenUnchecked
+    /// Injected bug: a transaction assumes that its predecessors commit the data that it read.
+    case predecessorAssumed
+
+    var needsTransactions: Bool {
+        [.viewSeesNewData, .viewSeesNewChildren, .absenceUnchecked, .childrenUnchecked, .predecessorAssumed]
+            .contains(self)
+    }
+
     /// Whether the bug is visible only in runs with membership changes.
     var needsChanges: Bool { self == .learnerVotes || self == .leaseUnnoted }
 

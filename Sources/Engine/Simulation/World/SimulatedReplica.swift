@@ -176,6 +176,7 @@ extension SimulatedReplica: ClientGateway {
     func sessionEvent(_ event: SessionEvent) {
         world.trial?.note(event, at: self)
         world.tenant?.note(event)
+        world.transactors?.note(event)
         guard let connection = connection(of: event.attachment) else { return }
         world.sessionEvent(event, on: connection)
     }

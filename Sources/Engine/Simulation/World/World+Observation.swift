@@ -31,7 +31,10 @@ extension World {
         trace.add(slot.rawValue)
         trace.add(lastZxid.rawValue)
         logEvent("\(replica) applies slot \(slot.rawValue) up to zxid \(lastZxid.rawValue), \(applied.checksum)")
-        if slot > agreement.highestSlot { tenant?.check(applied) }
+        if slot > agreement.highestSlot {
+            tenant?.check(applied)
+            transactors?.check(applied)
+        }
         expect { () throws(Violation) in
             try agreement.applied(slot, checksum: applied.checksum, lastZxid: lastZxid, by: replica.node)
         }

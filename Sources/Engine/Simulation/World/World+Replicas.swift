@@ -65,6 +65,7 @@ extension World {
 
     func closeConnections(of replica: SimulatedReplica) {
         tenant?.lose(replica)
+        transactors?.lose(replica)
         for connection in replica.connections { close(connection) }
     }
 

@@ -48,6 +48,7 @@ package final class World {
     var feed: FeedConsumer?
     var duplicate: DuplicateServer?
     private(set) var tenant: Tenant?
+    private(set) var transactors: Transactors?
     private(set) var oldImageTrial: OldImageTrial?
     var clients: [SimulatedClient] = []
     var connections: [SimulatedConnection] = []
@@ -120,6 +121,7 @@ package final class World {
         replicas = processes.dropLast()
         spare.identity = replicas[0].identity
         if origin.hasTenant { tenant = Tenant(self) }
+        if options.runsTransactions { transactors = Transactors(self) }
         for index in 0..<(options.clientCount * options.replicaCount) {
             clients.append(SimulatedClient(index: index))
         }
@@ -166,6 +168,7 @@ package final class World {
         for replica in replicas { start(replica) }
         if origin.kind == .standalone { schedule(.grow, after: generator.next() % 6_000_000) }
         if tenant != nil { schedule(.tenantActs, after: 100_000) }
+        if transactors != nil { schedule(.transactorsAct, after: 100_000) }
         for index in clients.indices { schedule(.clientActs(index), after: generator.next() % 100_000) }
         schedule(.nemesis, after: generator.next() % 1_000_000)
         if options.isChanging { schedule(.change, after: generator.next() % 2_000_000) }

@@ -103,6 +103,9 @@ package struct WorldCounters: Hashable, Sendable {
     package var aclRefusals = 0
     package var quotaRefusals = 0
     package var ttlZnodes = 0
+    package var pipelinedCommits = 0
+    package var failedCommits = 0
+    package var oldViewReads = 0
 
     // MARK: Reconfiguration
 
@@ -131,6 +134,8 @@ package struct WorldCounters: Hashable, Sendable {
             (\.restoredClusters, "clusters restored at slot 2^40"), (\.standalonesGrown, "standalone servers grown"),
             (\.oldImagesRefused, "old disk images refused"), (\.aclRefusals, "ACL refusals"),
             (\.quotaRefusals, "quota refusals"), (\.ttlZnodes, "TTL znodes"),
+            (\.pipelinedCommits, "pipelined commits"), (\.failedCommits, "failed commits"),
+            (\.oldViewReads, "reads of old views"),
             (\.quorumTrials, "bare quorums that served"),
             (\.flips, "flipped bits in logs"), (\.misdirectedWrites, "misdirected writes"),
             (\.unreadableBlocks, "unreadable blocks"), (\.snapshotsDamaged, "damaged snapshots"),
@@ -169,7 +174,8 @@ package struct WorldCounters: Hashable, Sendable {
     package func missing(isChanging: Bool) -> [String] {
         let impossible: [WritableKeyPath<WorldCounters, Int>] =
             isChanging ? [\.directoriesReturned, \.startsUpgraded] : [\.changesAsked, \.votersChanged, \.leasedReads]
-        let optional = impossible + [\.refusedStarts, \.standalonesGrown]
+        let optional =
+            impossible + [\.refusedStarts, \.standalonesGrown, \.pipelinedCommits, \.failedCommits, \.oldViewReads]
         return Self.rows.filter { self[keyPath: $0.0] == 0 && !optional.contains($0.0) }.map(\.1)
     }
 

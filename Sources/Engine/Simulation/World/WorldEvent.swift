@@ -22,6 +22,7 @@ enum WorldEvent {
     case observerWaitEnds(Int, runCount: Int)
     case duplicateStops
     case tenantActs
+    case transactorsAct
     case resume(Int, pause: Int)
     case restart(Int)
     case reconnect(Int, Int)

@@ -117,13 +117,18 @@ package struct WorldOptions: Hashable, Sendable {
     package var isGrowing = false
     /// The server list changes repeatedly. Two more replicas run, which are initially not members.
     package var isChanging = false
+    /// `Transactors` run in addition to the clients.
+    package var runsTransactions = false
     /// Clients per replica.
     package var clientCount = 2
     /// The number of events in the safety phase.
     package var stepCount = 20_000
     /// The bug to inject.
     package var mutant: Mutant? {
-        didSet { if mutant?.needsChanges == true { isChanging = true } }
+        didSet {
+            if mutant?.needsChanges == true { isChanging = true }
+            if mutant?.needsTransactions == true { runsTransactions = true }
+        }
     }
 
     package init(seed: UInt64) { self.seed = seed }
@@ -139,6 +144,6 @@ extension WorldOptions: CustomStringConvertible {
         let growing = (isGrowing ? " --growing" : "") + (isChanging ? " --changing" : "")
         let bug = mutant.map { " --mutant \($0.rawValue)" } ?? ""
         return "--first-seed \(seed) --replicas \(voterCount) --observers \(observerCount) --clients \(clientCount) "
-            + "--steps \(stepCount)" + growing + bug
+            + "--steps \(stepCount)" + growing + (runsTransactions ? " --transactions" : "") + bug
     }
 }

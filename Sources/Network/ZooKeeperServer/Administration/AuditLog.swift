@@ -184,6 +184,7 @@ final class AuditLog: ApplyObserver {
                 "operation": "setAcl", "znode": "\(text(request.path))", "acl": "\(entries.joined(separator: ","))",
             ]
         case .reconfig: return ["operation": "reconfig", "znode": "/zookeeper/config"]
+        case .checkRead: _ = try CheckReadRequest(from: &reader)
         case .checkStat: _ = try CheckStatRequest(from: &reader)
         case .check, .checkNotExists: _ = try DeleteRequest(from: &reader)
         default: throw JuteError(.unreasonableCount(operation.rawValue), offset: reader.offset)

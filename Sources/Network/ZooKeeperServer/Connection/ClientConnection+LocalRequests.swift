@@ -68,6 +68,10 @@ extension ClientConnection {
             case .administer: return try server.administration.answer(body, of: self, into: bytes)
             case .childPage: return try childPage(ChildPageRequest(from: &reader), into: bytes)
             case .whoAmI: return whoAmI(into: bytes)
+            case .openView, .closeView, .viewZnode, .viewChildren:
+                let identities = encodedIdentities
+                try views.answer(operation, body, identities: identities.bytes, engine, into: bytes)
+                return .body
             case .setWatches: return try setWatches(body, hasPersistent: false)
             case .setWatches2: return try setWatches(body, hasPersistent: true)
             case .addWatch: return try addWatch(body, into: bytes)

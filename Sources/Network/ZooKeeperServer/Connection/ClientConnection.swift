@@ -43,6 +43,7 @@ final class ClientConnection: ChannelDuplexHandler {
     let throttle: ConnectionThrottle?
     /// The connection's index in `ConnectionList`, which maintains it.
     var listIndex = 0
+    var views = ConnectionViews()
     /// When it was accepted, in nanoseconds of the monotonic clock.
     let acceptedAt: Int64
     /// When the client last sent a request or read its responses, in nanoseconds of the monotonic clock. It determines

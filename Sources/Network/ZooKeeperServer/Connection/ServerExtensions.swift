@@ -7,6 +7,7 @@ extension ZooKeeperServer {
         var operations: [OpCode] = [.administer]
         operations.append(.childPage)
         if engine.journal?.options.keepsChanges == true { operations.append(.changePage) }
+        operations += [.openView, .closeView, .viewZnode, .viewChildren]
         return ExtensionList(operations)
     }
 }

@@ -172,7 +172,9 @@ struct LogOpening {
         catalog.prepared = recovery.prepared
         // Prepared segments whose size differs from the configured size become spare files again. Rename the newest
         // first, so that a crash leaves no gap in the segment numbers.
-        while let last = catalog.prepared.last, last.header.segmentByteCount != UInt64(options.segmentByteCount) {
+        while let last = catalog.prepared.last,
+            last.header.segmentByteCount != UInt64(options.segmentByteCount(ordinal: last.header.ordinal))
+        {
             catalog.spares.append(try rename(last.path, .spare(last.header.ordinal)))
             catalog.prepared.removeLast()
         }

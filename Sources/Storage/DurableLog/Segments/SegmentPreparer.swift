@@ -133,7 +133,7 @@ final class SegmentPreparer: @unchecked Sendable {
     /// prepared segment was removed to give the writer space, so that the preparer does not use up that space again.
     private func requireFreeSpace() throws(FileError) {
         let isWriterShort = shared.locked { shared.writerShortage != nil }
-        let needed = 3 * UInt64(shared.options.segmentByteCount)
+        let needed = 3 * UInt64(shared.locked { shared.usualSegmentByteCount })
         guard !isWriterShort, try shared.fileSystem.freeByteCount(shared.directory) >= needed else {
             throw FileError(.allocate, shared.directory, errno: .noSpace)
         }
@@ -143,7 +143,7 @@ final class SegmentPreparer: @unchecked Sendable {
         let (count, options) = (shared.locked { shared.catalog.spares.count }, shared.options)
         guard count > options.spareCountMax else { return nil }
         if count <= options.spareCountMaxWithRoom, let free = try? shared.fileSystem.freeByteCount(shared.directory),
-            free >= UInt64(16 * options.spareCountMaxWithRoom * options.segmentByteCount)
+            free >= UInt64(16 * options.spareCountMaxWithRoom * options.segmentByteCount(ordinal: .max))
         {
             return nil
         }
@@ -169,7 +169,7 @@ final class SegmentPreparer: @unchecked Sendable {
         try syncDirectory()
         shared.locked {
             shared.catalog.retiring.removeFirst()
-            let isUsable = segment.header.segmentByteCount == UInt64(shared.options.segmentByteCount)
+            let isUsable = segment.header.segmentByteCount == UInt64(shared.usualSegmentByteCount)
             shared.catalog.spares.insert(spare, at: isUsable ? 0 : shared.catalog.spares.count)
         }
     }
@@ -200,7 +200,7 @@ final class SegmentPreparer: @unchecked Sendable {
         }
         let isRecycled: Bool
         let source: FilePath
-        if let spare, byteCount == shared.options.segmentByteCount, try isWhole(spare) {
+        if let spare, byteCount == shared.options.segmentByteCount(ordinal: ordinal), try isWhole(spare, byteCount) {
             source = spare
             isRecycled = true
         } else {
@@ -218,11 +218,11 @@ final class SegmentPreparer: @unchecked Sendable {
     }
 
     /// Returns whether a spare has the size of a new segment. Removes it if not.
-    private func isWhole(_ spare: FilePath) throws(FileError) -> Bool {
+    private func isWhole(_ spare: FilePath, _ wantedByteCount: Int) throws(FileError) -> Bool {
         // An operator may have deleted the spare to free space.
         if try shared.fileSystem.exists(spare) {
             let byteCount = try shared.fileSystem.open(spare, []).byteCount()
-            if byteCount == UInt64(shared.options.segmentByteCount) { return true }
+            if byteCount == UInt64(wantedByteCount) { return true }
             try shared.fileSystem.remove(spare)
         }
         shared.locked { shared.catalog.spares.removeAll { $0 == spare } }

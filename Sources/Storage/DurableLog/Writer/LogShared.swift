@@ -189,7 +189,10 @@ extension LogShared {
     }
 
     /// The size of the next segment to be prepared.
-    var nextSegmentByteCount: Int { lacksLongSegment ? longSegmentByteCount : options.segmentByteCount }
+    var nextSegmentByteCount: Int { max(lacksLongSegment ? longSegmentByteCount : 0, usualSegmentByteCount) }
+
+    /// The size of the next segment, unless an oversized record needs more.
+    var usualSegmentByteCount: Int { options.segmentByteCount(ordinal: catalog.nextOrdinal) }
 
     /// Whether an oversized record waits for a segment that is not yet prepared.
     var lacksLongSegment: Bool {

@@ -1,0 +1,150 @@
+import Aviary
+import BenchmarkSupport
+import CoreTypes
+import FoundationEssentials
+import Glibc
+import ToolOutput
+
+/// Runs the same work on an embedded store and on SQLite. Each round starts from empty directories.
+struct SQLiteComparison: Sendable {
+    enum Measure: String, CaseIterable {
+        case oneWriter = "one writer"
+        case manyWriters = "concurrent writers"
+        case gets
+        case load = "load, 100 rows per transaction"
+        case transfers = "16 tasks transferring between 8 rows"
+        case storeBytes = "disk afterwards, store"
+        case allBytes = "disk afterwards, all files"
+        case smallBytes = "disk for one row"
+
+        var isSize: Bool { [.storeBytes, .allBytes, .smallBytes].contains(self) }
+    }
+
+    struct Results {
+        var aviary: [Measure: [Double]] = [:]
+        var sqlite: [Measure: [Double]] = [:]
+
+        var text: String {
+            var table = TextTable(["median", "Aviary", "SQLite \(SQLiteRows.version)", "ratio", "range of ratios"])
+            for measure in Measure.allCases {
+                let (own, other) = (aviary[measure] ?? [], sqlite[measure] ?? [])
+                let (format, ratio) = (measure.isSize ? Format.bytes : Format.rate, Spread.ratio(of: own, to: other))
+                table.add([
+                    measure.rawValue, format(Spread(own).median), format(Spread(other).median),
+                    Format.ratio(ratio.median), "\(Format.ratio(ratio.lowest)) to \(Format.ratio(ratio.highest))",
+                ])
+            }
+            return table.text
+        }
+
+        var json: JSONValue {
+            func list(_ values: [Double]?) -> JSONValue { .list((values ?? []).map { .rounded($0) }) }
+            return .object(
+                Measure.allCases.map {
+                    ("\($0)", .object([("aviary", list(aviary[$0])), ("sqlite", list(sqlite[$0]))]))
+                })
+        }
+    }
+
+    let directory: String
+    let keys: [String]
+    let valueByteCount: Int
+    let writerCount: Int
+    let nanoseconds: UInt64
+
+    private static let accountCount = 8
+
+    func run(roundCount: Int) async throws -> Results {
+        var results = Results()
+        for round in 1...roundCount {
+            ProgressReporter.step("comparison with SQLite, round \(round)/\(roundCount)")
+            let own = try await measure(storeSuffix: ".mdb") {
+                let store = try await MetadataStore.open(directory)
+                try await store.create("/rows")
+                return AviaryRows(store: store)
+            }
+            let other = try await measure(storeSuffix: ".db") { try SQLiteRows(path: "\(directory)/rows.db") }
+            results.aviary.merge(own.mapValues { [$0] }, uniquingKeysWith: +)
+            results.sqlite.merge(other.mapValues { [$0] }, uniquingKeysWith: +)
+        }
+        return results
+    }
+
+    private func measure<Store: RowStore>(
+        storeSuffix: String, _ open: () async throws -> Store
+    ) async throws -> [Measure: Double] {
+        defer { ScratchDirectory.remove(directory) }
+        func openEmpty() async throws -> Store {
+            ScratchDirectory.remove(directory)
+            try ScratchDirectory.make(directory)
+            return try await open()
+        }
+        let value = LoadPlan.value(byteCount: valueByteCount)
+        let small = try await openEmpty()
+        try await small.insert(keys.prefix(1), value)
+        try await small.close()
+        var results: [Measure: Double] = [.smallBytes: try byteCount()]
+
+        let store = try await openEmpty()
+        let start = monotonicNanoseconds()
+        for first in stride(from: 0, to: keys.count, by: 100) {
+            try await store.insert(keys[first...].prefix(100), value)
+        }
+        results[.load] = Double(keys.count) * 1e9 / Double(monotonicNanoseconds() - start)
+        for (measure, count) in [(Measure.oneWriter, 1), (.manyWriters, writerCount)] {
+            results[measure] = try await rate(taskCount: count) { number in
+                // SQLite skips the write of an unchanged value.
+                var changed = value
+                withUnsafeBytes(of: number) { changed.replaceSubrange(0..<8, with: $0) }
+                try await store.set(keys[number % keys.count], changed)
+            }
+        }
+        results[.gets] = try await rate(taskCount: 1) { _ = try store.get(keys[$0 % keys.count]) }
+        let total = try balance(store)
+        results[.transfers] = try await rate(taskCount: 16) { number in
+            let count = Self.accountCount
+            let (source, distance) = (number % count, 1 + number / count % (count - 1))
+            try await store.transfer(from: keys[source], to: keys[(source + distance) % count])
+        }
+        guard try balance(store) == total else { throw BenchmarkError("the transfers changed the total balance") }
+        try await store.close()
+        (results[.storeBytes], results[.allBytes]) = (try byteCount(suffix: storeSuffix), try byteCount())
+        return results
+    }
+
+    private func balance(_ store: some RowStore) throws -> UInt8 {
+        try keys.prefix(Self.accountCount).reduce(0) { try $0 &+ store.get($1)[0] }
+    }
+
+    /// Operations per second. Each call receives a non-negative random number.
+    private func rate(taskCount: Int, _ operation: @escaping @Sendable (Int) async throws -> Void) async throws
+        -> Double
+    {
+        let start = monotonicNanoseconds()
+        let count = try await withThrowingTaskGroup(of: Int.self) { group in
+            for task in 0..<taskCount {
+                group.addTask {
+                    var (generator, count) = (SplitMix64(seed: UInt64(taskCount << 20 + task)), 0)
+                    while monotonicNanoseconds() - start < nanoseconds {
+                        try await operation(Int(generator.next() >> 1))
+                        count += 1
+                    }
+                    return count
+                }
+            }
+            return try await group.reduce(0, +)
+        }
+        return Double(count) * 1e9 / Double(monotonicNanoseconds() - start)
+    }
+
+    /// The allocated blocks of the files with a suffix, as `du` counts them.
+    private func byteCount(suffix: String = "") throws -> Double {
+        var count = 0
+        for name in try FileManager.default.subpathsOfDirectory(atPath: directory) where name.hasSuffix(suffix) {
+            var status = stat()
+            guard lstat("\(directory)/\(name)", &status) == 0 else { throw BenchmarkError.system("lstat", name) }
+            count += status.st_blocks * 512
+        }
+        return Double(count)
+    }
+}

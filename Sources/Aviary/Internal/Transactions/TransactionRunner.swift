@@ -1,0 +1,100 @@
+internal import CoreTypes
+internal import DequeModule
+internal import ReplicaEngine
+internal import Synchronization
+internal import ZnodeTransactions
+internal import ZnodeTree
+internal import ZooKeeperWire
+
+/// Runs the read-write transactions of one store. A transaction holds the lock from the start of its closure until its
+/// commit is queued, so commits reach the log in the order in which the pipeline predicted them.
+final class TransactionRunner: @unchecked Sendable {
+    private let lock = TransactionLock()
+    private var pipeline = TransactionPipeline()
+    /// One for each transaction in the pipeline.
+    private var commits: Deque<TrackedWrite> = []
+    private let encoded = ByteBuilder()
+
+    /// After this many conflicts, a transaction asks other writers to pause.
+    private static let priorityConflictCount = 3
+    /// After this many, it also waits for its predecessors. They may keep failing in a way that the pipeline cannot
+    /// predict, for example on a quota.
+    private static let drainConflictCount = 8
+
+    nonisolated(nonsending) func run<Value>(
+        on store: MetadataStore, _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
+    ) async throws -> Value {
+        let priority = store.driver.priority
+        var (conflictCount, expiries) = (0, ViewExpiries())
+        defer { if conflictCount >= Self.priorityConflictCount { priority.release() } }
+        while true {
+            if priority.isHeld { await priority.wait(isTransaction: true) }
+            try await lock.lock()
+            // If the sync fails, the checks below or the commit report the cause.
+            if conflictCount >= Self.drainConflictCount { try? await store.sync() }
+            if let error = refusal(store, isRetry: conflictCount > 0) {
+                lock.unlock()
+                throw error
+            }
+            let (view, transaction) = begin(store)
+            let result = await transaction.run(body)
+            view.close()
+            if let failure = transaction.failure ?? refusal(store, isRetry: false) {
+                lock.unlock()
+                try expiries.tolerate(failure)
+                continue
+            }
+            let request = transaction.draft.request
+            // A standalone store's view is never stale, so reads of committed data need no validation.
+            if request.writes.isEmpty, !store.isReplica, !transaction.draft.isSpeculative {
+                lock.unlock()
+                return try result.get()
+            }
+            pipeline.append(&transaction.draft)
+            if try await commitAndUnlock(request, store) { return try result.get() }
+            conflictCount += 1
+            if conflictCount == Self.priorityConflictCount { priority.request(in: store.own) }
+        }
+    }
+
+    private func refusal(_ store: MetadataStore, isRetry: Bool) -> AviaryError? {
+        if store.isClosed.load(ordering: .acquiring) { return .closed }
+        return CallLimit.isSet && CallLimit.isOver || isRetry && Task.isCancelled ? CallLimit.error("transaction") : nil
+    }
+
+    private func begin(_ store: MetadataStore) -> (LocalView, WriteTransaction) {
+        let (formerCount, limits) = (commits.count, store.options.viewLimits)
+        let opened = store.tree.withLock { tree in
+            while commits.first?.isSettled(in: tree) == true { commits.removeFirst() }
+            return limits.open(in: &tree)
+        }
+        let view = LocalView(opened, of: store.tree)
+        let draft = pipeline.begin(view, settledCount: formerCount - commits.count)
+        return (view, WriteTransaction(draft, dataByteCountMax: store.options.dataByteCountMax))
+    }
+
+    /// Returns false after a conflict.
+    private func commitAndUnlock(_ request: CommitRequest, _ store: MetadataStore) async throws(AviaryError) -> Bool {
+        let (tracked, isLimited) = (TrackedWrite(), CallLimit.isSet)
+        commits.append(tracked)
+        encoded.removeAll(keepingAtMost: 65_536)
+        request.encode(into: encoded)
+        var shouldYield = false
+        func submit(_ waiter: WriteCompletion) {
+            shouldYield = store.driver.submit(
+                kind: OpCode.multi.rawValue, session: store.own, completion: tracked.completion(resuming: waiter),
+                mayDrive: !isLimited, body: { [encoded] in $0.append(encoded.bytes) }, afterQueueing: { lock.unlock() })
+        }
+        let outcome: WriteOutcome?
+        if isLimited || store.isReplica {
+            outcome = await LimitedCall.run(grace: CallLimit.writeGrace, holding: store.own) { submit(.limited($0)) }
+        } else {
+            outcome = .some(await withUnsafeContinuation { submit(.writer($0)) })
+        }
+        if shouldYield { await store.driver.yield() }
+        if outcome == nil, request.writes.isEmpty { throw CallLimit.error("transaction") }
+        if case .applied(.marshallingError, _) = outcome { throw .transactionsNeedUpgrade }
+        let known = outcome ?? .unknown("no result has arrived yet, and \(CallLimit.reason)")
+        return try request.hasCommitted(known.body(of: "transaction"))
+    }
+}

@@ -1,0 +1,64 @@
+internal import ReplicaEngine
+internal import Synchronization
+internal import ZooKeeperWire
+
+extension MetadataStore: TransactionalStore {
+    /// Opens a view of the local replica at its current zxid. Prefer `read`, which also closes the view.
+    ///
+    /// - Throws: `AviaryError`: `closed`.
+    /// - Complexity: O(1).
+    public func openView() throws(AviaryError) -> ReadView {
+        if isClosed.load(ordering: .acquiring) { throw .closed }
+        let view = tree.withLock { options.viewLimits.open(in: &$0) }
+        return ReadView(EmbeddedView(store: self, view: LocalView(view, of: tree)))
+    }
+
+    /// Runs a serializable transaction, and returns after its writes are synced and applied.
+    ///
+    /// ```swift
+    /// try await store.write { transaction in
+    ///     guard let job = try await transaction.childNames(of: "/pending", limit: 1).first else { return }
+    ///     try await transaction.create("/running/\(job)", transaction.get("/pending/\(job)").data)
+    ///     try await transaction.delete("/pending/\(job)")
+    /// }
+    /// ```
+    ///
+    /// The closure runs again if another writer changed something that it read, so it must have no side effects. The
+    /// closures of one store run one at a time, and their commits share syncs. Do not wait for other work inside one.
+    ///
+    /// - Throws: the error that `body` throws, in which case nothing was written; or the errors of `commit`.
+    @discardableResult
+    public nonisolated(nonsending) func write<Value>(
+        _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
+    ) async throws -> Value {
+        try await transactions.run(on: self, body)
+    }
+}
+
+private struct EmbeddedView: ViewBackend {
+    /// Retained, so that the store stays open.
+    let store: MetadataStore
+    let view: LocalView
+
+    var zxid: Int64 { view.zxid }
+
+    func znode(at path: String, wantsData: Bool) throws(AviaryError) -> ViewedZnode? {
+        try read(path) { path throws(ViewFailure) in try view.znode(at: path, wantsData: wantsData) }
+    }
+
+    func children(of path: String, in range: ChildRange) throws(AviaryError) -> ViewedPage {
+        try read(path) { path throws(ViewFailure) in try view.children(of: path, in: range) }
+    }
+
+    func close() { view.close() }
+
+    private func read<Value>(_ path: String, _ body: ([UInt8]) throws(ViewFailure) -> Value) throws(AviaryError)
+        -> Value
+    {
+        do throws(ViewFailure) {
+            return try body(Array(path.utf8))
+        } catch {
+            throw store.isClosed.load(ordering: .acquiring) ? .closed : AviaryError(error, path: path)
+        }
+    }
+}

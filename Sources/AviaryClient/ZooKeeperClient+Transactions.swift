@@ -1,0 +1,59 @@
+public import AviaryCommon
+internal import CoreTypes
+internal import ZnodeTransactions
+internal import ZooKeeperWire
+
+extension ZooKeeperClient: TransactionalStore {
+    /// Opens a view on the connected server. Prefer `read`, which also closes the view.
+    ///
+    /// The view checks ACLs as they were at its zxid. It expires if the connection is lost.
+    ///
+    /// - Throws: `AviaryError`: `unsupported` if the server has no views; `tooLarge` if the client has 256 open views;
+    ///   `timedOut`, `cancelled`, `closed`.
+    public func openView() async throws(AviaryError) -> ReadView { ReadView(try await RemoteView(self)) }
+
+    /// Runs a serializable transaction. See `MetadataStore.write`.
+    ///
+    /// The closures of one client run one at a time. The client needs read permission on every znode that the
+    /// transaction touches, including the parent of a znode that it creates or deletes. Other clients do not pause for
+    /// a transaction that keeps conflicting, so use `withTimeout` on heavily written znodes.
+    ///
+    /// - Throws: the error that `body` throws, in which case nothing was written; or the errors of `openView` and `commit`.
+    @discardableResult
+    public nonisolated(nonsending) func write<Value>(
+        _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
+    ) async throws -> Value {
+        var expiries = ViewExpiries()
+        repeat {
+            try await transactionLock.lock()
+            defer { transactionLock.unlock() }
+            let view = try await RemoteView(self)
+            let transaction = WriteTransaction(reading: view, dataByteCountMax: options.requestByteCountMax)
+            let result = await transaction.run(body)
+            view.close()
+            if let failure = transaction.failure {
+                try expiries.tolerate(failure)
+            } else if try await submit(transaction.draft.request) {
+                return try result.get()
+            }
+        } while !Task.isCancelled
+        throw CallLimit.error("transaction")
+    }
+
+    /// Returns false after a conflict.
+    private func submit(_ request: CommitRequest) async throws(AviaryError) -> Bool {
+        if CallLimit.isOver { throw CallLimit.error("transaction") }
+        func serverPath(_ path: [UInt8]) throws(AviaryError) -> [UInt8] {
+            Array(try chroot.serverPath(String(utf8: path)).utf8)
+        }
+        var sent = request
+        for index in sent.reads.indices { sent.reads[index].path = try serverPath(sent.reads[index].path) }
+        for index in sent.writes.indices { sent.writes[index].path = try serverPath(sent.writes[index].path) }
+        let bytes = ByteBuilder()
+        sent.encode(into: bytes)
+        try checkSize(bytes, "transaction")
+        let outcome = await session.call(.multi, isRead: request.writes.isEmpty, [UInt8](copying: bytes.bytes))
+        if case .reply(.marshallingError, _, _) = outcome { throw .transactionsNeedUpgrade }
+        return try request.hasCommitted(outcome.body("transaction"))
+    }
+}

@@ -1,0 +1,42 @@
+/// A store with read views and read-write transactions. `MetadataStore` and `ZooKeeperClient` conform.
+public protocol TransactionalStore: CoordinationStore {
+    /// Opens a view of the whole tree at its current zxid. Prefer `read`, which also closes the view.
+    func openView() async throws(AviaryError) -> ReadView
+
+    /// Runs a serializable transaction, and repeats it after a conflict.
+    @discardableResult
+    nonisolated(nonsending) func write<Value>(
+        _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
+    ) async throws -> Value
+}
+
+extension TransactionalStore {
+    /// Runs a closure that sees the whole tree at one zxid. Writes continue in the meantime.
+    ///
+    /// ```swift
+    /// let (host, port) = try await store.read { view in
+    ///     (try await view.get("/db/host").text, try await view.get("/db/port").text)
+    /// }
+    /// ```
+    ///
+    /// - Throws: the errors of `openView` and `sync`, or the error that `body` throws.
+    public nonisolated(nonsending) func read<Value>(
+        _ consistency: ReadConsistency = .local, _ body: nonisolated(nonsending) (ReadView) async throws -> Value
+    ) async throws -> Value {
+        if consistency == .linearizable, readsMayBeOld { try await catchUp() }
+        let view = try await openView()
+        defer { view.close() }
+        return try await body(view)
+    }
+
+    /// Returns the result of a read, and then a new result whenever it changes.
+    ///
+    /// ```swift
+    /// for try await names in store.observe({ try await $0.childNames(of: "/services") }) { print(names) }
+    /// ```
+    public func observe<Value: Equatable & Sendable>(
+        _ body: @escaping @Sendable (ReadView) async throws -> Value
+    ) -> ObservedValues<Value> {
+        ObservedValues(store: self, body: body)
+    }
+}

@@ -1,0 +1,142 @@
+package import CoreTypes
+
+/// Aviary's extensions for read views and read-write transactions (article *ViewFormat*).
+extension OpCode {
+    /// Valid only inside a multi.
+    @inlinable package static var checkRead: OpCode { OpCode(rawValue: 7_020) }
+    @inlinable package static var openView: OpCode { OpCode(rawValue: 7_021) }
+    @inlinable package static var closeView: OpCode { OpCode(rawValue: 7_022) }
+    @inlinable package static var viewZnode: OpCode { OpCode(rawValue: 7_023) }
+    @inlinable package static var viewChildren: OpCode { OpCode(rawValue: 7_024) }
+}
+
+extension ErrorCode {
+    @inlinable package static var viewExpired: ErrorCode { ErrorCode(rawValue: -7_020) }
+}
+
+/// The tree at one zxid.
+package protocol ViewSource: AnyObject {
+    var zxid: Int64 { get }
+    /// Returns nil if the znode does not exist.
+    func znode(at path: [UInt8], wantsData: Bool) throws(ViewFailure) -> ViewedZnode?
+    /// Returns the start of a range. The work and the size of a page are bounded, so even an empty page can continue.
+    func children(of path: [UInt8], in range: ChildRange) throws(ViewFailure) -> ViewedPage
+}
+
+package enum ViewFailure: Error, Equatable, Sendable {
+    case refused(ErrorCode)
+    /// The store could not be read.
+    case fault(String)
+    /// The source is remote. The caller lets it fetch the response, and repeats the call.
+    case notFetched
+}
+
+package struct ViewedZnode: Equatable, Sendable {
+    /// Nil if the data is null or was not requested.
+    package var data: [UInt8]?
+    package var children: ChildSet
+    package var stat: Stat
+
+    package init(data: [UInt8]?, children: ChildSet, stat: Stat) {
+        self.data = data
+        self.children = children
+        self.stat = stat
+    }
+
+    package init(from reader: inout JuteReader) throws(JuteError) {
+        data = try reader.copiedBuffer()
+        children = try ChildSet(from: &reader)
+        stat = try Stat(from: &reader)
+    }
+
+    package func encode(into builder: ByteBuilder) {
+        builder.append(juteBytes: data)
+        children.encode(into: builder)
+        stat.encode(into: builder)
+    }
+}
+
+/// Selects children of a znode by name.
+package struct ChildRange: Hashable, Sendable {
+    package enum Detail: UInt8, Sendable {
+        case names, stats, data
+    }
+
+    /// The exclusive bounds in key form (`KeyName`); nil for no bound.
+    package private(set) var after: [UInt8]?
+    package private(set) var before: [UInt8]?
+    package var limit: Int
+    package let isDescending: Bool
+    package let detail: Detail
+
+    package init(
+        after: [UInt8]? = nil, before: [UInt8]? = nil, limit: Int = .max, isDescending: Bool = false,
+        detail: Detail = .names
+    ) {
+        self.after = after.map(KeyName.of)
+        self.before = before.map(KeyName.of)
+        self.limit = limit
+        self.isDescending = isDescending
+        self.detail = detail
+    }
+
+    package init(from reader: inout JuteReader) throws(JuteError) {
+        self.init(
+            after: try reader.copiedBuffer(), before: try reader.copiedBuffer(), limit: Int(try reader.int32()),
+            isDescending: try reader.boolean(), detail: try reader.choice())
+    }
+
+    package func encode(into builder: ByteBuilder) {
+        builder.append(juteBytes: after)
+        builder.append(juteBytes: before)
+        builder.append(bigEndian: Int32(clamping: limit))
+        builder.append(juteBoolean: isDescending)
+        builder.append(bigEndian: detail.rawValue)
+    }
+
+    package func contains(key: [UInt8]) -> Bool {
+        after?.lexicographicallyPrecedes(key) != false && before.map(key.lexicographicallyPrecedes) != false
+    }
+
+    /// Drops the part of the range up to and including a key.
+    package mutating func advance(past key: [UInt8]) {
+        if isDescending { before = key } else { after = key }
+    }
+
+    /// Returns the first `limit` distinct names that are in the range, in the range's order.
+    package func select(from names: [[UInt8]]) -> [[UInt8]] {
+        var sorted = names.map { (key: KeyName.of($0), name: $0) }.filter { contains(key: $0.key) }
+        sorted.sort { $0.key.lexicographicallyPrecedes($1.key) }
+        if isDescending { sorted.reverse() }
+        var selected: [[UInt8]] = []
+        for (_, name) in sorted where selected.count < limit && name != selected.last { selected.append(name) }
+        return selected
+    }
+}
+
+package struct ViewedPage: Sendable {
+    /// `znode` is nil if only names were requested.
+    package var children: [(name: [UInt8], znode: ViewedZnode?)] = []
+    /// The last key that was examined, or nil if the range has ended.
+    package var resumeKey: [UInt8]?
+
+    package init() {}
+
+    package init(from reader: inout JuteReader) throws(JuteError) {
+        for _ in 0..<(try reader.vectorCount(elementByteCountMin: 5) ?? 0) {
+            let name = try reader.copiedBuffer() ?? []
+            children.append((name, try reader.boolean() ? try ViewedZnode(from: &reader) : nil))
+        }
+        resumeKey = try reader.copiedBuffer()
+    }
+
+    package func encode(into builder: ByteBuilder) {
+        builder.append(juteVectorCount: children.count)
+        for (name, znode) in children {
+            builder.append(juteBytes: name)
+            builder.append(juteBoolean: znode != nil)
+            znode?.encode(into: builder)
+        }
+        builder.append(juteBytes: resumeKey)
+    }
+}

@@ -1,0 +1,47 @@
+internal import CoreTypes
+package import ZnodeTree
+package import ZooKeeperWire
+
+/// Reads a view of this replica's tree, from any thread. Releasing it closes the view, which takes the tree's lock.
+package final class LocalView: ViewSource, Sendable {
+    private let tree: SharedTree
+    private let view: TreeView
+
+    package init(_ view: TreeView, of tree: SharedTree) {
+        self.tree = tree
+        self.view = view
+    }
+
+    deinit { close() }
+
+    package var zxid: Int64 { view.zxid.wireValue }
+
+    package func close() { tree.withLock { $0.views.close(view) } }
+
+    package func znode(at path: [UInt8], wantsData: Bool) throws(ViewFailure) -> ViewedZnode? {
+        let owner = Identities.owner
+        unsafe tree.load(path.span.bytes, wantsData ? .data : .row)
+        return try read { tree throws(TreeFailure) in
+            unsafe try tree.znode(at: path.span.bytes, in: view, identities: owner.span.bytes, wantsData: wantsData)
+        }
+    }
+
+    package func children(of path: [UInt8], in range: ChildRange) throws(ViewFailure) -> ViewedPage {
+        let owner = Identities.owner
+        unsafe tree.load(path.span.bytes, range.after == nil && !range.isDescending ? .children : .row)
+        return try read { tree throws(TreeFailure) in
+            unsafe try tree.children(of: path.span.bytes, range, in: view, identities: owner.span.bytes)
+        }
+    }
+
+    private func read<Value>(_ body: (inout ZnodeTree) throws(TreeFailure) -> Value) throws(ViewFailure) -> Value {
+        do throws(TreeFailure) {
+            return try tree.withLock(body)
+        } catch {
+            switch error {
+            case .refused(let code): throw .refused(code)
+            case .fault(let fault): throw .fault(fault.description)
+            }
+        }
+    }
+}

@@ -1,0 +1,176 @@
+import CoreTypes
+import ReplicaEngine
+import ZnodeTransactions
+import ZnodeTree
+import ZooKeeperWire
+
+/// Simulated programs that run pipelined transactions and keep views open, at any replica.
+///
+/// When a commit is first applied, its calls run again on `SerialModel`, and must give the results that the program
+/// saw. A view must match the model at the view's zxid for as long as it can be read.
+final class Transactors {
+    private final class Program {
+        unowned let replica: SimulatedReplica
+        let attachment: AttachmentID
+        let end: SimulatedTime
+        var session = SessionID.none
+        var pipeline = TransactionPipeline()
+        var settledCount = 0
+
+        init(_ replica: SimulatedReplica, _ attachment: AttachmentID, end: SimulatedTime) {
+            self.replica = replica
+            self.attachment = attachment
+            self.end = end
+        }
+    }
+
+    private struct Attempt {
+        let steps: [TransactionStep]
+        let results: [TransactionStep.Result]
+        let isSpeculative: Bool
+        /// The closure threw, so the commit only validates its reads.
+        let isAborted: Bool
+    }
+
+    private unowned let world: World
+    private var steps: StepGenerator
+    private var programs: [Program?] = [nil, nil]
+    /// Indexed by sequence number minus one.
+    private var attempts: [AttachmentID: [Attempt]] = [:]
+    /// The model after each commit.
+    private var states: [(zxid: Int64, model: SerialModel)] = [(0, SerialModel())]
+    private var views: [(view: LocalView, tree: SharedTree, place: Int)] = []
+
+    init(_ world: World) {
+        self.world = world
+        steps = StepGenerator(random: SplitMix64(seed: world.options.seed ^ 0x7A11))
+    }
+
+    func act() {
+        guard world.phase == .safety else { return }
+        world.schedule(.transactorsAct, after: 1 + steps.random.around(steps.random.oneIn(2) ? 500 : 30_000))
+        checkView()
+        let index = steps.random.index(programs.count)
+        guard let program = programs[index], world.now < program.end else { return connect(index) }
+        guard program.session != .none, !program.replica.isPaused, let engine = program.replica.engine else { return }
+        program.replica.setClocks(world.now)
+        for _ in 0...steps.random.index(3) { try? transact(program, engine) }
+        world.scheduleIterationEnd(program.replica)
+        guard steps.random.oneIn(3) else { return }
+        if views.count == 6 { views.remove(at: steps.random.index(views.count)) }
+        views.append((openView(engine.shared, at: program.replica), engine.shared, program.replica.place))
+    }
+
+    // MARK: Sessions
+
+    private func connect(_ index: Int) {
+        disconnect(index)
+        let replica = world.replicas[steps.random.index(world.replicas.count)]
+        guard let engine = replica.engine, !replica.isPaused, !engine.isInstalling, engine.stopReason == nil else {
+            return
+        }
+        replica.setClocks(world.now)
+        let attachment = engine.makeAttachment(for: replica)
+        programs[index] = Program(replica, attachment, end: world.now.adding(microseconds: 1_000_000))
+        _ = engine.openSession(attachment, timeoutMilliseconds: 1_500, password: SessionPassword(high: 3, low: 3))
+        world.scheduleIterationEnd(replica)
+    }
+
+    private func disconnect(_ index: Int) {
+        if let program = programs[index].take() { program.replica.detaching.append(program.attachment) }
+    }
+
+    func lose(_ replica: SimulatedReplica) {
+        for index in programs.indices where programs[index]?.replica === replica { disconnect(index) }
+    }
+
+    func note(_ event: SessionEvent) {
+        for case let program? in programs where program.attachment == event.attachment {
+            program.session = event.kind == .opened ? event.session : .none
+        }
+    }
+
+    // MARK: Transactions
+
+    private func transact(_ program: Program, _ engine: ReplicaEngine) throws {
+        let view = openView(engine.shared, at: program.replica)
+        let submittedCount = attempts[program.attachment]?.count ?? 0
+        guard let next = engine.read({ $0.session(program.session)?.nextSequence }), submittedCount < next + 12,
+            try view.znode(at: Array(Tenant.root.utf8), wantsData: false) != nil
+        else { return }
+        var draft = program.pipeline.begin(view, settledCount: Int(next) - 1 - program.settledCount)
+        program.settledCount = Int(next) - 1
+        // An empty ACL fails only at commit, so its successors read writes that never happen.
+        let (calls, acl) = (steps.transaction(), steps.random.oneIn(10) ? ACL([]) : .worldAnyoneAll)
+        let results = try calls.map { try $0.run(in: &draft, acl: acl) }
+        let attempt = Attempt(
+            steps: calls, results: results, isSpeculative: draft.isSpeculative, isAborted: steps.random.oneIn(10))
+        if attempt.isAborted { draft.discardWrites() }
+        let body = ByteBuilder()
+        mutated(draft).encode(into: body)
+        let result = engine.submit(
+            kind: OpCode.multi.rawValue, session: program.session, attachment: program.attachment,
+            sequence: UInt64(submittedCount + 1), identities: RawSpan(), body: body.bytes)
+        guard result == .accepted else { return }
+        program.pipeline.append(&draft)
+        attempts[program.attachment, default: []].append(attempt)
+    }
+
+    private func mutated(_ draft: TransactionDraft) -> CommitRequest {
+        var request = draft.request
+        switch world.options.mutant {
+        case .absenceUnchecked: request.reads.removeAll { $0.condition.presence == .absent }
+        case .childrenUnchecked: for index in request.reads.indices { request.reads[index].condition.children = nil }
+        case .predecessorAssumed where draft.isSpeculative:
+            for index in request.reads.indices { request.reads[index].condition.content = .unread }
+        default: break
+        }
+        return request
+    }
+
+    /// Called once for each slot, in order.
+    func check(_ applied: AppliedSlot) {
+        for result in applied.results where result.outcome == .executed && result.sequence > 0 {
+            guard let attempt = attempts[result.attachment]?[Int(result.sequence) - 1] else { continue }
+            guard result.error == .ok, !applied.failedMultis.contains(result.zxid) else {
+                world.counters.failedCommits += 1
+                continue
+            }
+            var model = states[states.count - 1].model
+            for (step, seen) in zip(attempt.steps, attempt.results) where model.run(step) != seen {
+                return world.fail(
+                    .safety, "the transaction at zxid \(result.zxid.rawValue) is not serializable: \(step) gave \(seen)"
+                )
+            }
+            if !attempt.isAborted { states.append((result.zxid.wireValue, model)) }
+            if attempt.isSpeculative { world.counters.pipelinedCommits += 1 }
+        }
+    }
+
+    // MARK: Views
+
+    private func openView(_ tree: SharedTree, at replica: SimulatedReplica) -> LocalView {
+        let deadline = replica.face.tick.adding(milliseconds: 2_000)
+        return LocalView(tree.withLock { $0.openView(until: deadline, byteCountMax: 400_000) }, of: tree)
+    }
+
+    private func checkView() {
+        views.removeAll { world.replicas[$0.place].engine?.shared !== $0.tree }
+        guard !views.isEmpty else { return }
+        let (view, tree, place) = views[steps.random.index(views.count)]
+        guard var model = states.last(where: { $0.zxid <= view.zxid })?.model else { return }
+        for _ in 0..<4 {
+            let step = steps.read()
+            let bug = if case .get = step { Mutant.viewSeesNewData } else { Mutant.viewSeesNewChildren }
+            var reader = TransactionDraft(
+                world.options.mutant == bug ? openView(tree, at: world.replicas[place]) : view)
+            guard let seen = try? step.run(in: &reader, acl: .worldAnyoneAll), seen != .refused(.viewExpired) else {
+                return
+            }
+            guard model.run(step) == seen else {
+                return world.fail(.safety, "the view at zxid \(view.zxid) is inconsistent: \(step) gave \(seen)")
+            }
+            if view.zxid < states[states.count - 1].zxid { world.counters.oldViewReads += 1 }
+        }
+    }
+}

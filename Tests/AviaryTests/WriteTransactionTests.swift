@@ -1,0 +1,204 @@
+import Aviary
+import Synchronization
+import TestSupport
+import Testing
+
+@Suite("Read-write transactions", .serialized, .timeLimit(.minutes(5)))
+struct WriteTransactionTests {
+    private struct Abort: Error {}
+
+    private final class Count: Sendable {
+        private let number = Atomic(0)
+        var value: Int { number.load(ordering: .relaxed) }
+        func add() { number.add(1, ordering: .relaxed) }
+    }
+
+    @Test("a transaction sees its own writes, and an error discards them", arguments: Deployment.allCases)
+    func ownWrites(deployment: Deployment) async throws {
+        try await deployment.run { store, _ in
+            try await store.put("/q/old", "0")
+            let path = try await store.write { transaction in
+                try await transaction.put("/q/deep/er", json: [7])
+                let path = try await transaction.create("/q/n-", "1", mode: .ephemeralSequential)
+                try await transaction.delete("/q/old")
+                #expect(try await transaction.get("/q/deep/er").decoded([Int].self) == [7])
+                #expect(try await transaction.childNames(of: "/q", descending: true) == ["n-0000000002", "deep"])
+                await expectError(.noChildrenForEphemerals) { try await transaction.create(path + "/x") }
+                await expectError(.notEmpty) { try await transaction.delete("/q") }
+                await expectError(.nodeExists) { try await transaction.create("/q/deep") }
+                await expectError(.noNode) { try await transaction.set("/q/old", "1") }
+                await expectError(.badArguments) { try await transaction.create("q") }
+                await expectError(.badArguments) { try await store.write { _ in } }
+                try await transaction.create("/q/ttl", mode: .timeToLive(milliseconds: 600_000))
+                return path
+            }
+            await #expect(throws: Abort.self) {
+                try await store.write { transaction in
+                    try await transaction.delete(path)
+                    throw Abort()
+                }
+            }
+            await expectError(.invalidAccess) { try await store.write { try await $0.create("/q/x", access: []) } }
+            await expectError(.tooLarge) {
+                try await store.write { try? await $0.create("/q/x", [UInt8](repeating: 0, count: 2 << 20)) }
+            }
+            #expect(try await store.childNames(of: "/q", limit: 9) == ["deep", "n-0000000002", "ttl"])
+            #expect(try await store.get(path).stat.ephemeralOwner != 0)
+        }
+    }
+
+    @Test("every kind of read conflicts with a change before the commit", arguments: Deployment.allCases)
+    func conflicts(deployment: Deployment) async throws {
+        try await deployment.run { store, other in
+            func attempts(
+                reading read: @Sendable (WriteTransaction) async throws -> any Sendable,
+                _ change: (inout Transaction) -> Void
+            ) async throws -> Int {
+                var count = 0
+                try await store.write { transaction in
+                    _ = try await read(transaction)
+                    count += 1
+                    if count == 1 { try await other.transaction(change) }
+                    try await transaction.put("/result", [])
+                }
+                return count
+            }
+            #expect(try await attempts(reading: { try await $0.exists("/a") }, { $0.create("/a") }) == 2)
+            #expect(try await attempts(reading: { try await $0.childNames(of: "/a") }, { $0.create("/a/b") }) == 2)
+            #expect(try await attempts(reading: { try await $0.get("/a") }, { $0.create("/a/c") }) == 1)
+            // A recreated znode has the same version. The second round reads a large value.
+            for byte: UInt8 in 1...2 {
+                let count = try await attempts(reading: { try await $0.get("/a/b") }) { transaction in
+                    transaction.delete("/a/b")
+                    transaction.create("/a/b", Array(repeating: byte, count: 500))
+                }
+                #expect(count == 2)
+            }
+        }
+    }
+
+    /// Increments `/n`, and returns the value that was read.
+    private static func increment(_ transaction: WriteTransaction) async throws -> Int {
+        let value = try await transaction.get("/n").decoded(Int.self)
+        try await transaction.set("/n", "\(value + 1)")
+        return value
+    }
+
+    @Test("concurrent increments are serial, even after predecessors that fail", arguments: Deployment.allCases)
+    func increments(deployment: Deployment) async throws {
+        try await deployment.run { store, other in
+            try await store.put("/n", "0")
+            let seen = try await withThrowingTaskGroup(of: [Int].self) { group in
+                for task in 0..<8 {
+                    let writer = task.isMultiple(of: 2) ? store : other
+                    group.addTask {
+                        var seen: [Int] = []
+                        for _ in 0..<15 {
+                            seen.append(try await writer.write { try await Self.increment($0) })
+                            guard task == 0 else { continue }
+                            await expectError(.invalidAccess) {
+                                try await writer.write { transaction in
+                                    // Successors that read this value throw a decoding error, which must not escape.
+                                    try await transaction.set("/n", "never committed")
+                                    try await transaction.create("/invalid", access: [])
+                                }
+                            }
+                        }
+                        return seen
+                    }
+                }
+                return try await group.reduce([], +)
+            }
+            #expect(seen.sorted() == Array(0..<120))
+        }
+    }
+
+    @Test("contended transactions of one store never retry, and are durable")
+    func pipelining() async throws {
+        try await withScratchDirectory { directory in
+            let (store, attempts) = (try await MetadataStore.open(directory), Count())
+            try await store.put("/n", "0")
+            try await withThrowingDiscardingTaskGroup { group in
+                for _ in 0..<32 {
+                    group.addTask {
+                        for _ in 0..<20 {
+                            try await store.write { transaction in
+                                attempts.add()
+                                return try await Self.increment(transaction)
+                            }
+                        }
+                    }
+                }
+            }
+            #expect(attempts.value == 640)
+            try await store.close()
+            let reopened = try await MetadataStore.open(directory)
+            #expect(try reopened.get("/n").text == "640")
+            try await reopened.close()
+        }
+    }
+
+    @Test("busy writers cannot starve a transaction", arguments: [Deployment.standalone, .replicated], [false, true])
+    func starvation(deployment: Deployment, areTransactions: Bool) async throws {
+        try await deployment.run { store, other in
+            try await store.put("/n", "0")
+            let (stops, writes) = (Count(), Count())
+            try await withThrowingDiscardingTaskGroup { group in
+                defer { stops.add() }
+                for _ in 0..<8 {
+                    group.addTask {
+                        while stops.value == 0 {
+                            writes.add()
+                            if areTransactions {
+                                try await other.write { try await Self.increment($0) }
+                            } else {
+                                try await other.set("/n", "\(writes.value)")
+                            }
+                        }
+                    }
+                }
+                for _ in 0..<3 {
+                    var attemptCount = 0
+                    try await store.write { transaction in
+                        attemptCount += 1
+                        _ = try await Self.increment(transaction)
+                        // Each sync lets the other writers commit.
+                        for _ in 0..<10 { try await store.sync() }
+                    }
+                    #expect(attemptCount <= 12)
+                }
+            }
+            while try await store.childNames(of: "/zookeeper", limit: 9) != ["config", "quota"] {
+                try await store.sync()
+            }
+        }
+    }
+
+    @Test("a priority ticket that is never released stops delaying writers")
+    func abandonedTicket() async throws {
+        try await Deployment.replicated.run { store, other in
+            try await other.create("/zookeeper/priority-1", mode: .ephemeral)
+            for _ in 0..<2 { try await store.sync() }
+            #expect(try await store.create("/after").path == "/after")
+        }
+    }
+
+    @Test("a transaction that times out while it waits for its turn writes nothing")
+    @MainActor
+    func timeout() async throws {
+        let store = try await MetadataStore.inMemory()
+        try await store.write { transaction in
+            MainActor.assertIsolated()
+            await Task.detached {
+                await expectError(.timedOut) {
+                    try await MetadataStore.withTimeout(.milliseconds(10)) {
+                        try await store.write { try await $0.create("/late") }
+                    }
+                }
+            }.value
+            try await transaction.create("/first")
+        }
+        #expect(try await store.write { try await $0.childNames(of: "/") } == ["first", "zookeeper"])
+        try await store.close()
+    }
+}
