@@ -35,8 +35,8 @@ package struct ZooKeeperImport {
     /// for later writes before zxids would turn negative.
     static let zxidMax = Zxid(rawValue: 1 << 62)
 
-    private let snapshots: FilePath
-    private let logs: FilePath
+    let snapshots: FilePath
+    let logs: FilePath
     private let isLogNamed: Bool
     /// The directory in which compressed snapshots are decompressed.
     private let scratch: FilePath
@@ -201,8 +201,7 @@ package struct ZooKeeperImport {
     }
 
     /// Returns the files whose names are `prefix` followed by a zxid, sorted by zxid.
-    private func files(_ prefix: String, in directory: FilePath) throws(EngineError) -> [(path: FilePath, zxid: UInt64)]
-    {
+    func files(_ prefix: String, in directory: FilePath) throws(EngineError) -> [(path: FilePath, zxid: UInt64)] {
         do throws(FileError) {
             return try fileSystem.list(directory).compactMap { name in
                 // Ignore the extension of a compressed file.
