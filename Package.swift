@@ -209,7 +209,9 @@ let tools: [Target] = [
         path: "Benchmarks/BenchmarkSupport", swiftSettings: standard),
     .executableTarget(
         name: "aviary-bench",
-        dependencies: ["BenchmarkSupport", "CSQLite", "Aviary", "CoreTypes", "ToolOutput", argumentParser],
+        dependencies: [
+            "BenchmarkSupport", "CSQLite", "Aviary", "CoreTypes", "DirectoryTools", "ToolOutput", argumentParser,
+        ],
         path: "Benchmarks/aviary-bench", swiftSettings: standard),
 ]
 

@@ -12,7 +12,7 @@ struct AviaryBench: AsyncParsableCommand {
             in the same run and printed with the results. Do not compare results from different machines or days.
 
             Results go to standard output, and progress goes to standard error. Temporary data is stored in \
-            .aviary-bench/ in the working directory, or in --directory. It needs a few gigabytes on a real disk.
+            .aviary-bench/ in the working directory, or in --directory. It needs about 20 GB on a real disk.
 
             Exit codes:
               0   success
@@ -26,7 +26,8 @@ struct AviaryBench: AsyncParsableCommand {
             SweepCommand.self, ScaleCommand.self, CrowdCommand.self, TimelineCommand.self, SlowDiskCommand.self,
             CoresCommand.self, CountsCommand.self, GoalsCommand.self, CompareCommand.self, FloorServerCommand.self,
             BystanderCommand.self, DiskCommand.self,
-            LMDBCommand.self,
+            LMDBCommand.self, WorkloadCommand.self, ReplayCommand.self, SoakCommand.self, SpeedCommand.self,
+            ResultsCommand.self,
         ],
         defaultSubcommand: ServerCommand.self)
 }

@@ -21,6 +21,8 @@ struct ClusterCommand: ParsableCommand {
               etcd              Debian's etcd-server with default settings;
                                 supports set, get, mixed and zipf; reads are
                                 linearizable
+              etcd-tuned        etcd with local reads and less garbage
+                                collection
               NAME=PATH         another aviaryd, such as an earlier build
               NAME=HOST:PORT,HOST:PORT,...
                                 a cluster that is already running
@@ -42,7 +44,7 @@ struct ClusterCommand: ParsableCommand {
 
             To measure failover time, use 'aviary-bench timeline'.
 
-            The default workloads take about twenty minutes. Examples:
+            The default workloads take half an hour or more. Examples:
               aviary-bench cluster
               aviary-bench cluster --workloads set/16x8 --seconds 2
               aviary-bench cluster --workloads set/1x1 --connect followers
@@ -69,6 +71,7 @@ struct ClusterCommand: ParsableCommand {
     var mustBeFresh = false
     @OptionGroup var options: ComparisonOptions
     @OptionGroup var bounds: RequireOptions
+    @OptionGroup var delays: DelayOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
@@ -88,7 +91,8 @@ struct ClusterCommand: ParsableCommand {
                 "the floor server cannot run as a cluster; use 'aviary-bench server' to compare with it")
         }
         return ComparisonRun(
-            title: "cluster", recipes: recipes, workloads: try options.workloads(workloads, for: recipes),
+            title: "cluster", recipes: try delays.added(to: recipes),
+            workloads: try options.workloads(workloads, for: recipes),
             placement: connect, options: options, bounds: bounds,
             common: common, replicaCount: replicas, freshReadCount: freshReadCount, mustBeFresh: mustBeFresh)
     }

@@ -18,6 +18,9 @@ enum ComparisonHelp {
           create, sequential  in one directory per connection; the znodes
                               are verified and deleted after each round
           delete              deletes the znodes from a round of creates
+
+        A workload can also be a file, or one of ycsb-a to ycsb-d, clickhouse, service-discovery and churn: \
+        mine.workload[/CONNECTIONSxOUTSTANDING][@RATE]. See 'help workload'.
         """
 
     static let costs = """

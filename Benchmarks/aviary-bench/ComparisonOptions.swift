@@ -5,8 +5,12 @@ import CoreTypes
 /// The options shared by all load comparisons.
 struct ComparisonOptions: ParsableArguments {
     @OptionGroup var rounds: RoundOptions
-    @Option(help: "Number of znodes that requests choose from at random. A small number models hot keys.")
-    var keys = 16
+    @Option(
+        help: """
+            Number of znodes that requests choose from. 16 models hot keys. (default: 1000000, or as many as hold \
+            256 MiB of values; 16 for scale, and with a server that is already running)
+            """)
+    var keys: Int?
     @Option(help: "Number of components in each path.")
     var depth = 3
     @Option(
@@ -23,7 +27,7 @@ struct ComparisonOptions: ParsableArguments {
     func validate() throws {
         try check(threads, in: 1...10_000, "--threads")
         try check(valueByteCount, in: 0...Workload.valueByteCountMax, "--value-bytes")
-        try validating { try KeySpace(keyCount: keys, depth: depth) }
+        try validating { try KeySpace(keyCount: keys ?? 1, depth: depth) }
     }
 
     /// Parses a comma-separated list of workloads, and checks that every server supports each one.
@@ -33,12 +37,20 @@ struct ComparisonOptions: ParsableArguments {
         return workloads
     }
 
-    /// The options of a run.
-    func options(_ workloads: [Workload] = [], placement: Placement? = nil) -> ServerComparison.Options {
+    /// The options of a run on a representative tree. The tree stays on a server that is already running, so such a
+    /// server gets a large one only on request.
+    func options(for recipes: [ServerRecipe]) -> ServerComparison.Options {
+        var options = options()
+        guard keys == nil, !recipes.contains(where: \.isExternal) else { return options }
+        options.keyCount = ServerComparison.Options.representativeKeyCount
+        options.isKeyCountDefault = true
+        return options
+    }
+
+    /// The options of a run on hot keys, unless `--keys` is set.
+    func options() -> ServerComparison.Options {
         var options = rounds.options
-        options.workloads = workloads
-        options.placement = placement
-        options.keyCount = keys
+        options.keyCount = keys ?? options.keyCount
         options.depth = depth
         options.valueByteCount = valueByteCount
         options.threadCount = threads
@@ -46,9 +58,9 @@ struct ComparisonOptions: ParsableArguments {
         return options
     }
 
-    var json: [(String, JSONValue)] {
+    func json(keyCount: Int) -> [(String, JSONValue)] {
         [
-            ("valueBytes", .integer(valueByteCount)), ("keys", .integer(keys)), ("depth", .integer(depth)),
+            ("valueBytes", .integer(valueByteCount)), ("keys", .integer(keyCount)), ("depth", .integer(depth)),
             ("roundSeconds", .rounded(rounds.seconds)),
         ]
     }

@@ -37,13 +37,15 @@ struct ComparisonRun {
         let machine = MachineDescription(directory: directory)
         let report = ComparisonReport(recipes)
         common.print(machine.lines + [headline, ""])
-        var settings = options.options(workloads, placement: placement)
+        var settings = options.options(for: recipes)
+        (settings.workloads, settings.placement) = (workloads, placement)
         settings.measuresBaselines = true
         let comparison = ServerComparison(settings, directory: directory)
         defer { comparison.stop() }
         try comparison.prepare(recipes)
         let agreements = comparison.servers.compactMap { server in server.negotiatedTLS.map { (server.name, $0) } }
-        if !agreements.isEmpty { common.print(agreements.map { "\($0): \($1), mutual TLS" } + [""]) }
+        let notes = comparison.notes
+        if !notes.isEmpty { common.print(notes + [""]) }
         var outcomes: [ServerComparison.Outcome] = []
         for workload in workloads {
             let outcome = try comparison.run(workload)
@@ -65,7 +67,7 @@ struct ComparisonRun {
             ["baselines, measured before each workload:"] + comparison.floors.lines.map { "  \($0)" })
         let verdicts = try evaluate(outcomes, report)
         var findings = Findings()
-        findings.notes = [headline] + agreements.map { "\($0): \($1)" } + comparison.floors.lines
+        findings.notes = [headline] + notes + comparison.floors.lines
         for outcome in outcomes {
             findings.add(outcome, of: recipes, as: "\(outcome.workload)")
             findings.plotPercentiles(outcome, of: recipes, as: "\(outcome.workload)")
@@ -75,7 +77,7 @@ struct ComparisonRun {
         let members: [(String, JSONValue)] = [
             ("tls", .object(agreements.map { ($0, .text($1)) })), ("replicas", .integer(replicaCount)),
             ("connections", placement.map { .text($0.rawValue) } ?? .none),
-            ("tunedZooKeeper", .list(ServerRecipe.tunedOptions(replicaCount: replicaCount).map { .text($0) })),
+            ("tunedZooKeeper", .list(comparison.servers[0].recipe.tunedOptions.map { .text($0) })),
             ("floors", comparison.floors.json), ("workloads", report.json(outcomes)),
             (
                 "oldAnswers",
@@ -83,7 +85,7 @@ struct ComparisonRun {
             ),
             ("requirements", .list(verdicts.map(\.json))),
         ]
-        try common.publish(title, findings, machine, options.json + reads + members)
+        try common.publish(title, findings, machine, options.json(keyCount: settings.keyCount) + reads + members)
         let isFresh = !mustBeFresh || isAsFresh(freshness, report.primary)
         if verdicts.contains(where: { !$0.holds }) || !isFresh { throw ExitCode(2) }
     }
@@ -105,7 +107,7 @@ struct ComparisonRun {
             case .leader: ", connections to the leader only"
             case .followers: ", connections spread over the followers"
             }
-        return "\(options.valueByteCount)-byte values, \(options.keys) znodes at depth \(options.depth),"
+        return "\(options.valueByteCount)-byte values, paths of depth \(options.depth),"
             + " \(options.rounds.count) rounds of \(options.rounds.seconds) s, \(shape)\(place)"
     }
 

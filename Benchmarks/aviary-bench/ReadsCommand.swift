@@ -55,6 +55,7 @@ struct ReadsCommand: ParsableCommand {
     var leaseMilliseconds = 250
     @OptionGroup var options: ComparisonOptions
     @OptionGroup var bounds: RequireOptions
+    @OptionGroup var delays: DelayOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
@@ -75,7 +76,8 @@ struct ReadsCommand: ParsableCommand {
                 "--workloads must list get or mixed workloads; use 'aviary-bench cluster' to compare writes")
         }
         return ComparisonRun(
-            title: "reads", recipes: recipes, workloads: workloads, placement: connect, options: options,
+            title: "reads", recipes: try delays.added(to: recipes), workloads: workloads, placement: connect,
+            options: options,
             bounds: bounds,
             common: common, replicaCount: Self.replicaCount, freshReadCount: 600 * options.rounds.count,
             comparesReads: true)

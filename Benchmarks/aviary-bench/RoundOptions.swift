@@ -7,8 +7,8 @@ struct RoundOptions: ParsableArguments {
     var givenCount: Int?
     @Option(name: .customLong("seconds"), help: "Duration of each round, in seconds. (default: 5.0)")
     var givenSeconds: Double?
-    @Option(name: .customLong("warm-up-seconds"), help: "Maximum time to wait for steady throughput.")
-    var warmUpSecondsMax = 60.0
+    @Option(name: .customLong("warm-up-seconds"), help: "Maximum time to wait for steady throughput. (default: 60.0)")
+    var givenWarmUpSeconds: Double?
     @Option(
         name: .customLong("repeats"),
         help: "Maximum number of times to repeat a round that other CPU load disturbed. (default: 2)")
@@ -16,6 +16,7 @@ struct RoundOptions: ParsableArguments {
 
     var count: Int { givenCount ?? 5 }
     var seconds: Double { givenSeconds ?? 5 }
+    var warmUpSecondsMax: Double { givenWarmUpSeconds ?? 60 }
     var repeats: Int { givenRepeats ?? 2 }
 
     func validate() throws {

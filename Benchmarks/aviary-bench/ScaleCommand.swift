@@ -111,7 +111,7 @@ struct ScaleCommand: ParsableCommand {
             throw BenchmarkError("\(part.rawValue) has its own workloads; remove --workload")
         }
         let steady = try Workload(parsing: workload ?? "set/16x8@10000")
-        guard !steady.kind.grows, steady.valueByteCount == nil, steady.childCount == nil else {
+        guard !steady.kind.grows, steady.valueByteCount == nil, steady.childCount == nil, steady.file == nil else {
             throw BenchmarkError("cannot run \(steady), which uses its own znodes; choose one such as set/16x8")
         }
         return (recipes, steady)
@@ -126,11 +126,11 @@ struct ScaleCommand: ParsableCommand {
                 "\(recipe.name) is not supported for scaling \(growth.rawValue); remove it from --servers")
         }
         let workload = try Workload(parsing: workload ?? "mixed/16x8")
-        guard workload.valueByteCount == nil, workload.childCount == nil else {
+        guard workload.valueByteCount == nil, workload.childCount == nil, workload.file == nil else {
             throw BenchmarkError(
                 """
-                cannot scale \(workload), which uses its own znodes; choose a workload other than list, without \
-                /BYTES
+                cannot scale \(workload), which uses its own znodes; choose a workload other than list or a file, \
+                without /BYTES
                 """)
         }
         try workload.check(recipes, usualByteCount: growth == .bytes ? counts.reduce(0, max) : options.valueByteCount)

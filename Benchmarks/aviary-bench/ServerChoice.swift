@@ -57,6 +57,15 @@ struct ServerChoice: ParsableArguments {
         return recipes
     }
 
+    /// Like `recipes`, for commands that compare the first server, an aviaryd, with peers that this tool starts.
+    func aviaryAndPeers(_ list: String) throws -> [ServerRecipe] {
+        let recipes = try recipes(list, replicaCount: 1, valueByteCount: 0)
+        guard recipes[0].isAviary, recipes.allSatisfy({ $0.isManagedZnodeServer || $0.isEtcd }) else {
+            throw BenchmarkError("--servers must start with an aviaryd, and must not include floor or an address")
+        }
+        return recipes
+    }
+
     /// The recipe for one name.
     func recipe(_ text: String) throws -> ServerRecipe {
         var recipe = try bareRecipe(text)
@@ -94,7 +103,7 @@ struct ServerChoice: ParsableArguments {
             var secure = ServerRecipe(name: text, program: try recipe(String(text.dropLast("-tls".count))).program)
             secure.tls = tlsVersion
             return secure
-        case "etcd": return ServerRecipe(name: text, program: .etcd(path: etcd))
+        case "etcd", "etcd-tuned": return ServerRecipe(name: text, program: .etcd(path: etcd, isTuned: text != "etcd"))
         case "floor": return ServerRecipe(name: text, program: .floor)
         case "aviaryd":
             let path = aviaryd ?? ScratchDirectory.sibling("aviaryd")
@@ -103,7 +112,7 @@ struct ServerChoice: ParsableArguments {
             throw BenchmarkError(
                 """
                 '\(text)' is not a server: use aviaryd, zookeeper, zookeeper-tuned (each also with -tls), etcd, \
-                floor,
+                etcd-tuned, floor,
                 """
                     + " NAME=PATH or NAME=HOST:PORT")
         }

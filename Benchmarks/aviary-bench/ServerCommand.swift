@@ -18,6 +18,8 @@ struct ServerCommand: ParsableCommand {
               etcd              Debian's etcd-server with default settings;
                                 supports set, get, mixed and zipf; reads are
                                 linearizable
+              etcd-tuned        etcd with local reads and less garbage
+                                collection
               NAME=PATH         another aviaryd, such as an earlier build
               NAME=HOST:PORT[,HOST:PORT...]
                                 a server that is already running; connections
@@ -60,6 +62,7 @@ struct ServerCommand: ParsableCommand {
     var workloads = Workload.canonical.map(\.description).joined(separator: ",")
     @OptionGroup var options: ComparisonOptions
     @OptionGroup var bounds: RequireOptions
+    @OptionGroup var delays: DelayOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
@@ -71,7 +74,8 @@ struct ServerCommand: ParsableCommand {
         let recipes = try choice.recipes(servers, replicaCount: 1, valueByteCount: options.valueByteCount)
         let workloads = try options.workloads(workloads, for: recipes)
         return ComparisonRun(
-            title: "server", recipes: recipes, workloads: workloads, placement: nil, options: options, bounds: bounds,
+            title: "server", recipes: try delays.added(to: recipes), workloads: workloads, placement: nil,
+            options: options, bounds: bounds,
             common: common, replicaCount: 1)
     }
 

@@ -29,6 +29,7 @@ struct SweepCommand: ParsableCommand {
     @Option(help: "Number of replicas of each server.")
     var replicas = 1
     @OptionGroup var options: ComparisonOptions
+    @OptionGroup var delays: DelayOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
@@ -47,12 +48,12 @@ struct SweepCommand: ParsableCommand {
             throw BenchmarkError("--workload must not have @RATE, and must not be create, sequential or delete")
         }
         try workload.at(1).check(recipes, usualByteCount: options.valueByteCount)
-        return (recipes, workload)
+        return (try delays.added(to: recipes), workload)
     }
 
     func run() throws {
         let (recipes, workload) = try parsed()
-        let experiment = Experiment(recipes, options.options(), directory: try common.prepareDirectory())
+        let experiment = Experiment(recipes, options.options(for: recipes), directory: try common.prepareDirectory())
         try common.show(
             "sweep \(workload)" + (replicas > 1 ? ", \(replicas) servers" : ""),
             experiment.sweep(workload, p99Nanoseconds: p99Milliseconds * 1e6, stepCount: steps, halvingCount: halvings))

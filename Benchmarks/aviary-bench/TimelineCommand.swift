@@ -25,24 +25,30 @@ struct TimelineCommand: ParsableCommand {
     @Option(help: "Number of replicas of each server.")
     var replicas = 3
     @OptionGroup var options: ComparisonOptions
+    @OptionGroup var delays: DelayOptions
     @OptionGroup var choice: ServerChoice
     @OptionGroup var common: CommonOptions
 
     func validate() throws {
         guard replicas == 1 || 3...9 ~= replicas else { throw ValidationError("--replicas must be 1, or 3 to 9") }
         try validating {
-            _ = try choice.managedZnodeServers(servers)
+            _ = try recipes()
             let workload = try Workload(parsing: workload)
-            guard workload.ratePerSecond == nil, !workload.kind.grows, options.threads == 1 else {
+            guard workload.ratePerSecond == nil, !workload.kind.grows, workload.file == nil, options.threads == 1 else {
                 throw BenchmarkError(
-                    "timeline needs --threads 1 and a workload without @RATE that is not create, sequential or delete")
+                    "timeline needs --threads 1 and a workload without @RATE that is not create, sequential, delete or a file"
+                )
             }
         }
     }
 
+    private func recipes() throws -> [ServerRecipe] {
+        try delays.added(to: choice.managedZnodeServers(servers, replicaCount: replicas))
+    }
+
     func run() throws {
         let experiment = try Experiment(
-            choice.managedZnodeServers(servers, replicaCount: replicas), options.options(),
+            recipes(), options.options(for: recipes()),
             directory: common.prepareDirectory())
         try common.show(
             "timeline of \(replicas == 1 ? "a snapshot" : "a failover")",

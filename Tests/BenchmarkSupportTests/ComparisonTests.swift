@@ -38,6 +38,26 @@ struct ComparisonTests {
         }
     }
 
+    @Test(
+        "written bytes exclude other writers of the disk, and never exceed the disk's",
+        arguments: [(9000, 500), (3000, 300)])
+    func writtenBytes(diskBytes: Int, expected: Int) {
+        var (round, findings) = (Self.round(writes: 10), Findings())
+        round.diskBytes = UInt64(diskBytes)
+        findings.add("set", "aviaryd", [round])
+        #expect(findings.rounds("set", "aviaryd", "written each") == [Double(expected)])
+    }
+
+    @Test("other load in the median round causes a warning")
+    func noise() {
+        var (noisy, findings) = (Self.round(writes: 10), Findings())
+        noisy.othersNanoseconds = 500_000_000
+        findings.add("set", "aviaryd", [noisy, Self.round(writes: 10), Self.round(writes: 10)])
+        #expect(findings.warnings == nil)
+        findings.add("get", "aviaryd", [noisy])
+        #expect(findings.lines[0].hasPrefix("warning: noisy machine"))
+    }
+
     @Test("costs are per write, or per read for a read-only workload")
     func costs() {
         let mixed = Self.round(writes: 10, reads: 90, counters: ["zk_log_group_count": 5, "zk_cnt_fsynctime": 7])
@@ -105,14 +125,15 @@ struct ComparisonTests {
         #expect(row == ["aviaryd", "1.0", "us", "2.00", "3.00", "4.00", "500", "B", "600", "B", "0.50", "2.0"])
     }
 
-    @Test("each value size is prepared once, starting with the default size")
-    func sizes() {
+    @Test("each value size has one tree")
+    func sizes() throws {
         var options = ServerComparison.Options()
         options.workloads = [
             Workload(.set, 1, 1, valueByteCount: 1024), Workload(.set, 1, 1),
             Workload(.get, 1, 1, valueByteCount: 1024),
             Workload(.get, 1, 1, valueByteCount: 100),
         ]
-        #expect(options.valueByteCounts == [100, 1024])
+        let roots = try options.workloads.map { try TreeShape($0, on: Self.recipes(["aviaryd"])[0], options).keys.root }
+        #expect(roots.distinct == ["bench-1024", "bench"])
     }
 }

@@ -1,48 +1,30 @@
 """Every command of `aviary-bench` at a tiny size. What is reported is checked; of the figures, only counts are judged."""
 
+import functools
 import json
 import pathlib
 import re
-import shutil
-import subprocess
 import xml.etree.ElementTree
 
 import pytest
 
+from support.bench import BRIEF, figures, run_bench
 from support.server import Aviary
 
 pytestmark = pytest.mark.slow
 
-BRIEF = "--rounds 1 --seconds 0.2 --warm-up-seconds 0 --repeats 0"
 LIMITS = pathlib.Path(__file__).parents[2] / "Benchmarks" / "count-limits.txt"
 
 
 @pytest.fixture
 def bench(tmp_path):
-    """Runs a command, which must leave no data behind, and returns its JSON."""
-
-    def run(line, *more, status=0):
-        words = [Aviary.executable.parent / "aviary-bench", *line.split(), *more, "--json"]
-        if "etcd" in line:
-            words += ["--etcd", shutil.which("etcd") or "etcd"]
-        done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=300)
-        assert done.returncode == status, done.stderr + done.stdout
-        assert not list(tmp_path.glob(".aviary-bench/*"))
-        return json.loads(done.stdout)
-
-    return run
-
-
-def figures(document, name):
-    """The first round of a figure, by case and server."""
-    found = document["findings"]["figures"]
-    return {(figure["subject"], figure["server"]): figure["rounds"][0] for figure in found if figure["name"] == name}
+    return functools.partial(run_bench, tmp_path)
 
 
 def test_every_kind_of_workload_is_answered_rightly(bench):
     workloads = [f"{kind}/2x4" for kind in ["zipf", "zipf-set", "half", "exists", "multi", "create", "sequential", "delete"]]
     workloads += ["list/1x2/100", "list/1x1/100000", "mixed/2x2/1000000", "set/3x8/16@500"]
-    document = bench(f"server --servers aviaryd --workloads {','.join(workloads)} {BRIEF}")
+    document = bench(f"server --keys 16 --servers aviaryd --workloads {','.join(workloads)} {BRIEF}")
     assert [row["workload"] for row in document["workloads"]] == workloads
     rounds = [row["servers"][0]["rounds"][0] for row in document["workloads"]]
     assert all(0 < one["p50"] <= one["p99"] <= one["max"] for one in rounds)
@@ -54,14 +36,14 @@ def test_every_kind_of_workload_is_answered_rightly(bench):
 ])
 @pytest.mark.parametrize("name", ["aviaryd-tls", "zookeeper-tls"])
 def test_tls_has_one_version_and_one_cipher(bench, name, version, cipher):
-    document = bench(f"server --servers aviaryd,{name} --tls-version {version} --workloads mixed/2x8/70000 {BRIEF}")
+    document = bench(f"server --keys 16 --servers aviaryd,{name} --tls-version {version} --workloads mixed/2x8/70000 {BRIEF}")
     assert document["tls"] == {name: f"TLSv{version} {cipher}"}
     ratios = {(ratio["of"], ratio["to"]): ratio["p50"]["median"] for ratio in document["workloads"][0]["ratios"]}
     assert ratios[name, "aviaryd"] > 0
 
 
 def test_clusters_have_costs_and_a_share_of_old_values(bench):
-    document = bench(f"cluster --servers aviaryd,etcd --workloads set/3x2 --fresh-reads 60 {BRIEF}")
+    document = bench(f"cluster --keys 16 --servers aviaryd,etcd --workloads set/3x2 --fresh-reads 60 {BRIEF}")
     for name in ["syncs each", "memory"]:
         assert all(figures(document, name)["set/3x2", server] > 0 for server in ["aviaryd", "etcd"])
     old = {row["name"]: row["figures"] for row in document["oldAnswers"]}
@@ -69,7 +51,7 @@ def test_clusters_have_costs_and_a_share_of_old_values(bench):
 
 
 def test_a_sweep_names_no_rate_for_a_bound_that_cannot_be_kept(bench):
-    document = bench(f"sweep --servers aviaryd --workload get/2x4 --steps 2 --halvings 1 --p99-milliseconds 0.001 {BRIEF}")
+    document = bench(f"sweep --keys 16 --servers aviaryd --workload get/2x4 --steps 2 --halvings 1 --p99-milliseconds 0.001 {BRIEF}")
     assert not figures(document, "highest rate")
     assert any("at no rate" in note for note in document["findings"]["notes"])
     rates = document["findings"]["charts"][1]["lines"][0]["x"]
@@ -150,7 +132,7 @@ def test_a_crowd_goes_into_history_and_report(bench, tmp_path):
     runs = [json.loads(line) for line in (tmp_path / "runs.jsonl").read_text().splitlines()]
     assert [(run["title"], run.get("label")) for run in runs] == [("crowd", "first"), ("lmdb", None)]
     page = (tmp_path / "report" / "index.html").read_text()
-    assert re.findall("<h2>(.*?)</h2>", page) == ["crowd", "lmdb"]
+    assert re.findall("<h2>(.*?)</h2>", page) == ["Summary", "crowd", "lmdb"]
     assert document["machine"][0] in page
     assert not re.search(r"<b>|src=|url\(|href='[^#]", page)
     charts = [xml.etree.ElementTree.fromstring(chart) for chart in re.findall("<figure>.*?</figure>", page, re.DOTALL)]
@@ -168,7 +150,7 @@ def test_a_crowd_goes_into_history_and_report(bench, tmp_path):
 
 @pytest.mark.parametrize("replicas, seconds, event", [(3, 6, "leader killed"), (1, 2, "snapshot, from and to")])
 def test_a_timeline_shows_its_event(bench, replicas, seconds, event):
-    document = bench(f"timeline --servers aviaryd --replicas {replicas} --workload set/2x1 {BRIEF} --seconds {seconds}")
+    document = bench(f"timeline --keys 16 --servers aviaryd --replicas {replicas} --workload set/2x1 {BRIEF} --seconds {seconds}")
     (chart,) = document["findings"]["charts"]
     assert event in [mark["name"] for mark in chart["marks"]]
     assert len(chart["lines"][0]["y"]) == 10 * seconds

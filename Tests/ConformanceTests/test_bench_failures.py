@@ -60,6 +60,18 @@ def failure(folder, line, status=1, meanwhile=lambda process: None):
     ("embedded --seconds nan", "--seconds must be"),
     ("disk --sizes 100", "multiples of 512"),
     ("lmdb --keys 0", "keys"),
+    ("workload ycsb-z", "not a built-in workload"),
+    ("cluster --workloads missing.workload", "read missing.workload"),
+    ("cluster --workloads ycsb-a/1x1/100", "without BYTES"),
+    ("cluster --workloads file/1x1", "is not a workload"),
+    ("cluster --servers etcd --workloads clickhouse", "etcd supports only"),
+    ("cluster --servers etcd --sync-delay-microseconds 1", "cannot delay the syncs"),
+    ("server --link-delay-microseconds 1", "needs a cluster"),
+    ("timeline --workload churn", "or a file"),
+    ("soak --workload set/1x1", "must be a workload file"),
+    ("replay . --speed nan", "--speed must be"),
+    ("replay . --root /", "--root must be"),
+    ("speed --servers zookeeper", "must start with an aviaryd"),
 ])
 def test_bad_arguments(tmp_path, line, words):
     assert words in failure(tmp_path, line, status=64)
@@ -74,6 +86,11 @@ def test_bad_arguments(tmp_path, line, words):
     ("disk --history text", "text, line 1"),
     ("disk --report text", "Not a directory"),
     ("crowd --aviaryd missing", "aviaryd not found"),
+    ("replay missing", "find missing"),
+    ("replay .", "no transaction log found"),
+    ("results --page text", "is not a results page"),
+    ("results --page missing/page", "No such file"),
+    ("results --servers aviaryd,etcd --etcd missing", "etcd not found"),
     ("crowd --wrapper false", "exited during startup"),
 ])
 def test_files_that_will_not_do(tmp_path, line, words):

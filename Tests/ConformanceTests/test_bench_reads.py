@@ -18,7 +18,7 @@ def test_reads_of_every_server_are_a_share_of_local_ones(tmp_path, servers):
     program = Aviary.executable.parent / "aviary-bench"
     assert program.exists(), f"{program} is not built: swift build --product aviary-bench"
     run = subprocess.run(
-        [program, "reads", "--json", "--aviaryd", Aviary.executable, "--directory", tmp_path,
+        [program, "reads", "--keys", "16", "--json", "--aviaryd", Aviary.executable, "--directory", tmp_path,
          "--etcd", shutil.which("etcd") or "etcd", "--servers", ",".join(servers),
          "--workloads", ",".join(WORKLOADS), "--rounds", "1", "--seconds", "0.5", "--warm-up-seconds", "0"],
         capture_output=True, text=True, timeout=300,

@@ -43,7 +43,8 @@ package struct ComparisonReport {
                 usage.last.map { Format.bytes(Double($0.residentBytes)) } ?? "-",
             ])
         }
-        return ([table.text] + ratioLines(outcome) + costLines(outcome) + counterLines(outcome))
+        return
+            ([table.text, "  tree: \(outcome.tree)"] + ratioLines(outcome) + costLines(outcome) + counterLines(outcome))
             .joined(separator: "\n")
     }
 
@@ -64,7 +65,7 @@ package struct ComparisonReport {
             }
             lines.append("  \(names[server]) / \(names[index]): \(parts.joined(separator: ", "))")
         }
-        return lines + notes(outcome).map { "  note: \($0)" }
+        return lines + (outcome.backgroundWork + notes(outcome)).map { "  note: \($0)" }
     }
 
     /// Returns warnings about conditions that make the results unreliable.
@@ -80,7 +81,7 @@ package struct ComparisonReport {
             lines.append("\(names[index]) stopped replying \(count) times; those runs were repeated")
         }
         for (index, rounds) in outcome.rounds.enumerated() {
-            let others = Spread(rounds.map { $0.value(.othersCPU) + $0.value(.stolenCPU) }).median
+            let others = Spread(rounds.map(\.otherCores)).median
             if others > ServerComparison.Options().othersMax {
                 lines.append(
                     "other load used \(Format.decimal(others, 2)) cores during the rounds of \(names[index]);"
@@ -118,7 +119,7 @@ package struct ComparisonReport {
         .list(
             outcomes.map { outcome in
                 .object([
-                    ("workload", .text(outcome.workload.description)),
+                    ("workload", .text(outcome.workload.description)), ("tree", .text(outcome.tree)),
                     (
                         "servers",
                         .list(
@@ -146,6 +147,7 @@ package struct ComparisonReport {
             ("completed", .integer(round.result.completedCount)),
             ("unsent", .integer(round.result.unsent.count)),
             ("sampled", .integer(round.result.sampledCount)),
+            ("notifications", .integer(round.result.notificationCount)),
             ("readP50", .integer(round.result.reads.percentile(0.5))),
             ("readP99", .integer(round.result.reads.percentile(0.99))),
             ("writeP50", .integer(round.result.writes.percentile(0.5))),
@@ -194,7 +196,7 @@ extension ComparisonReport {
 
     /// Returns the cost table. It covers only the servers that this tool started.
     func costLines(_ outcome: ServerComparison.Outcome) -> [String] {
-        let request = outcome.workload.kind.writes ? "write" : "read"
+        let request = outcome.workload.writes ? "write" : "read"
         let kind = outcome.workload.kind
         let others = [.mixed, .zipf].contains(kind) ? " and its nine reads" : kind == .half ? " and its read" : ""
         let costs = RoundResult.Metric.costs

@@ -28,7 +28,8 @@ package struct Freshness: Sendable {
                 ProtobufMessage.append(field: 2, value, to: &message)
                 _ = try writer.call(EtcdMessages.put, message)
             } read: { reader in
-                try reader.call(EtcdMessages.range, key).part(2).part(5).bytes
+                try reader.call(EtcdMessages.range, key + (server.recipe.isTunedEtcd ? EtcdMessages.serializable : []))
+                    .part(2).part(5).bytes
             }
         }
         let clients = try server.place(nil).map { try SimpleClient($0) }

@@ -56,6 +56,13 @@ package struct RoundResult: Sendable {
         Double(max(1, result.writes.count > 0 ? result.writes.count : result.reads.count))
     }
 
+    /// The cores that other processes used or the host took.
+    var otherCores: Double { value(.othersCPU) + value(.stolenCPU) }
+
+    /// The bytes that the server's processes wrote, per write. The kernel charges a small write through the page cache
+    /// for a whole folio, so the charge is capped at the bytes that reached the device.
+    var serverBytesPerWrite: Double { Double(min(server?.writtenBytes ?? 0, diskBytes ?? .max)) / costDivisor }
+
     /// The number of transaction log syncs that the replicas report: groups for `aviaryd`, and fsyncs for the others.
     package var syncCount: Double {
         counters["zk_log_group_count"] ?? counters["zk_cnt_fsynctime"] ?? counters[MeasuredServer.etcdSyncCounter] ?? 0

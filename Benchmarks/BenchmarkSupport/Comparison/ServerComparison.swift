@@ -9,33 +9,30 @@ import ToolOutput
 /// earlier one.
 package final class ServerComparison {
     package struct Options: Sendable {
+        package static let representativeKeyCount = 1_000_000
+
         package var workloads = Workload.canonical
         package var roundCount = 5
         package var roundNanoseconds: UInt64 = 5_000_000_000
         package var keyCount = 16
+        /// Whether `keyCount` may be reduced for large values, because the user did not choose it.
+        package var isKeyCountDefault = false
         package var depth = 3
         package var valueByteCount = 100
         package var threadCount = 1
         /// The replicas to connect to. Nil uses all addresses in their given order.
         package var placement: Placement?
         package var warmUpSecondsMax = 60.0
+        /// Multiplies `warmUpSecondsMax` for each server's first workload, during which a JVM compiles most of its code.
+        package var firstWarmUpFactor = 1.0
         /// The maximum number of times to repeat a round in which other load used more than `othersMax` cores.
         package var repeatCountMax = 2
         package var othersMax = 0.2
         package var seed: UInt64 = 1
         /// Whether to measure the disk and loopback baselines before each workload.
         package var measuresBaselines = false
-        /// Whether to create the keys with `BulkChange`, which needs an empty tree and a server that supports multis.
-        var loadsInBulk = false
 
         package init() {}
-
-        /// The distinct value sizes of the run, starting with the default size.
-        var valueByteCounts: [Int] {
-            workloads.reduce(into: [valueByteCount]) { sizes, workload in
-                if let size = workload.valueByteCount, !sizes.contains(size) { sizes.append(size) }
-            }
-        }
     }
 
     /// The results of one workload. Each array is indexed like `servers`.
@@ -48,6 +45,10 @@ package final class ServerComparison {
         package var repeatCounts: [Int]
         /// For each server, the number of runs repeated because it stopped replying.
         package var stallCounts: [Int]
+        /// The size of the tree and the distribution of the keys.
+        package var tree = ""
+        /// For each aviaryd, a note on the checkpoints and snapshots that it completed during the rounds.
+        var backgroundWork: [String] = []
 
         /// Returns the per-round ratios of `server` to `reference` for one metric.
         package func ratio(_ metric: RoundResult.Metric, of server: Int, to reference: Int) -> Spread {
@@ -70,46 +71,41 @@ package final class ServerComparison {
     package private(set) var servers: [MeasuredServer] = []
     package private(set) var floors = BaselineResults()
     private let directory: String
-    private let disk: MachineDescription
+    private var warmedUp: Set<String> = []
 
     /// - Parameter directory: an absolute path on a real disk, for the servers' data and the baseline files.
     package init(_ options: Options, directory: String) {
         self.options = options
         self.directory = directory
-        disk = MachineDescription(directory: directory)
     }
 
-    /// Returns the keys for a workload. Each value size has separate keys, because a get checks the size of the value.
-    /// Each list size also has separate keys.
-    private func keySpace(on server: MeasuredServer, valueByteCount size: Int, childCount: Int?) throws -> KeySpace {
-        if let childCount { return try KeySpace(root: "bench-list-\(childCount)", keyCount: childCount, depth: 2) }
-        let root = size == options.valueByteCount ? "bench" : "bench-\(size)"
-        return try KeySpace(root: root, keyCount: server.recipe.keyCount ?? options.keyCount, depth: options.depth)
+    /// States the size of a workload's tree and the distribution of its keys.
+    func label(_ workload: Workload) throws -> String {
+        try servers.map { try TreeShape(workload, on: $0.recipe, options).label(workload) }.distinct.joined(
+            separator: "; ")
     }
+
+    /// The versions of the servers, their TLS parameters, and any added delays.
+    package var notes: [String] { servers.flatMap(\.notes).distinct }
 
     deinit { stop() }
 
     /// Starts the servers and creates the keys on each.
     package func prepare(_ recipes: [ServerRecipe]) throws {
-        for recipe in recipes {
+        let workloads: [Workload?] = options.workloads.isEmpty ? [nil] : options.workloads
+        for recipe in recipes { try recipe.checkInstalled() }
+        for var recipe in recipes {
+            var trees: [TreeShape] = []
+            for workload in workloads {
+                let tree = try TreeShape(workload, on: recipe, options)
+                if !trees.contains(tree) { trees.append(tree) }
+            }
+            recipe.sizeHeap(forTreeByteCount: trees.reduce(0) { $0 + $1.heapByteCount })
             ProgressReporter.step("starting \(recipe.name)")
             let server = try MeasuredServer(recipe, directory: "\(directory)/\(recipe.name)")
             servers.append(server)
             stallCounts.append(0)
-            ProgressReporter.step(
-                """
-                creating \(recipe.keyCount ?? options.keyCount) znodes on \(recipe.name) at \
-                \(server.addresses[0])
-                """)
-            let lists: [(Int, Int?)] = Set(options.workloads.compactMap(\.childCount)).sorted().map { (0, $0) }
-            for (size, childCount) in options.valueByteCounts.map({ ($0, Int?.none) }) + lists {
-                let keys = try keySpace(on: server, valueByteCount: size, childCount: childCount)
-                if options.loadsInBulk {
-                    try BulkChange.create(keys, valueByteCount: size, on: server)
-                } else {
-                    try TreePreparation.fill(keys, on: server, valueByteCount: size)
-                }
-            }
+            for tree in trees { try server.labelingErrors { try TreePreparation.create(tree, on: server) } }
         }
     }
 
@@ -125,19 +121,25 @@ package final class ServerComparison {
     package func run(_ workload: Workload, afterRound: () throws -> Void = {}) throws -> Outcome {
         var outcome = Outcome(
             workload: workload, rounds: servers.map { _ in [] }, warmUps: [], repeatCounts: servers.map { _ in 0 },
-            stallCounts: [])
+            stallCounts: [], tree: try label(workload))
         stallCounts = servers.map { _ in 0 }
         for server in servers { outcome.warmUps.append(try warmUp(server, workload)) }
         if options.measuresBaselines {
             sync()
             try floors.measure(directory: directory, nanoseconds: min(500_000_000, options.roundNanoseconds / 4))
         }
+        let observed = servers.filter { $0.recipe.isAviary && workload.writes }.map { ($0, $0.counters()) }
         for (round, index) in turns(of: servers.count, roundCount: options.roundCount) {
             outcome.rounds[index].append(
                 try undisturbed(servers[index], workload, round: round, repeatCount: &outcome.repeatCounts[index]))
             if outcome.rounds.allSatisfy({ $0.count > round }) { try afterRound() }
         }
         outcome.stallCounts = stallCounts
+        outcome.backgroundWork = observed.map { server, before in
+            let after = server.counters()
+            let counts = ["zk_checkpoint_count", "zk_snap_count"].map { Int((after[$0] ?? 0) - (before[$0] ?? 0)) }
+            return "\(server.name) completed \(counts[0]) checkpoints and \(counts[1]) snapshots during the rounds"
+        }
         return outcome
     }
 
@@ -184,7 +186,7 @@ package final class ServerComparison {
             let figures = try again(server) {
                 try measure(server, workload, seed: options.seed &+ UInt64(round))
             }
-            let others = figures.value(.othersCPU) + figures.value(.stolenCPU)
+            let others = figures.otherCores
             let isDisturbed = others > options.othersMax
             ProgressReporter.step(
                 "\(workload) round \(round + 1)/\(options.roundCount) \(server.name):"
@@ -206,7 +208,8 @@ package final class ServerComparison {
         let startedAt = monotonicNanoseconds()
         var seconds = 0.0
         var seed = options.seed &+ 1_000_000
-        while seconds < options.warmUpSecondsMax && !steadiness.isSteady {
+        let factor = warmedUp.insert(server.name).inserted ? options.firstWarmUpFactor : 1
+        while seconds < options.warmUpSecondsMax * factor && !steadiness.isSteady {
             let result = try again(server) {
                 try load(server, workload, at: place, nanoseconds: 1_000_000_000, seed: seed)
             }
@@ -223,47 +226,27 @@ package final class ServerComparison {
     }
 
     private func measure(_ server: MeasuredServer, _ workload: Workload, seed: UInt64) throws -> RoundResult {
+        server.purgeSnapshots()
         sync()
         if !server.waitUntilIdle() { ProgressReporter.step("\(server.name) was still busy when its round began") }
         let place = try server.place(options.placement)
-        var (counters, countersAfter): ([String: Double], [String: Double]) = ([:], [:])
-        func look() -> (ProcessUsage, ProcessUsage, ProcessorUse, UInt64?) {
-            (server.usage(), .own, .now, disk.writtenBytes())
-        }
-        var (usage, own, machine, written) = look()
-        var (usageAfter, ownAfter, machineAfter, writtenAfter) = (usage, own, machine, written)
-        let result = try load(server, workload, at: place, nanoseconds: options.roundNanoseconds, seed: seed) {
-            counters = server.counters()
-            (usage, own, machine, written) = look()
-        } atEnd: {
-            (usageAfter, ownAfter, machineAfter, writtenAfter) = look()
-            countersAfter = server.counters()
-        }
-        var moved: [String: Double] = [:]
-        for (name, value) in countersAfter {
-            if let before = counters[name], before != value { moved[name] = value - before }
-        }
+        let meter = RoundMeter(server)
+        let result = try load(
+            server, workload, at: place, nanoseconds: options.roundNanoseconds, seed: seed, atStart: meter.start,
+            atEnd: meter.stop)
         if try server.place(options.placement) != place {
             ProgressReporter.step("\(server.name): leader changed during the round")
         }
-        let used = usageAfter.since(usage)
-        let generator = ownAfter.since(own)
-        let busy = Int64(clamping: machineAfter.busyNanoseconds - machine.busyNanoseconds)
-        let known = Int64(clamping: used.processorNanoseconds + generator.processorNanoseconds)
-        return RoundResult(
-            result: result, server: server.processes.isEmpty ? nil : used, generator: generator,
-            // The CPU time of an external server cannot be distinguished from other load.
-            othersNanoseconds: server.processes.isEmpty ? 0 : UInt64(max(0, busy - known)),
-            stolenNanoseconds: machineAfter.stolenNanoseconds - machine.stolenNanoseconds,
-            diskBytes: writtenAfter.flatMap { after in written.map { after - $0 } }, counters: moved)
+        return meter.round(result)
     }
 
     /// Returns the load plan for one round.
     func plan(_ server: MeasuredServer, _ workload: Workload, at place: [ServerAddress]) throws -> LoadPlan {
-        let size = workload.valueByteCount ?? options.valueByteCount
-        let keys = try keySpace(on: server, valueByteCount: size, childCount: workload.childCount)
-        var plan = try workload.plan(addresses: place, keySpace: keys)
-        plan.valueByteCount = size
+        let tree = try TreeShape(workload, on: server.recipe, options)
+        var plan = try workload.plan(addresses: place, keySpace: tree.keys)
+        plan.mix = workload.file.map { ($0, tree) }
+        plan.valueByteCount = tree.valueByteCounts.lowerBound
+        plan.readsLocally = server.recipe.isTunedEtcd
         plan.threadCount = options.threadCount
         plan.durationNanoseconds = options.roundNanoseconds
         plan.checksContent = server.recipe.checksContent

@@ -1,7 +1,56 @@
+import ToolOutput
+
 /// Creates the znodes that a workload needs.
 package enum TreePreparation {
     /// The concurrency used for setup and verification.
     static let shape = (connections: 8, outstanding: 64)
+
+    /// Creates a tree in the fastest way that the server supports. An external server may already have the tree, so it
+    /// gets no multis.
+    static func create(_ tree: TreeShape, on server: MeasuredServer) throws {
+        ProgressReporter.step("creating \(tree.keys.keyCount) znodes on \(server.name) at \(server.addresses[0])")
+        if server.recipe.isEtcd {
+            try EtcdLoader.load(tree, on: server)
+        } else if !tree.fitsTemplates {
+            try createVaried(tree, on: server)
+        } else if server.recipe.isManagedZnodeServer {
+            try BulkChange.create(tree.keys, valueByteCount: tree.valueByteCounts.lowerBound, on: server)
+        } else {
+            try fill(tree.keys, on: server, valueByteCount: tree.valueByteCounts.lowerBound)
+        }
+    }
+
+    private static func createVaried(_ tree: TreeShape, on server: MeasuredServer) throws {
+        try makeDirectories(tree.keys, count: 0, on: server)
+        let session = try PipelinedSession<Operation>(server.addresses[0])
+        let (batchCount, window) = server.recipe.isExternal ? (1, 512) : (1000, 4)
+        var (content, batch, progress) = (MixContent(tree, owner: ""), WriteBatch(), ProgressReporter())
+        func send(leaving limit: Int) throws {
+            let request = batch.take()
+            session.enqueue(request.operation, request.operation) { $0.append(raw: request.body) }
+            try session.wait(leaving: limit) { operation, reply in
+                let code = WriteBatch.error(in: reply, to: operation)
+                guard code == 0 || code == ErrorNumber.nodeExists && operation == .create else {
+                    throw BenchmarkError("creating /\(tree.keys.root) failed with error \(code); check the server log")
+                }
+            }
+        }
+        func add(_ path: ArraySlice<UInt8>, _ value: ArraySlice<UInt8>) throws {
+            if batch.count == batchCount || !batch.fits(value.count) { try send(leaving: window) }
+            batch.add(.create, path: path, value: value)
+        }
+        for key in 0..<tree.keys.keyCount {
+            if key.isMultiple(of: tree.keys.childCount) {
+                try add(ArraySlice(tree.keys.directoryPath(key / tree.keys.childCount).utf8), [])
+                progress.note("creating on \(server.name)", UInt64(key), of: UInt64(tree.keys.keyCount), "znodes")
+            }
+            let request = tree.creation(of: key)
+            try add(content.path(request), content.value(request))
+        }
+        try send(leaving: 0)
+        try session.close()
+        try server.synchronize()
+    }
 
     /// Creates the keys of `keySpace` with their values, and overwrites them if any already exist.
     package static func fill(_ keySpace: KeySpace, on server: MeasuredServer, valueByteCount: Int) throws {
@@ -19,10 +68,9 @@ package enum TreePreparation {
         }
     }
 
-    /// Creates the first `count` directories of `keySpace` and their ancestors. Does nothing for etcd, which has no
-    /// directories.
+    /// Creates the first `count` directories of `keySpace` and their ancestors.
     static func makeDirectories(_ keySpace: KeySpace, count: Int, on server: MeasuredServer) throws {
-        guard !server.recipe.isEtcd, let address = server.addresses.first else { return }
+        guard let address = server.addresses.first else { return }
         let client = try SimpleClient(address)
         for path in keySpace.ancestors { try client.ensure(path) }
         for directory in 0..<count { try client.ensure(keySpace.directoryPath(directory)) }

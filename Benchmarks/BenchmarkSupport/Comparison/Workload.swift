@@ -1,7 +1,7 @@
 /// A request type and its concurrency.
 ///
 /// `set/16x8` keeps 8 sets in flight on each of 16 connections. `set/16x8/1024` uses 1024-byte values. `set/16x8@5000`
-/// sends 5000 sets per second, with at most 8 in flight per connection.
+/// sends 5000 sets per second, with at most 8 in flight per connection. A workload file can replace the kind.
 package struct Workload: Sendable, Equatable, CustomStringConvertible {
     package enum Kind: String, Sendable, CaseIterable {
         case set, get
@@ -14,10 +14,12 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
         /// As many gets as sets.
         case half
         case exists, list, multi, create, sequential, delete
+        /// The operations of a workload file.
+        case file
 
         /// True for kinds that create their own znodes and delete them afterwards.
         package var grows: Bool { self == .create || self == .sequential || self == .delete }
-        var writes: Bool { self != .get && self != .exists && self != .list }
+        var isZipf: Bool { self == .zipf || self == .zipfSet }
     }
 
     package static let valueByteCountMax = 64 << 20
@@ -34,6 +36,9 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
     package var childCount: Int?
     /// The request rate of an open loop, or nil for a closed loop.
     package var ratePerSecond: Int?
+    package private(set) var file: WorkloadFile?
+
+    var writes: Bool { file?.weights.keys.contains(where: \.isWrite) ?? ![.get, .exists, .list].contains(kind) }
 
     package init(_ kind: Kind, _ connectionCount: Int, _ outstandingCount: Int, valueByteCount: Int? = nil) {
         self.kind = kind
@@ -45,20 +50,30 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
     /// Parses the format of `description`, such as `set/16x8` or `set/16x8/1024`.
     package init(parsing text: String) throws {
         let halves = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
-        let parts = halves[0].split(separator: "/", omittingEmptySubsequences: false)
+        var parts = halves[0].split(separator: "/", omittingEmptySubsequences: false)
+        var file: WorkloadFile?
+        let isBuiltIn = BuiltInWorkloads.names.contains(String(parts[0]))
+        if let end = parts.lastIndex(where: { $0.hasSuffix(".workload") }) ?? (isBuiltIn ? 0 : nil) {
+            let found = try WorkloadFile.load(parts[...end].joined(separator: "/"))
+            parts.replaceSubrange(...end, with: [Kind.file.rawValue[...]])
+            if parts.count == 1 { parts.append("\(found.sessionCount)x\(found.outstandingCount)") }
+            file = found
+        }
         let shape = (parts.dropFirst().first ?? "").split(separator: "x")
         let size = parts.count == 3 ? Int(parts[2]) : nil
         guard 2...3 ~= parts.count, parts.count == 2 || 8...1_000_000 ~= size ?? 0,
             let kind = Kind(rawValue: String(parts[0])), shape.count == 2,
             let connections = Int(shape[0]), let outstanding = Int(shape[1]), 1...10_000 ~= connections,
-            1...10_000 ~= outstanding
+            1...10_000 ~= outstanding, kind != .file || file != nil && size == nil
         else {
-            let kinds = Kind.allCases.map(\.rawValue).joined(separator: ", ")
+            let kinds = Kind.allCases.filter { $0 != .file }.map(\.rawValue).joined(separator: ", ")
             throw BenchmarkError(
                 "'\(text)' is not a workload: use KIND/CONNECTIONSxOUTSTANDING[/BYTES], such as set/16x8 or"
-                    + " set/16x8/1024; BYTES is 8 to 1,000,000, and KIND is one of \(kinds)")
+                    + " set/16x8/1024; BYTES is 8 to 1,000,000, and KIND is one of \(kinds); or use FILE.workload or one of"
+                    + " \(BuiltInWorkloads.names.joined(separator: ", ")), without BYTES")
         }
         self.init(kind, connections, outstanding, valueByteCount: kind == .list ? nil : size)
+        self.file = file
         if kind == .list { childCount = size ?? 100 }
         guard halves.count == 2 else { return }
         guard let rate = Int(halves[1]), 1...Self.ratePerSecondMax ~= rate, !kind.grows else {
@@ -82,13 +97,14 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
     package func check(_ recipes: [ServerRecipe], usualByteCount: Int) throws {
         let getsValues = [.get, .mixed, .zipf].contains(kind)
         if recipes.contains(where: \.isEtcd) {
-            guard getsValues || kind == .set, ratePerSecond == nil,
-                max(usualByteCount, valueByteCount ?? 0) <= Self.etcdValueByteCountMax
+            guard file?.runsOnEtcd ?? ((getsValues || kind == .set) && ratePerSecond == nil),
+                file?.valueByteCounts?.upperBound ?? max(usualByteCount, valueByteCount ?? 0)
+                    <= Self.etcdValueByteCountMax
             else {
                 throw BenchmarkError(
                     """
-                    cannot run \(self): etcd supports only closed loops of set, get, mixed and zipf, with \
-                    values of
+                    cannot run \(self): etcd supports only closed loops of set, get, mixed and zipf, and workload \
+                    files of get, set and create without watches or ephemerals, with values of
                     """
                         + " up to \(Self.etcdValueByteCountMax) bytes; remove etcd from --servers")
             }
@@ -101,14 +117,15 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
                 workload
                 """)
         }
-        if [.list, .multi, .sequential].contains(kind) || valueByteCount ?? usualByteCount > 260_000 {
+        if [.list, .multi, .sequential, .file].contains(kind) || valueByteCount ?? usualByteCount > 260_000 {
             throw BenchmarkError("the floor server does not support \(self); remove floor from --servers")
         }
     }
 
     package var description: String {
         let size = (childCount ?? valueByteCount).map { "/\($0)" } ?? ""
-        return "\(kind.rawValue)/\(connectionCount)x\(outstandingCount)\(size)\(ratePerSecond.map { "@\($0)" } ?? "")"
+        return
+            "\(file?.name ?? kind.rawValue)/\(connectionCount)x\(outstandingCount)\(size)\(ratePerSecond.map { "@\($0)" } ?? "")"
     }
 
     /// The default workloads for a standalone server.
@@ -131,7 +148,7 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
             switch kind {
             case .set, .zipfSet: .uniform(readShare: 0)
             case .half: .uniform(readShare: 0.5)
-            case .get: .uniform(readShare: 1)
+            case .get, .file: .uniform(readShare: 1)
             case .mixed, .zipf: .uniform(readShare: 0.9)
             case .exists: .random(.exists)
             case .list: .random(.list)
@@ -147,7 +164,7 @@ package struct Workload: Sendable, Equatable, CustomStringConvertible {
         }
         var plan = LoadPlan(addresses: addresses, keySpace: space, choice: choice)
         plan.ratePerSecond = ratePerSecond
-        plan.isZipf = kind == .zipf || kind == .zipfSet
+        plan.isZipf = kind.isZipf
         plan.connectionCount = connectionCount
         plan.outstandingCount = outstandingCount
         return plan

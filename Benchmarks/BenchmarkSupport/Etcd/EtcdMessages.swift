@@ -4,7 +4,11 @@
 struct EtcdMessages {
     static let range = "/etcdserverpb.KV/Range"
     static let put = "/etcdserverpb.KV/Put"
+    static let delete = "/etcdserverpb.KV/DeleteRange"
+    static let transaction = "/etcdserverpb.KV/Txn"
     static let status = "/etcdserverpb.Maintenance/Status"
+    /// The field that lets a member answer a range request from its own copy.
+    static let serializable: [UInt8] = [7 << 3, 1]
 
     private let paths: PathComposer
     private let template: [UInt8]

@@ -4,7 +4,7 @@ import Glibc
 
 /// One load generator thread for etcd. It runs a closed loop like `LoadWorker`, but accepts responses in any order.
 ///
-/// It supports random gets and sets, and a single pass over all keys.
+/// It supports random gets and sets.
 final class EtcdWorker {
     private struct Request {
         var key: Int
@@ -19,8 +19,6 @@ final class EtcdWorker {
     /// The requests in flight, indexed by connection and then by stream.
     private var inFlight: [[Int: Request]]
     private var inFlightCount = 0
-    /// The next key of each connection during a pass.
-    private var nextKeys: [Int]
     private var generator: SplitMix64
     private var revision: UInt64 = 0
     private var result = LoadResult()
@@ -28,7 +26,7 @@ final class EtcdWorker {
 
     /// Runs a plan to completion.
     static func run(_ plan: LoadPlan, atStart: () -> Void, atEnd: () -> Void) throws -> LoadResult {
-        guard !plan.hasOwnDirectories else { throw BenchmarkError("etcd supports only get and set workloads") }
+        guard plan.isUniform else { throw BenchmarkError("etcd supports only get and set workloads") }
         let count = min(plan.threadCount, plan.connectionCount)
         let workers = try (0..<count).map { number in
             try EtcdWorker(plan, plan.connectionCount * number / count..<plan.connectionCount * (number + 1) / count)
@@ -52,7 +50,6 @@ final class EtcdWorker {
         messages = EtcdMessages(plan.keySpace, valueByteCount: plan.valueByteCount)
         connections = try numbers.map { try EtcdConnection(plan.addresses[$0 % plan.addresses.count]) }
         inFlight = numbers.map { _ in [:] }
-        nextKeys = Array(numbers)
         generator = SplitMix64(seed: plan.seed &+ UInt64(numbers.lowerBound) &* 0x9E37_79B9)
     }
 
@@ -65,7 +62,7 @@ final class EtcdWorker {
         }
         var events = [benchmark_poll_event](repeating: benchmark_poll_event(), count: 256)
         let startedAt = monotonicNanoseconds()
-        let deadline = plan.isUniform ? startedAt + plan.durationNanoseconds : .max
+        let deadline = startedAt + plan.durationNanoseconds
         var lastReplyAt = startedAt
         for index in connections.indices { try send(plan.outstandingCount, on: index) }
         while inFlightCount > 0 {
@@ -84,7 +81,7 @@ final class EtcdWorker {
                 throw BenchmarkError.stall(seconds: silence, inFlightCount: inFlightCount)
             }
         }
-        result.elapsedNanoseconds = (plan.isUniform ? deadline : lastReplyAt) - startedAt
+        result.elapsedNanoseconds = plan.durationNanoseconds
     }
 
     private func accept(_ answer: ProtobufMessage, stream: Int, on index: Int, at now: UInt64) throws {
@@ -105,10 +102,12 @@ final class EtcdWorker {
     /// Sends up to `wanted` requests, together with any pending control frames.
     private func send(_ wanted: Int, on index: Int) throws {
         var streams: [Int] = []
-        while streams.count < wanted, let request = next(on: index) {
+        for _ in 0..<wanted {
+            let request = next()
+            var message = messages.request(key: request.key, isRead: request.isRead)
+            if request.isRead && plan.readsLocally { message += EtcdMessages.serializable }
             let stream = try connections[index].channel.call(
-                request.isRead ? EtcdMessages.range : EtcdMessages.put,
-                messages.request(key: request.key, isRead: request.isRead))
+                request.isRead ? EtcdMessages.range : EtcdMessages.put, message)
             inFlight[index][stream] = request
             streams.append(stream)
         }
@@ -118,15 +117,10 @@ final class EtcdWorker {
         try connections[index].flush()
     }
 
-    private func next(on index: Int) -> Request? {
-        if plan.isUniform {
-            let random = generator.next()
-            return Request(
-                key: Int(plan.key(random)),
-                isRead: UInt32(truncatingIfNeeded: random) < plan.readThreshold, knownRevision: revision)
-        }
-        guard nextKeys[index] < plan.keySpace.keyCount else { return nil }
-        defer { nextKeys[index] += plan.keyStride }
-        return Request(key: nextKeys[index], isRead: !plan.passOperation.isWrite, knownRevision: revision)
+    private func next() -> Request {
+        let random = generator.next()
+        let isRead = UInt32(truncatingIfNeeded: random) < plan.readThreshold
+        return Request(
+            key: Int(plan.key(random)), isRead: isRead, knownRevision: isRead && plan.readsLocally ? 0 : revision)
     }
 }

@@ -2,7 +2,7 @@ import ToolOutput
 
 /// Measures the project's performance goals. The first recipe must be aviaryd.
 extension Experiment {
-    private typealias Row = (workload: Workload, figure: String, references: [ServerRecipe], limit: Goal.Limit)
+    typealias Row = (workload: Workload, figure: String, references: [ServerRecipe], limit: Goal.Limit)
 
     private var zooKeepers: [ServerRecipe] { Array(recipes.dropFirst()) }
 
@@ -57,10 +57,7 @@ extension Experiment {
     }
 
     package func goalsOfCluster() throws -> Findings {
-        var cluster = self
-        for index in recipes.indices { cluster.recipes[index].replicaCount = 3 }
-        cluster.options.placement = .spread
-        var findings = try cluster.evaluate(
+        var findings = try replicated(3).evaluate(
             "three servers",
             [
                 (Workload(.set, 1, 1), "p50", zooKeepers, .atMost(0.5)),
@@ -110,10 +107,13 @@ extension Experiment {
         return findings
     }
 
-    private func evaluate(_ title: String, _ rows: [Row]) throws -> Findings {
+    /// Runs the workloads of the rows, and adds a goal for each row that has a reference.
+    func evaluate(_ title: String, _ rows: [Row], measuresFreshness: Bool = true) throws -> Findings {
         let workloads = rows.reduce(into: [Workload]()) { if !$0.contains($1.workload) { $0.append($1.workload) } }
-        var findings = try compare(workloads, title: title)
-        for row in rows { evaluate(&findings, "\(title), \(row.workload)", row.figure, row.references, row.limit) }
+        var findings = try compare(workloads, title: title, measuresFreshness: measuresFreshness)
+        for row in rows where !row.references.isEmpty {
+            evaluate(&findings, "\(title), \(row.workload)", row.figure, row.references, row.limit)
+        }
         return findings
     }
 

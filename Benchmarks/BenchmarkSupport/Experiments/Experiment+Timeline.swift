@@ -36,6 +36,8 @@ extension Experiment {
             for figure in found.figures {
                 all.add(figure.subject, figure.server, figure.name, figure.unit, figure.rounds)
             }
+            all.addConditions(of: found)
+            all.notes = (all.notes + found.notes).distinct
             if round == options.roundCount - 1 { all.charts += found.charts }
         }
         return all

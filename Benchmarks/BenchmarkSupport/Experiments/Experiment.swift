@@ -21,29 +21,47 @@ package struct Experiment {
         defer { comparison.stop() }
         try comparison.prepare(recipes)
         var findings = Findings()
-        findings.notes = comparison.servers.compactMap { server in server.negotiatedTLS.map { "\(server.name): \($0)" }
-        }
+        findings.notes = comparison.notes
         try body(comparison, &findings)
+        let trees = try workloads.map(comparison.label).distinct.joined(separator: "; ")
+        for subject in findings.figures.map(\.subject)
+        where !trees.isEmpty && findings.trees?[subject] == nil && subject != Findings.freshnessSubject {
+            findings.label(subject, tree: trees)
+        }
         return findings
     }
 
     /// Runs workloads on all servers, and names each case `TITLE, WORKLOAD`. For a single writer on a cluster, it also
     /// measures `MinimalQuorum` and reports it as the server `floor`.
-    func compare(_ workloads: [Workload], title: String) throws -> Findings {
+    func compare(_ workloads: [Workload], title: String, measuresFreshness: Bool = true) throws -> Findings {
         try withServers(for: workloads) { comparison, findings in
             for workload in workloads {
                 var bare: [Double] = []
                 let outcome = try comparison.run(workload) {
                     guard recipes[0].replicaCount > 1, workload == Workload(.set, 1, 1) else { return }
-                    let times = try MinimalQuorum.measure(directory: directory, nanoseconds: options.roundNanoseconds)
+                    let times = try MinimalQuorum.measure(
+                        directory: directory, nanoseconds: options.roundNanoseconds, delays: recipes[0].delays)
                     bare.append(Double(times.percentile(0.5)))
                 }
                 findings.add(outcome, of: recipes, as: "\(title), \(workload)")
                 if !bare.isEmpty { findings.add("\(title), \(workload)", "floor", "p50", .nanoseconds, bare) }
                 findings.plotPercentiles(outcome, of: recipes, as: "\(title), \(workload)")
             }
-            try findings.addFreshness(comparison)
+            if measuresFreshness { try findings.addFreshness(comparison) }
         }
+    }
+
+    /// Returns a copy whose servers are clusters, with connections spread over the replicas.
+    func replicated(_ count: Int) -> Experiment {
+        var cluster = self
+        for index in recipes.indices { cluster.recipes[index].replicaCount = count }
+        cluster.options.placement = .spread
+        return cluster
+    }
+
+    /// Returns a copy with only some of the servers.
+    func keeping(_ isKept: (ServerRecipe) -> Bool) -> Experiment {
+        Experiment(recipes.filter(isKept), options, directory: directory)
     }
 
     /// Returns a copy whose servers have additional `zoo.cfg` settings.

@@ -5,26 +5,36 @@ extension Findings {
     /// Adds the results of one workload on all servers, and any warnings about their reliability.
     package mutating func add(_ outcome: ServerComparison.Outcome, of recipes: [ServerRecipe], as subject: String) {
         for (recipe, rounds) in zip(recipes, outcome.rounds) { add(subject, recipe.name, rounds) }
-        let doubts = ComparisonReport(recipes).notes(outcome)
+        label(subject, tree: outcome.tree)
+        for (recipe, warmUp) in zip(recipes, outcome.warmUps) where recipe.needsLongWarmUp && !warmUp.isSteady {
+            warn("\(recipe.name) was not steady after a warm-up, so it may appear too slow; raise --warm-up-seconds")
+        }
+        let doubts = outcome.backgroundWork + ComparisonReport(recipes).notes(outcome)
         if !doubts.isEmpty { notes.append("\(subject): \(doubts.joined(separator: "; "))") }
     }
 
     /// Adds the results of one server. Costs are per write, or per read for a read-only workload. Unknown values are
     /// omitted.
     mutating func add(_ subject: String, _ server: String, _ rounds: [RoundResult]) {
-        var metrics: [(String, RoundResult.Metric, Figure.Unit)] = [
-            ("rate", .rate, .perSecond), ("p50", .p50, .nanoseconds), ("p99", .p99, .nanoseconds),
-            ("p99.9", .p999, .nanoseconds),
-        ]
+        func put(_ name: String, _ unit: Figure.Unit, _ value: (RoundResult) -> Double) {
+            add(subject, server, name, unit, rounds.map(value))
+        }
+        put("rate", .perSecond) { $0.value(.rate) }
+        put("p50", .nanoseconds) { $0.value(.p50) }
+        put("p99", .nanoseconds) { $0.value(.p99) }
+        put("p99.9", .nanoseconds) { $0.value(.p999) }
         let usage = rounds.compactMap(\.server)
         if !usage.isEmpty {
-            metrics.append(("CPU each", .timePerWrite, .nanoseconds))
-            if rounds.allSatisfy({ $0.diskBytes != nil }) {
-                metrics.append(("written each", .diskBytesPerWrite, .bytes))
+            put("CPU each", .nanoseconds) { $0.value(.timePerWrite) }
+            put("written each", .bytes, \.serverBytesPerWrite)
+        }
+        if rounds.contains(where: { !$0.counters.isEmpty }) { put("syncs each", .count) { $0.value(.syncsPerWrite) } }
+        if rounds.contains(where: { $0.result.notificationCount > 0 }) {
+            put("notifications", .perSecond) {
+                Double($0.result.notificationCount) * 1e9 / Double($0.result.elapsedNanoseconds)
             }
         }
-        if rounds.contains(where: { !$0.counters.isEmpty }) { metrics.append(("syncs each", .syncsPerWrite, .count)) }
-        for (name, metric, unit) in metrics { add(subject, server, name, unit, rounds.map { $0.value(metric) }) }
+        checkNoise(rounds.map(\.otherCores))
         if !usage.isEmpty { add(subject, server, "memory", .bytes, usage.map { Double($0.residentBytes) }) }
     }
 

@@ -5,6 +5,11 @@ package struct Findings: Codable, Sendable {
     package var goals: [Goal] = []
     /// Context and warnings needed to interpret the results.
     package var notes: [String] = []
+    // These are optional, because older histories lack them.
+    /// The conditions that make the whole run unreliable.
+    package private(set) var warnings: [String]?
+    /// The tree size and key distribution of each case.
+    private(set) var trees: [String: String]?
 
     package init() {}
 
@@ -23,7 +28,27 @@ package struct Findings: Codable, Sendable {
         figures += other.figures
         charts += other.charts
         goals += other.goals
-        notes += other.notes
+        notes = (notes + other.notes).distinct
+        addConditions(of: other)
+    }
+
+    /// Adds only the warnings and tree labels of other findings.
+    mutating func addConditions(of other: Findings) {
+        for warning in other.warnings ?? [] { warn(warning) }
+        for (subject, tree) in other.trees ?? [:] { label(subject, tree: tree) }
+    }
+
+    mutating func warn(_ text: String) { warnings = ((warnings ?? []) + [text]).distinct }
+
+    mutating func label(_ subject: String, tree: String) { trees = (trees ?? [:]).merging([subject: tree]) { $1 } }
+
+    /// Warns if other load used too many cores in the median round.
+    mutating func checkNoise(_ otherCores: [Double]) {
+        let limit = ServerComparison.Options().othersMax
+        guard Spread(otherCores).median > limit else { return }
+        warn(
+            "noisy machine: other load used more than \(limit) cores during measurements; repeat the run on an idle machine"
+        )
     }
 
     /// Adds a goal for the per-round ratio of two series.
@@ -60,14 +85,16 @@ package struct Findings: Codable, Sendable {
         for subject in figures.map(\.subject).distinct {
             let own = figures.filter { $0.subject == subject }
             let names = own.map(\.name).distinct
-            let header = ["case", "server"] + names
+            let tree = trees?[subject]
+            let labels = tree.map { [subject, $0] } ?? [subject]
+            let header = (tree == nil ? ["case", "server"] : ["case", "tree", "server"]) + names
             let place = tables.firstIndex { $0.header == header } ?? tables.count
-            if place == tables.count { tables.append(TextTable(header, leftCount: 2)) }
+            if place == tables.count { tables.append(TextTable(header, leftCount: labels.count + 1)) }
             for (row, server) in own.map(\.server).distinct.enumerated() {
                 let cells = names.map { name in
                     own.first { $0.server == server && $0.name == name }.map { $0.unit.text($0.spread.median) } ?? "-"
                 }
-                tables[place].add([row == 0 ? subject : "", server] + cells)
+                tables[place].add(labels.map { row == 0 ? $0 : "" } + [server] + cells)
             }
         }
         return tables
@@ -76,7 +103,8 @@ package struct Findings: Codable, Sendable {
     /// The tables, notes and goals as text for a terminal.
     package var lines: [String] {
         let verdicts = goals.isEmpty ? [] : ["", Goal.table(goals).text]
-        return tables.flatMap { [$0.text, ""] } + notes.map { "note: \($0)" } + verdicts
+        let top: [String] = (warnings ?? []).flatMap { ["warning: \($0)", ""] } + tables.flatMap { [$0.text, ""] }
+        return top + notes.map { "note: \($0)" } + verdicts
     }
 }
 

@@ -34,6 +34,9 @@ package struct HistoryComparison: Encodable {
             if oldRun.machine != run.machine {
                 notes.append("the runs are from different machines, so only counts are comparable")
             }
+            if oldRun.findings.trees?[figure.subject] != run.findings.trees?[figure.subject] {
+                notes.append("the runs do not state the same tree size and key distribution; check --keys")
+            }
             notes += ["before: \(Self.origin(oldRun))", "after: \(Self.origin(run))"]
         }
         guard !changes.isEmpty else { throw BenchmarkError("the two histories have no result in common") }

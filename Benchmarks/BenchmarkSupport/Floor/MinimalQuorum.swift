@@ -9,9 +9,17 @@ package enum MinimalQuorum {
     private static let message = [UInt8](repeating: 7, count: LoopbackBaseline.messageByteCount)
 
     /// Returns the latencies from request to response.
-    package static func measure(directory: String, nanoseconds: UInt64) throws -> LatencyHistogram {
+    package static func measure(directory: String, nanoseconds: UInt64, delays: AddedDelays = AddedDelays()) throws
+        -> LatencyHistogram
+    {
         let logs = try ["leader", "follower"].map { try MinimalLog(path: "\(directory)/bare-\($0)") }
-        let (clients, peers) = (try Link(), try Link())
+        let (clients, peers) = (try Link(), try Link(delayMicroseconds: delays.linkMicroseconds))
+        let timers = try logs.map { _ in try PreciseTimer() }
+        func write(_ replica: Int) throws {
+            let delay = UInt64(delays.syncMicroseconds) * 1000
+            if delay > 0 { timers[replica].wait(until: monotonicNanoseconds() + delay) }
+            try logs[replica].write()
+        }
         var failures: [(any Error)?] = [nil, nil]
         let stop = StopFlag()
         var histogram = LatencyHistogram()
@@ -28,13 +36,13 @@ package enum MinimalQuorum {
                 {
                     try clients.far.awaitMessage()
                     try peers.near.sendAll(message)
-                    try logs[0].write()
+                    try write(0)
                     try peers.near.awaitMessage()
                     try clients.far.sendAll(message)
                 },
                 {
                     try peers.far.awaitMessage()
-                    try logs[1].write()
+                    try write(1)
                     try peers.far.sendAll(message)
                 },
             ]
@@ -59,10 +67,13 @@ package enum MinimalQuorum {
         let near: Socket
         let far: Socket
 
-        init() throws {
+        init(delayMicroseconds: Int = 0) throws {
             let (listener, port) = try Listener.open(port: 0)
             defer { close(listener) }
-            let connected = try Socket(connectingTo: ServerAddress(host: "127.0.0.1", port: port))
+            let relay =
+                try delayMicroseconds > 0 ? DelayedLink(to: port, roundTripMicroseconds: delayMicroseconds) : nil
+            defer { extendLifetime(relay) }
+            let connected = try Socket(connectingTo: ServerAddress(host: "127.0.0.1", port: relay?.port ?? port))
             let descriptor = accept(listener, nil, nil)
             guard descriptor >= 0 else { throw BenchmarkError.system("accept on", "127.0.0.1:\(port)") }
             Socket.disableDelay(descriptor)

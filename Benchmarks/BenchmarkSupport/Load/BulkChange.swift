@@ -28,11 +28,7 @@ enum BulkChange {
             rates.append(Double(range.count) * 1e9 / Double(monotonicNanoseconds() - startedAt))
         }
         try client.close()
-        for address in server.addresses.dropFirst() {
-            let other = try SimpleClient(address, replyMilliseconds: 300_000)
-            try other.sync()
-            try other.close()
-        }
+        try server.synchronize()
         return rates
     }
 

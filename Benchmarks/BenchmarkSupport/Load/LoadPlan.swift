@@ -1,5 +1,3 @@
-import Glibc
-
 /// The parameters of a load: request types, connections, duration and validation.
 package struct LoadPlan: Sendable {
     /// How requests are chosen.
@@ -17,9 +15,13 @@ package struct LoadPlan: Sendable {
         case sweep(Operation, counts: [Int])
     }
 
+    typealias Mix = (file: WorkloadFile, tree: TreeShape)
+
     package var addresses: [ServerAddress]
     package var keySpace: KeySpace
     package var choice: Choice
+    /// A workload file, which replaces `choice`. Only `MixWorker` can run it.
+    var mix: Mix?
     package var valueByteCount = 100
     package var connectionCount = 1
     /// Requests that each connection keeps in flight.
@@ -40,6 +42,8 @@ package struct LoadPlan: Sendable {
     package var checksContent = true
     /// If true, a `sync` precedes each read, and the pair counts as one request.
     package var syncsBeforeReads = false
+    /// If true, etcd's reads are serializable instead of linearizable.
+    var readsLocally = false
     /// If true, creating an existing znode counts as success.
     package var toleratesExisting = false
     /// If true, a disconnection ends the run instead of failing it. Used when the server is about to be killed.
@@ -75,9 +79,7 @@ extension LoadPlan {
     func key(_ random: UInt64) -> UInt32 {
         let count = UInt64(keySpace.keyCount)
         guard isZipf else { return UInt32(truncatingIfNeeded: ((random >> 32) &* count) >> 32) }
-        let rank = UInt64(pow(Double(count + 1), Double(random >> 32) / 0x1p32)) - 1
-        // Multiplying by a prime larger than any key count scatters the ranks, so that popular keys do not share pages.
-        return UInt32(rank &* 2_654_435_761 % count)
+        return UInt32(Zipf.key(random, among: keySpace.keyCount))
     }
 
     /// A random 32-bit number below this threshold selects a get.

@@ -21,6 +21,8 @@ package struct LoadResult: Sendable {
     package var createdCounts: [Int] = []
     /// The number of creates that found an existing znode.
     package var existingCount: UInt64 = 0
+    /// The number of watch notifications received.
+    var notificationCount: UInt64 = 0
     /// True when a connection ended before the run did.
     package var wasDisconnected = false
 
@@ -72,6 +74,7 @@ package struct LoadResult: Sendable {
         }
         sampledCount += other.sampledCount
         createdCounts += other.createdCounts
+        notificationCount += other.notificationCount
         existingCount += other.existingCount
         wasDisconnected = wasDisconnected || other.wasDisconnected
     }

@@ -29,6 +29,7 @@ package final class LoadRun {
     ) throws -> LoadRun {
         guard plan.connectionCount >= 1, plan.outstandingCount >= 1, plan.threadCount >= 1, !plan.addresses.isEmpty
         else { throw BenchmarkError("a load needs at least one server, connection, outstanding request and thread") }
+        guard plan.mix == nil else { throw BenchmarkError("this command does not support workload files") }
         let run = LoadRun(plan)
         _ = benchmark_raise_file_limit()
         try run.openSessions()

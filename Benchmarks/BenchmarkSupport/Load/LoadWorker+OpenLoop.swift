@@ -6,18 +6,16 @@ import Glibc
 extension LoadWorker {
     static let timerToken = UInt32.max
     /// The minimum interval between timer wake-ups. Measured latencies can include this delay.
-    private static let tickNanosecondsMin: UInt64 = 50_000
+    static let tickNanosecondsMin: UInt64 = 50_000
     /// The time after the deadline during which the server may still catch up.
-    private static let graceNanoseconds: UInt64 = 1_000_000_000
+    static let graceNanoseconds: UInt64 = 1_000_000_000
 
     mutating func openLoop(ratePerSecond: Int) throws {
         let schedule = Schedule(
             startedAt: startedAt, ratePerSecond: ratePerSecond, connectionCount: plan.connectionCount)
         self.schedule = schedule
-        let timer = benchmark_timer_create()
-        guard timer >= 0 else { throw BenchmarkError.system("timerfd_create", "") }
-        defer { close(timer) }
-        _ = benchmark_poll_watch(poll, timer, Self.timerToken, UInt32(BENCHMARK_POLL_READABLE), 1)
+        let timer = try PreciseTimer()
+        _ = benchmark_poll_watch(poll, timer.descriptor, Self.timerToken, UInt32(BENCHMARK_POLL_READABLE), 1)
         var tickAt: UInt64 = 0
         while !result.wasDisconnected {
             let now = monotonicNanoseconds()
@@ -30,7 +28,7 @@ extension LoadWorker {
                     next = min(next, schedule.dueAt(schedule.dueCount(connection: number, at: now), connection: number))
                 }
                 tickAt = now < deadline ? max(next, now + Self.tickNanosecondsMin) : .max
-                benchmark_timer_set(timer, tickAt == .max ? 0 : tickAt)
+                timer.set(tickAt == .max ? nil : tickAt)
             }
             if tickAt == .max && inFlightCount == 0 { return countUnsent(schedule, at: now) }
             try turn()

@@ -1,6 +1,6 @@
 import Glibc
 
-/// A POSIX thread that runs one closure to its end and must be joined.
+/// A POSIX thread that runs one closure to its end and must be joined or detached.
 final class WorkerThread {
     private final class Body {
         let run: () -> Void
@@ -31,4 +31,7 @@ final class WorkerThread {
 
     /// Waits for the closure to return.
     func join() { pthread_join(thread, nil) }
+
+    /// Lets the thread finish on its own.
+    func detach() { pthread_detach(thread) }
 }

@@ -16,6 +16,11 @@ package enum Format {
         return "\(sign)\(whole).\(String(repeating: "0", count: places - fraction.count))\(fraction)"
     }
 
+    /// Formats a count with thousands separators.
+    static func count(_ value: Int) -> String {
+        value < 1000 ? "\(value)" : "\(count(value / 1000)),\(String(1000 + value % 1000).dropFirst())"
+    }
+
     /// Formats nanoseconds as a time with about three significant digits.
     package static func time(_ nanoseconds: Double) -> String {
         switch nanoseconds {

@@ -41,10 +41,14 @@ struct ChartDrawing {
 
     private var markNames: [String] { chart.marks.map(\.name).distinct }
 
+    static func color(of server: String, among servers: [String]) -> String {
+        colors[(servers.firstIndex(of: server) ?? 0) % colors.count]
+    }
+
     private func stroke(ofServer name: String) -> String {
-        let (lap, index) = (servers.firstIndex(of: name) ?? 0).quotientAndRemainder(dividingBy: Self.colors.count)
-        return
-            "stroke='\(Self.colors[index])' stroke-width='2' stroke-dasharray='\(Self.dashes[lap % Self.dashes.count])'"
+        let lap = (servers.firstIndex(of: name) ?? 0) / Self.colors.count
+        let color = Self.color(of: name, among: servers)
+        return "stroke='\(color)' stroke-width='2' stroke-dasharray='\(Self.dashes[lap % Self.dashes.count])'"
     }
 
     private func stroke(ofMark name: String) -> String {

@@ -1,5 +1,15 @@
 /// A self-contained HTML report. For each title, it shows the latest run recorded in its directory.
 package struct ReportPage {
+    /// Explanations of the terms in the tables.
+    static let terms = [
+        "The workload set/16x8 keeps 8 sets in flight on each of 16 connections. “Mixed” is nine gets for each set.",
+        "“Rate” is throughput, and “old values” is the share of stale reads. “Hot keys” marks a tree that fits in every cache.",
+        "Columns that end in “each” are costs per write, or per read for a read-only workload, summed over the "
+            + "server’s processes.",
+        "The baseline “floor” is a minimal program without a tree. It receives a request, syncs a write to a log, and "
+            + "replies. For a cluster, it also waits for one follower. It shows what this machine’s network and disk allow.",
+    ]
+
     package let path: String
     private let runsPath: String
 
@@ -20,7 +30,9 @@ package struct ReportPage {
 
     private static func html(_ runs: [RunRecord]) -> String {
         // The palette is small, so assign colors to the most frequently charted servers first.
-        let drawn = runs.flatMap(\.findings.charts).flatMap(\.lines).map(\.name)
+        let drawn =
+            runs.flatMap(\.findings.charts).flatMap(\.lines).map(\.name)
+            + runs.flatMap(\.findings.figures).map(\.server).distinct
         let servers = drawn.distinct.map { name in (name, drawn.count { $0 == name }) }.sorted { $0.1 > $1.1 }.map(\.0)
         let machine = runs.first?.machine ?? []
         let links = runs.enumerated().map { "<a href='#run\($0)'>\($1.title.escaped)</a>" }
@@ -30,15 +42,37 @@ package struct ReportPage {
             <html lang='en'><head><meta charset='utf-8'><meta name='viewport' content='width=device-width, initial-scale=1'>
             <title>Aviary benchmarks</title><style>\(style)</style></head><body>
             <h1>Aviary benchmarks</h1>
+            \(warnings(runs))
             \(aside(machine))
-            <p>Tables show the median of all rounds. The workload <code>set/16x8</code> keeps 8 sets in flight on each
-            of 16 connections. “Rate” is throughput. Columns that end in “each” are costs per write, or per read for a
-            read-only workload. “Old values” is the share of stale reads. The server “floor” is a minimal baseline that
-            does only the unavoidable work.</p>
+            <h2>Summary</h2>
+            \(runs.map { summary($0, servers) }.joined(separator: "\n"))
+            <p class='aside'>Bars show throughput. Each ratio is the first server’s throughput divided by that row’s.
+            Bars, ratios and tables show the median of all rounds.</p>
+            <ul class='aside'>\(terms.map { "<li>\($0.escaped)</li>" }.joined())</ul>
             <nav>\(links.joined())</nav>
             \(sections.joined(separator: "\n"))
             </body></html>
 
+            """
+    }
+
+    private static func warnings(_ runs: [RunRecord]) -> String {
+        runs.flatMap { $0.findings.warnings ?? [] }.distinct.map { warning in
+            let titles = runs.filter { $0.findings.warnings?.contains(warning) == true }.map(\.title).joined(
+                separator: ", ")
+            return
+                "<p class='warning' role='alert'><strong>Warning</strong> (\(titles.escaped)): \(warning.escaped)</p>"
+        }.joined()
+    }
+
+    private static func summary(_ run: RunRecord, _ servers: [String]) -> String {
+        let (throughput, goals) = (ThroughputSummary(run.findings), run.findings.goals)
+        var sentences = throughput.sentences
+        if !goals.isEmpty { sentences.append("Goals met: \(goals.count(where: \.holds)) of \(goals.count).") }
+        if sentences.isEmpty { sentences = ["No throughput comparison or goal; see the tables below."] }
+        return """
+            <p><strong>\(run.title.escaped):</strong> \(sentences.joined(separator: " ").escaped)</p>
+            <div class='charts'>\(throughput.html(servers: servers))</div>
             """
     }
 
@@ -94,7 +128,12 @@ package struct ReportPage {
         th, td { padding: .2em .7em; text-align: right; white-space: nowrap }
         th { background: #8882 }
         .first { border-top: 1px solid #8884 }
-        .name { text-align: left }
+        .name { text-align: left; white-space: normal; min-width: 8em }
+        .warning { padding: .6em 1em; border-left: 5px solid #d55e00; background: #d55e0022 }
+        .bars { display: grid; grid-template-columns: 8.5em 1fr 5em 4em; gap: .2em .5em; align-items: center; font-size: 13px }
+        .bars span { overflow-wrap: anywhere }
+        .bars span:nth-child(4n + 3), .bars span:nth-child(4n) { text-align: right }
+        .bars i { display: block; height: 1.1em; min-width: 1px; print-color-adjust: exact }
         .missed { color: #d55e00; font-weight: 600 }
         """
 }

@@ -9,6 +9,7 @@ package final class MeasuredServer {
     /// The TLS address of each replica, keyed by its plaintext port. Counters are read from the plaintext port.
     private var secureAddresses: [UInt16: ServerAddress] = [:]
     private var children: [ChildProcess] = []
+    private var links: [DelayedLink] = []
     private var commands: [(path: String, arguments: [String], log: String)] = []
     let directory: String
 
@@ -23,10 +24,14 @@ package final class MeasuredServer {
         } else {
             ScratchDirectory.remove(directory)
             try ScratchDirectory.make(directory)
-            let clientPorts = try Listener.freePorts(recipe.replicaCount * 4)
+            let clientPorts = try Listener.freePorts(recipe.replicaCount * 5)
             let tls = try recipe.tls.map { try TLSClient($0, directory: directory) }
             let peerPorts = Array(clientPorts.dropFirst(recipe.replicaCount))
             addresses = clientPorts.prefix(recipe.replicaCount).map { ServerAddress(host: "127.0.0.1", port: $0) }
+            let linkPorts = try openLinks(peerPorts)
+            let delay = recipe.delays.syncMicroseconds
+            let slowDisk = try delay > 0 ? Interposer.slowDisk(microseconds: delay, directory: directory) : nil
+            let wrapper = (slowDisk?.loaded(into: recipe) ?? recipe).wrapper
             for replica in 1...recipe.replicaCount {
                 let own = "\(directory)/\(replica)"
                 try ScratchDirectory.make("\(own)/data")
@@ -34,7 +39,8 @@ package final class MeasuredServer {
                     try TextFile.write("\(replica)\n", to: "\(own)/data/myid")
                 }
                 var text = recipe.configuration(
-                    directory: own, replica: replica, clientPorts: clientPorts, peerPorts: peerPorts)
+                    directory: own, replica: replica, clientPorts: clientPorts, peerPorts: peerPorts,
+                    linkPorts: linkPorts)
                 if let tls {
                     var secure = ServerAddress(host: "127.0.0.1", port: clientPorts[clientPorts.count - replica])
                     secure.tls = tls
@@ -44,7 +50,7 @@ package final class MeasuredServer {
                 try TextFile.write(text, to: "\(own)/\(recipe.configurationName)")
                 let (path, arguments) = try recipe.command(
                     directory: own, port: clientPorts[replica - 1], tool: ScratchDirectory.ownProgram)
-                let words = (recipe.wrapper.isEmpty ? [] : ["/usr/bin/env"] + recipe.wrapper) + [path] + arguments
+                let words = (wrapper.isEmpty ? [] : ["/usr/bin/env"] + wrapper) + [path] + arguments
                 commands.append((words[0], Array(words.dropFirst()), "\(own)/output.log"))
             }
             try launch()
@@ -54,6 +60,35 @@ package final class MeasuredServer {
     }
 
     deinit { stop(removingData: false) }
+
+    /// Returns the port at which each replica's peers reach it, which is that of a relay if links are delayed.
+    ///
+    /// - Parameter ports: two ports for each replica, followed by one for each relay.
+    private func openLinks(_ ports: [UInt16]) throws -> [UInt16] {
+        let (count, delay) = (recipe.replicaCount, recipe.delays.linkMicroseconds)
+        guard delay > 0 else { return (0..<count).map { ports[2 * $0] } }
+        links = try (0..<count).map {
+            try DelayedLink(port: ports[2 * count + $0], to: ports[2 * $0], roundTripMicroseconds: delay)
+        }
+        return links.map(\.port)
+    }
+
+    /// The version of a peer, the TLS parameters, and any added delays.
+    var notes: [String] {
+        [version.map { "\(name): version \($0)" }, negotiatedTLS.map { "\(name): \($0)" }, recipe.delays.note]
+            .compactMap { $0 }
+    }
+
+    private var version: Substring? {
+        let text: String?
+        if recipe.isEtcd {
+            let field = try? EtcdConnection(addresses[0]).call(EtcdMessages.status, []).part(2)
+            text = field.map { String(decoding: $0.bytes, as: UTF8.self) }
+        } else {
+            text = recipe.isZooKeeper ? try? SimpleClient.ask(addresses[0], word: "srvr") : nil
+        }
+        return text?.drop { !$0.isNumber }.prefix { $0.isNumber || $0 == "." }
+    }
 
     /// Throws if aviaryd ignored a setting. It only warns about unknown keys, so the wrong configuration would be
     /// measured.
@@ -92,14 +127,45 @@ package final class MeasuredServer {
     /// exclude handshakes.
     func run(_ plan: LoadPlan, atStart: () -> Void = {}, atEnd: () -> Void = {}) throws -> LoadResult {
         let result =
-            try recipe.isEtcd
-            ? EtcdWorker.run(plan, atStart: atStart, atEnd: atEnd)
-            : LoadRun.start(plan, atStart: atStart).finish(atEnd: atEnd)
+            if let mix = plan.mix {
+                try MixWorker.run(plan, mix, isEtcd: recipe.isEtcd, atStart: atStart, atEnd: atEnd)
+            } else if recipe.isEtcd {
+                try EtcdWorker.run(plan, atStart: atStart, atEnd: atEnd)
+            } else {
+                try LoadRun.start(plan, atStart: atStart).finish(atEnd: atEnd)
+            }
+        try check(result)
+        return result
+    }
+
+    /// Throws if a load's result is invalid, because a replica exited or the added delays had no effect.
+    func check(_ result: LoadResult) throws {
+        try recipe.delays.check(result.writes)
         // A replica without clients could crash unnoticed, which would give the others more of the machine.
         for child in children where !child.isRunning {
             throw BenchmarkError("a server process exited under load; last output:\n\(child.outputTail)")
         }
-        return result
+    }
+
+    /// Waits until every replica has applied all acknowledged writes.
+    func synchronize() throws {
+        for address in addresses where addresses.count > 1 {
+            let client = try SimpleClient(address, replyMilliseconds: 300_000)
+            try client.sync()
+            try client.close()
+        }
+    }
+
+    /// Deletes all but ZooKeeper's three newest snapshots. Its own purge runs at most hourly, so the snapshots of a large
+    /// tree would fill the disk.
+    func purgeSnapshots() {
+        for index in children.indices where recipe.isZooKeeper {
+            let folder = "\(dataDirectory(index))/version-2"
+            let names = ScratchDirectory.names(in: folder).filter { $0.hasPrefix("snapshot.") }
+            for name in names.sorted(by: { ($0.count, $0) < ($1.count, $1) }).dropLast(3) {
+                unlink("\(folder)/\(name)")
+            }
+        }
     }
 
     /// Runs a load for as long as `body` takes, regardless of the plan's duration.
@@ -154,10 +220,12 @@ package final class MeasuredServer {
         do { return try body() } catch { throw BenchmarkError(name, error) }
     }
 
-    func killLeader() throws {
-        let leader = try plainPlace(.leader)
-        for (address, child) in zip(addresses, children) where leader.contains(address) { child.kill() }
-    }
+    func leaderIndex() throws -> Int { addresses.firstIndex(of: try plainPlace(.leader)[0]) ?? 0 }
+
+    /// Kills the replica at an index of `addresses` with SIGKILL.
+    func kill(_ index: Int) { children[index].kill() }
+
+    func killLeader() throws { kill(try leaderIndex()) }
 
     /// Starts the processes, without waiting for them.
     package func launch() throws {
@@ -304,7 +372,7 @@ package final class MeasuredServer {
         if recipe.isEtcd || removingData { kill() }
         for child in children { child.terminate() }
         let hadChildren = !commands.isEmpty
-        children = []
+        (children, links) = ([], [])
         if removingData && hadChildren { ScratchDirectory.remove(directory) }
     }
 }

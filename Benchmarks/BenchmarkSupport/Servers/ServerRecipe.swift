@@ -8,8 +8,8 @@ package struct ServerRecipe: Sendable {
         case zooKeeper(isTuned: Bool)
         /// The server of this project.
         case aviaryd(path: String, arguments: [String])
-        /// etcd with its default settings. It uses gRPC instead of the ZooKeeper protocol.
-        case etcd(path: String)
+        /// etcd with either default or tuned settings. It uses gRPC instead of the ZooKeeper protocol.
+        case etcd(path: String, isTuned: Bool = false)
         /// This tool's minimal baseline server.
         case floor
         /// An external server. This tool neither starts nor stops it, and cannot measure its resource use.
@@ -35,6 +35,7 @@ package struct ServerRecipe: Sendable {
     package var classPath: String?
     /// ZooKeeper's maximum heap size, or nil to keep the default.
     var heapMebibytes: Int?
+    package var delays = AddedDelays()
 
     package init(name: String, program: Program) {
         self.name = name
@@ -51,24 +52,38 @@ package struct ServerRecipe: Sendable {
     }
 
     /// True for an aviaryd or ZooKeeper that this tool starts. Such a server has sessions and can be killed.
-    package var isManagedZnodeServer: Bool { isAviary || needsLongWarmUp }
+    package var isManagedZnodeServer: Bool { isAviary || isZooKeeper }
 
     package var isEtcd: Bool {
         if case .etcd = program { return true }
         return false
     }
 
+    /// A tuned etcd answers reads from its local copy, like ZooKeeper and Aviary.
+    var isTunedEtcd: Bool {
+        if case .etcd(_, isTuned: true) = program { return true }
+        return false
+    }
+
+    /// True for a server that is already running.
+    package var isExternal: Bool {
+        if case .running = program { return true }
+        return false
+    }
+
     var configurationName: String { isEtcd ? "etcd.yaml" : "zoo.cfg" }
 
     /// True for ZooKeeper, whose throughput rises for many seconds because of JIT compilation.
-    package var needsLongWarmUp: Bool {
+    package var needsLongWarmUp: Bool { isZooKeeper }
+
+    var isZooKeeper: Bool {
         if case .zooKeeper = program { return true }
         return false
     }
 
     /// True for ZooKeeper. In about every second run, version 3.8 leaves a single request unanswered indefinitely, so
     /// such a round is repeated and reported. A stall of aviaryd fails the measurement.
-    package var mayStall: Bool { needsLongWarmUp }
+    package var mayStall: Bool { isZooKeeper }
 }
 
 extension ServerRecipe {
@@ -81,16 +96,29 @@ extension ServerRecipe {
         "/usr/share/java/netty-\($0).jar"
     }
 
-    /// Returns the JVM options of the tuned variant: a fixed heap, no concurrent collector, an outstanding-request
+    /// The JVM options of the tuned variant: a fixed heap, no concurrent collector, an outstanding-request
     /// limit above the load, no digest, a snapshot every million transactions, and 256 MiB of log preallocation. Writes
     /// are still synced. The replicas of a cluster get smaller heaps, because they share the machine's memory.
-    package static func tunedOptions(replicaCount: Int) -> [String] {
-        let heap = replicaCount == 1 ? "3g" : "1g"
+    package var tunedOptions: [String] {
+        let heap = "\(heapMebibytes ?? (replicaCount == 1 ? 3072 : 1024))m"
+        // With so few CPUs, handing requests to worker threads costs more than it gains.
+        let pools = MachineDescription.allowedProcessors.count <= 2 ? ["commitProcessor", "nio"] : []
         return [
             "-Xms\(heap)", "-Xmx\(heap)", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch",
             "-Dzookeeper.globalOutstandingLimit=100000", "-Dzookeeper.digest.enabled=false",
             "-Dzookeeper.snapCount=1000000", "-Dzookeeper.preAllocSize=262144", "-Dzookeeper.nio.numSelectorThreads=1",
-        ]
+        ] + pools.map { "-Dzookeeper.\($0).numWorkerThreads=0" }
+    }
+
+    /// Gives ZooKeeper a heap for a large tree, with space for the collector.
+    mutating func sizeHeap(forTreeByteCount byteCount: Int) {
+        guard heapMebibytes == nil, byteCount > 256 << 20 else { return }
+        heapMebibytes = max(replicaCount == 1 ? 3072 : 0, 1024 + ((byteCount * 3 / 2) >> 20))
+    }
+
+    /// Throws if the server's program is missing, so that a long run does not fail halfway.
+    package func checkInstalled() throws {
+        if !isExternal { _ = try command(directory: "", port: 0, tool: "") }
     }
 
     /// The path and the arguments of one replica's process.
@@ -106,7 +134,7 @@ extension ServerRecipe {
                         + " --servers")
             }
             let heap = heapMebibytes.map { ["-Xmx\($0)m"] } ?? []
-            let tuning = (isTuned ? Self.tunedOptions(replicaCount: replicaCount) : []) + heap
+            let tuning = isTuned ? tunedOptions : heap
             let main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
             let netty = tls == nil ? [] : ["-Dzookeeper.serverCnxnFactory=\(Self.nettyFactory)"]
             let jars = [classPath ?? Self.jar] + (tls == nil ? [] : Self.nettyJars)
@@ -120,7 +148,7 @@ extension ServerRecipe {
                     """)
             }
             return (path, ["--config", "\(directory)/zoo.cfg"] + arguments)
-        case .etcd(let path):
+        case .etcd(let path, let isTuned):
             guard access(path, X_OK) == 0 else {
                 throw BenchmarkError(
                     """
@@ -129,7 +157,8 @@ extension ServerRecipe {
                     """
                         + " --servers")
             }
-            return (path, ["--config-file", "\(directory)/\(configurationName)"])
+            let arguments = ["--config-file", "\(directory)/\(configurationName)"]
+            return isTuned ? ("/usr/bin/env", ["GOGC=200", path] + arguments) : (path, arguments)
         case .floor:
             return (
                 tool,
@@ -143,8 +172,17 @@ extension ServerRecipe {
 
     /// Returns the configuration file of one replica, numbered from 1. It keeps ZooKeeper's defaults, except for the
     /// settings needed to run several servers on one machine and to read their counters.
-    func configuration(directory: String, replica: Int, clientPorts: [UInt16], peerPorts: [UInt16]) -> String {
-        if isEtcd { return etcdConfiguration(directory, replica, clientPorts[replica - 1], peerPorts) }
+    ///
+    /// - Parameters:
+    ///   - peerPorts: the replication and election port of each replica.
+    ///   - linkPorts: the ports at which other replicas reach each replication port.
+    func configuration(directory: String, replica: Int, clientPorts: [UInt16], peerPorts: [UInt16], linkPorts: [UInt16])
+        -> String
+    {
+        if isEtcd {
+            return etcdConfiguration(
+                directory, replica, clientPorts[replica - 1], peerPorts[2 * (replica - 1)], linkPorts)
+        }
         var lines = [
             "tickTime=2000", "dataDir=\(directory)/data", "clientPort=\(clientPorts[replica - 1])",
             "clientPortAddress=127.0.0.1", "maxClientCnxns=0", "4lw.commands.whitelist=*", "admin.enableServer=false",
@@ -153,22 +191,26 @@ extension ServerRecipe {
         if replicaCount > 1 {
             lines += ["initLimit=10", "syncLimit=5"]
             for index in 0..<replicaCount {
-                lines.append("server.\(index + 1)=127.0.0.1:\(peerPorts[2 * index]):\(peerPorts[2 * index + 1])")
+                let port = index + 1 == replica ? peerPorts[2 * index] : linkPorts[index]
+                lines.append("server.\(index + 1)=127.0.0.1:\(port):\(peerPorts[2 * index + 1])")
             }
         }
         return lines.joined(separator: "\n") + "\n"
     }
 
-    private func etcdConfiguration(_ directory: String, _ replica: Int, _ port: UInt16, _ peers: [UInt16]) -> String {
+    private func etcdConfiguration(
+        _ directory: String, _ replica: Int, _ port: UInt16, _ peerPort: UInt16, _ peers: [UInt16]
+    ) -> String {
         let members = (1...replicaCount).map { "member\($0)=http://127.0.0.1:\(peers[$0 - 1])" }
         return """
             name: member\(replica)
             data-dir: \(JSONValue.text("\(directory)/data").formatted(.indented))
             listen-client-urls: http://127.0.0.1:\(port)
             advertise-client-urls: http://127.0.0.1:\(port)
-            listen-peer-urls: http://127.0.0.1:\(peers[replica - 1])
+            listen-peer-urls: http://127.0.0.1:\(peerPort)
             initial-advertise-peer-urls: http://127.0.0.1:\(peers[replica - 1])
             initial-cluster: \(members.joined(separator: ","))
+            \(isTunedEtcd ? "quota-backend-bytes: 8589934592\nlogger: zap\nlog-level: error" : "")
 
             """
     }

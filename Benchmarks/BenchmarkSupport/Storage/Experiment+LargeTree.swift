@@ -71,7 +71,6 @@ extension Experiment {
     private func alone(_ recipe: ServerRecipe, _ size: Int, _ replicaCount: Int) -> Experiment {
         var alone = Experiment([recipe], options, directory: directory)
         alone.options.keyCount = size
-        alone.options.loadsInBulk = true
         alone.options.placement = replicaCount > 1 ? .spread : nil
         alone.recipes[0].replicaCount = replicaCount
         // ZooKeeper needs about 400 bytes for a znode without its value. The rest is room for the collector.

@@ -11,6 +11,13 @@ struct FrameBuilder {
         append(operation)
     }
 
+    /// Starts a new frame in the same buffer.
+    mutating func restart(operation: Int32, xid: Int32) {
+        bytes.removeLast(bytes.count - 4)
+        append(xid)
+        append(operation)
+    }
+
     mutating func append<Value: FixedWidthInteger>(_ value: Value) {
         withUnsafeBytes(of: value.bigEndian) { bytes.append(contentsOf: $0) }
     }
@@ -19,6 +26,32 @@ struct FrameBuilder {
     mutating func append(buffer: [UInt8]) {
         append(Int32(buffer.count))
         bytes.append(contentsOf: buffer)
+    }
+
+    mutating func append(nullable buffer: ArraySlice<UInt8>?) {
+        append(Int32(buffer?.count ?? -1))
+        if let buffer { bytes.append(contentsOf: buffer) }
+    }
+
+    /// Appends the body of an unconditional request. A multi consists of one set.
+    mutating func appendBody(
+        _ operation: Operation, path: ArraySlice<UInt8>, value: ArraySlice<UInt8>?, watches: Bool = false,
+        isEphemeral: Bool = false
+    ) {
+        if operation == .multi { appendMultiHeader(.set) }
+        append(nullable: path)
+        switch operation {
+        case .create:
+            append(nullable: value)
+            appendOpenACL()
+            append((isEphemeral ? 1 : 0) as Int32)
+        case .set, .multi:
+            append(nullable: value)
+            append(-1 as Int32)
+            if operation == .multi { appendMultiHeader(nil) }
+        case .get, .exists, .list: append((watches ? 1 : 0) as UInt8)
+        case .delete: append(-1 as Int32)
+        }
     }
 
     /// Appends bytes that are already encoded.
@@ -39,10 +72,15 @@ struct FrameBuilder {
         append(-1 as Int32)
     }
 
-    /// Returns the frame with its length prefix.
-    consuming func finished() -> [UInt8] {
+    /// Fills in the length prefix.
+    mutating func setLength() {
         let length = UInt32(bytes.count - 4)
         for index in 0..<4 { bytes[index] = UInt8(truncatingIfNeeded: length >> UInt32(24 - 8 * index)) }
+    }
+
+    /// Returns the frame with its length prefix.
+    consuming func finished() -> [UInt8] {
+        setLength()
         return bytes
     }
 }
@@ -75,6 +113,7 @@ enum ReplyLayout {
     static let statModifiedZxid = 8
     static let statVersion = 32
     static let statDataLength = 52
+    static let statChildCount = 56
 
     /// The largest valid frame. A greater length indicates a corrupt stream.
     static let frameByteCountMax = 16 << 20

@@ -3,10 +3,11 @@
 /// Two numbers identify a znode: `/bench/d00012/k00012345` is key 12,345 in directory 12. Each directory holds a
 /// thousand keys. Both numbers have a fixed width, so a request template can be retargeted by overwriting digits.
 /// `depth` is the number of path components.
-package struct KeySpace: Sendable {
+package struct KeySpace: Sendable, Equatable {
     package static let directoryKeyCount = 1000
     package static let keyCountMax = 100_000_000
     package static let depthMax = 32
+    static let directoryCountMax = 100_000
 
     /// The first component, without its slash.
     package var root: String
@@ -16,6 +17,8 @@ package struct KeySpace: Sendable {
     package var depth: Int
     /// If true, the server appends a ten-digit sequence number to each name.
     var isSequential = false
+    /// The number of keys per directory. Request templates and `PathComposer` support only the default.
+    var childCount = directoryKeyCount
 
     package init(root: String = "bench", keyCount: Int, depth: Int = 3) throws {
         guard keyCount >= 1, keyCount <= Self.keyCountMax else {
@@ -34,7 +37,7 @@ package struct KeySpace: Sendable {
 
     /// The number of directories that hold the keys.
     package var directoryCount: Int {
-        hasDirectories ? (keyCount + Self.directoryKeyCount - 1) / Self.directoryKeyCount : 0
+        hasDirectories ? (keyCount + childCount - 1) / childCount : 0
     }
 
     /// The ancestors of the directories, top first. They must be created before any other znode.
@@ -57,6 +60,6 @@ package struct KeySpace: Sendable {
         let name = (isSequential ? "k00" : "k") + String(repeating: "0", count: max(0, 8 - digits.count)) + digits
         if depth == 1 { return "/\(root)-\(name)" }
         if depth == 2 { return "/\(root)/\(name)" }
-        return "\(directoryPath(directory ?? key / Self.directoryKeyCount))/\(name)"
+        return "\(directoryPath(directory ?? key / childCount))/\(name)"
     }
 }

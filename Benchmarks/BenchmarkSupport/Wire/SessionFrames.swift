@@ -2,6 +2,7 @@
 enum SessionFrames {
     static let closeOperation: Int32 = -11
     static let syncOperation: Int32 = 9
+    static let notificationXid: Int32 = -1
     static let pingXid: Int32 = -2
 
     static var ping: [UInt8] { FrameBuilder(operation: 11, xid: pingXid).finished() }
@@ -34,20 +35,7 @@ enum SessionFrames {
         -> [UInt8]
     {
         var frame = FrameBuilder(operation: operation.rawValue, xid: xid)
-        if operation == .multi { frame.appendMultiHeader(.set) }
-        frame.append(buffer: Array(path.utf8))
-        switch operation {
-        case .create:
-            frame.append(buffer: value)
-            frame.appendOpenACL()
-            frame.append(0 as Int32)
-        case .set, .multi:
-            frame.append(buffer: value)
-            frame.append(-1 as Int32)
-            if operation == .multi { frame.appendMultiHeader(nil) }
-        case .get, .exists, .list: frame.append((watches ? 1 : 0) as UInt8)
-        case .delete: frame.append(-1 as Int32)
-        }
+        frame.appendBody(operation, path: ArraySlice(path.utf8), value: value[...], watches: watches)
         return frame.finished()
     }
 }

@@ -1,0 +1,62 @@
+/// Sends the requests of a workload file in ZooKeeper's protocol.
+final class ZooKeeperMixConnection: MixConnection {
+    private let session: PipelinedSession<MixRequest>
+    private var content: MixContent
+    private let createsEphemerals: Bool
+
+    init(_ address: ServerAddress, _ content: MixContent, createsEphemerals: Bool) throws {
+        session = try PipelinedSession(address)
+        self.content = content
+        self.createsEphemerals = createsEphemerals
+    }
+
+    var descriptor: Int32 { session.descriptor }
+    var inFlightCount: Int { session.inFlightCount }
+    var notificationCount: UInt64 { session.notificationCount }
+
+    func flush() throws -> Bool { try session.flush() }
+    func ping() { session.ping() }
+    func close() throws { try session.close() }
+
+    func enqueue(_ request: MixRequest, from source: inout MixSource) {
+        session.enqueue(request.operation, request) { frame in
+            guard request.operation == .multi else { return append(request, as: request.operation, to: &frame) }
+            for part in 0..<RequestTemplate.multiPartCount {
+                frame.appendMultiHeader(.set)
+                append(part == 0 ? request : source.next(.set), as: .set, to: &frame)
+            }
+            frame.appendMultiHeader(nil)
+        }
+    }
+
+    private func append(_ request: MixRequest, as operation: Operation, to frame: inout FrameBuilder) {
+        frame.appendBody(
+            operation, path: content.path(request), value: content.value(request), watches: request.watches,
+            isEphemeral: createsEphemerals)
+    }
+
+    func receive(_ body: (MixRequest) -> Void) throws {
+        try session.receive { request, reply in
+            guard reply.error == 0 else { throw content.wrongReply(to: request, "has error \(reply.error)") }
+            guard isValid(reply, to: request) else { throw content.wrongReply(to: request, "has the wrong content") }
+            body(request)
+        }
+    }
+
+    private func isValid(_ reply: Reply, to request: MixRequest) -> Bool {
+        switch request.operation {
+        case .get: return reply.buffer.map { content.isValid($0, key: request.key) } ?? false
+        case .create: return reply.buffer?.elementsEqual(content.path(request)) ?? false
+        case .exists: return reply.body.count == ReplyLayout.statByteCount
+        case .delete: return reply.body.isEmpty
+        case .set, .multi:
+            let stat = request.operation == .multi ? ReplyLayout.multiHeaderByteCount : 0
+            return reply.number(Int64.self, at: stat + ReplyLayout.statModifiedZxid) == reply.zxid
+                && reply.number(Int32.self, at: stat + ReplyLayout.statDataLength) == Int32(request.valueByteCount)
+        case .list:
+            let (keyCount, childCount) = (content.tree.keys.keyCount, content.tree.keys.childCount)
+            return Int(reply.number(Int32.self, at: 0) ?? 0)
+                >= min(childCount, keyCount - request.key / childCount * childCount)
+        }
+    }
+}

@@ -1,0 +1,36 @@
+import ArgumentParser
+import BenchmarkSupport
+
+/// The options that model slower links and disks.
+struct DelayOptions: ParsableArguments {
+    @Option(help: "Time to add to each round trip between two servers of a cluster.")
+    var linkDelayMicroseconds = 0
+    @Option(help: "Time to add to each sync. Not supported for etcd.")
+    var syncDelayMicroseconds = 0
+
+    func validate() throws {
+        try check(linkDelayMicroseconds, in: 0...200_000, "--link-delay-microseconds")
+        try check(syncDelayMicroseconds, in: 0...500_000, "--sync-delay-microseconds")
+    }
+
+    /// Returns the recipes with these delays. Throws if a server cannot have them, because it would have an advantage.
+    func added(to recipes: [ServerRecipe]) throws -> [ServerRecipe] {
+        let delays = AddedDelays(linkMicroseconds: linkDelayMicroseconds, syncMicroseconds: syncDelayMicroseconds)
+        return try recipes.map { recipe in
+            guard !recipe.isExternal || delays == AddedDelays() else {
+                throw BenchmarkError(
+                    "cannot add delays to \(recipe.name), which is already running; remove it from --servers")
+            }
+            guard !recipe.isEtcd || syncDelayMicroseconds == 0 else {
+                throw BenchmarkError(
+                    "cannot delay the syncs of \(recipe.name), which bypasses the C library; remove it from --servers")
+            }
+            guard recipe.replicaCount > 1 || linkDelayMicroseconds == 0 else {
+                throw BenchmarkError("--link-delay-microseconds needs a cluster, but \(recipe.name) is standalone")
+            }
+            var delayed = recipe
+            delayed.delays = delays
+            return delayed
+        }
+    }
+}

@@ -1,0 +1,106 @@
+import ArgumentParser
+import BenchmarkSupport
+import DirectoryTools
+import ToolOutput
+
+/// Replays recorded writes.
+struct ReplayCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "replay",
+        abstract: "Replay an Aviary archive or a ZooKeeper transaction log, and compare the final tree.",
+        discussion: """
+            Loads the starting snapshot under --root, and sends the successful writes that follow it, in order and on \
+            one session. It then compares every znode's data and number of children on every replica, and exits with \
+            1 if they differ. The source is not changed.
+
+            A log contains no reads. All znodes are created as persistent, with their recorded names and the open \
+            ACL. The end of a session becomes the deletion of its ephemeral znodes. On a server that was already \
+            running, the tree remains afterwards, and every client can read it.
+
+            Examples:
+              aviary-bench replay /mnt/archive --replicas 3
+              aviary-bench replay /var/lib/zookeeper --speed 10
+            """)
+
+    @Argument(help: "An Aviary archive or data directory, or ZooKeeper's dataDir.")
+    var source: String
+    @Option(name: .customLong("log-dir"), help: "The transaction log directory (dataLogDir), if it is separate.")
+    var logDirectory: String?
+    @Option(
+        name: .customLong("from"),
+        help: "The snapshot to start from. (default: the oldest state that the log continues)")
+    var snapshot: String?
+    @Option(
+        help: "Multiple of the recorded speed; latency is measured from the scheduled time. 0 is as fast as possible.")
+    var speed = 0.0
+    @Option(help: "Maximum number of requests in flight.")
+    var outstanding = 128
+    @Option(help: "The top-level znode under which to replay. It must not exist.")
+    var root = "/bench-replay"
+    @Option(help: "Comma-separated servers to compare; see 'help server'.")
+    var servers = "aviaryd,zookeeper"
+    @Option(help: "Number of replicas of each server.")
+    var replicas = 1
+    @OptionGroup var delays: DelayOptions
+    @OptionGroup var choice: ServerChoice
+    @OptionGroup var common: CommonOptions
+
+    func validate() throws {
+        if speed != 0 { try check(speed, in: 0.001...1_000_000, "--speed") }
+        try check(outstanding, in: 1...10_000, "--outstanding")
+        try check(replicas, in: 1...9, "--replicas")
+        let name = root.dropFirst()
+        guard root.hasPrefix("/"), !name.isEmpty,
+            name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") })
+        else { throw ValidationError("--root must be a slash followed by letters, digits or hyphens") }
+        try validating(recipes)
+    }
+
+    private func recipes() throws -> [ServerRecipe] {
+        let recipes = try choice.recipes(servers, replicaCount: replicas, valueByteCount: 0)
+        for recipe in recipes where !recipe.isManagedZnodeServer && !recipe.isExternal {
+            throw BenchmarkError("\(recipe.name) is not supported, because it has no tree; remove it from --servers")
+        }
+        return try delays.added(to: recipes)
+    }
+
+    func run() throws {
+        let directory = try common.prepareDirectory()
+        // The run empties each server's directory.
+        for path in [source, logDirectory, snapshot].compactMap({ $0 }) {
+            let absolute = try BenchmarkSupport.ScratchDirectory.absolute(path) + "/"
+            for recipe in try recipes() where absolute.hasPrefix("\(directory)/\(recipe.name)/") {
+                throw BenchmarkError(
+                    "\(path) would be overwritten by the data of \(recipe.name); choose another --directory")
+            }
+        }
+        let replay = Replay(try trace(in: directory), speed: speed, outstandingCount: outstanding)
+        try common.show("replay", replay.run(on: recipes(), directory: directory))
+    }
+
+    private func trace(in directory: String) throws -> ReplayTrace {
+        ProgressReporter.step("reading \(source)")
+        let history = try RecordedHistory(at: source, logDirectory: logDirectory, from: snapshot, scratch: directory)
+        let trace = try ReplayTrace(root: root, directory: directory)
+        var (progress, count) = (ProgressReporter(), 0 as UInt64)
+        try history.read { item in
+            count += 1
+            progress.note("converting the history", count, of: nil, "records")
+            switch item {
+            case .initial(let znode): trace.addInitial(path: znode.path, data: znode.data)
+            case .final(let znode): trace.addFinal(path: znode.path, data: znode.data, childCount: znode.childCount)
+            case .transaction(let milliseconds, let writes):
+                trace.addTransaction(milliseconds: milliseconds, writes.map { (operation($0.kind), $0.path, $0.data) })
+            }
+        }
+        return trace
+    }
+
+    private func operation(_ kind: RecordedHistory.Write.Kind) -> BenchmarkSupport.Operation {
+        switch kind {
+        case .create: .create
+        case .set: .set
+        case .delete: .delete
+        }
+    }
+}
