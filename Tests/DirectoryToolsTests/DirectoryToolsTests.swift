@@ -37,7 +37,7 @@ struct WrittenDirectory {
         try await store.delete("/a/9")
         try await store.create("/mine", mode: .ephemeral)
         path = isStopped ? live : "\(scratch)/killed"
-        if !isStopped { try FileManager.default.copyItem(atPath: live, toPath: path) }
+        if !isStopped { try copyOpenStore(live, to: path) }
         try await store.close()
     }
 }

@@ -101,7 +101,7 @@ struct PointInTimeSnapshotTests {
             let store = try await MetadataStore.open("\(scratch)/store")
             for number in 0..<20 { try await store.create("/number-\(number)") }
             // Copy the directory as a killed process would leave it, with the writes only in the log.
-            try FileManager.default.copyItem(atPath: "\(scratch)/store", toPath: "\(scratch)/killed")
+            try copyOpenStore("\(scratch)/store", to: "\(scratch)/killed")
             try await store.close()
             try flip(kind, in: "\(scratch)/killed")
             let directory = try StoppedDirectory("\(scratch)/killed", logDirectory: nil)
