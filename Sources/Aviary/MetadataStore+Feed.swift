@@ -7,15 +7,19 @@ extension MetadataStore: ChangeFeedSource {
     /// journal. ``StoreOptions/feedRetentionSeconds`` enables the feed.
     public func changes(under path: String, after zxid: Int64) -> ChangeFeed {
         ChangeFeed(self, path: path, after: zxid) { position in
-            let (journal, stopReason) = try await self.onEngine { engine, _ in (engine.journal, engine.stopReason) }
             if self.isClosed.load(ordering: .acquiring) { throw AviaryError.closed }
-            if let stopReason { throw AviaryError(.stopped, stopReason) }
+            let page: ChangePage
             do {
                 let request = ChangePageRequest(path: Array(path.utf8), after: position)
-                return try journal?.page(request, identities: nil) ?? ChangePage(.disabled)
+                page = try self.driver.journal?.page(request, identities: nil) ?? ChangePage(.disabled)
             } catch {
                 throw AviaryError(.directoryNotUsable, "\(error)")
             }
+            // A job interrupts the driver's batching, so ask only when the feed does not advance.
+            if page.position == position, let reason = try await self.onEngine({ engine, _ in engine.stopReason }) {
+                throw AviaryError(.stopped, reason)
+            }
+            return page
         }
     }
 }

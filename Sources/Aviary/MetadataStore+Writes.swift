@@ -173,10 +173,9 @@ extension MetadataStore {
                 "a transaction of \(transaction.operations.count) operations; the limit is "
                     + "\(Limits.multiOperationCountMax)")
         }
-        let bytes = ByteBuilder()
+        let bytes = ByteBuilder(capacity: 256 * min(transaction.operations.count + 1, 256))
         transaction.encode(into: bytes)
-        let encoded = [UInt8](copying: bytes.bytes)
-        let body = try await write(.multi, "transaction", in: session) { $0.append(encoded.span.bytes) }
+        let body = try await write(.multi, "transaction", in: session) { $0.append(bytes.bytes) }
         return try transaction.outcomes(body)
     }
 }

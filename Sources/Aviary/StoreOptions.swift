@@ -133,11 +133,21 @@ extension StoreOptions {
         }
         made.enforcesQuotas = enforcesQuotas
         if unsafeNoSync { made.log.syncMode = .unsafeNoSync }
+        return made
+    }
+
+    /// The engine options of a standalone store. No peer needs its log, so the log stays about as small as the store.
+    var standaloneEngineOptions: EngineOptions {
+        var made = engineOptions
+        (made.log.trimsOnClose, made.log.retainedTailByteCount) = (true, 4 * 1_048_576)
+        // An archive copies snapshots, so it keeps the longer interval.
+        if archiveDirectory == nil { made.logByteCountPerSnapshot = 32 * 1_048_576 }
         if memoryDirectory != nil {
             // A container's `/dev/shm` often has only 64 MiB.
-            (made.log.segmentDoublingCount, made.log.retainedTailByteCount) = (0, 0)
+            (made.log.segmentDoublingCount, made.log.retainedTailByteCount) = (1, 0)
             (made.logByteCountPerSnapshot, made.snapshotCountKept) = (8 * 1_048_576, 1)
         }
+        made.writtenByteCountPerSnapshotMin = made.logByteCountPerSnapshot
         return made
     }
 }

@@ -15,18 +15,23 @@ extension ZooKeeperClient: TransactionalStore {
     /// Runs a serializable transaction. See `MetadataStore.write`.
     ///
     /// The closures of one client run one at a time. The client needs read permission on every znode that the
-    /// transaction touches, including the parent of a znode that it creates or deletes. Other clients do not pause for
-    /// a transaction that keeps conflicting, so use `withTimeout` on heavily written znodes.
+    /// transaction touches, including the parent of a znode that it creates or deletes. Other transactions and
+    /// embedded writers pause for a transaction that keeps conflicting. The plain writes of network clients do not, so use
+    /// `withTimeout` on znodes that they write constantly.
     ///
     /// - Throws: the error that `body` throws, in which case nothing was written; or the errors of `openView` and `commit`.
     @discardableResult
     public nonisolated(nonsending) func write<Value>(
         _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
     ) async throws -> Value {
-        var expiries = ViewExpiries()
+        try await transactionLock.lock()
+        var (conflictCount, expiries) = (0, ViewExpiries())
+        defer {
+            if conflictCount >= TicketQueue.conflictCount { priority.release(session) }
+            transactionLock.unlock()
+        }
         repeat {
-            try await transactionLock.lock()
-            defer { transactionLock.unlock() }
+            await priority.wait(wantsTicket: conflictCount >= TicketQueue.conflictCount, session)
             let view = try await RemoteView(self)
             let transaction = WriteTransaction(reading: view, dataByteCountMax: options.requestByteCountMax)
             let result = await transaction.run(body)
@@ -35,6 +40,8 @@ extension ZooKeeperClient: TransactionalStore {
                 try expiries.tolerate(failure)
             } else if try await submit(transaction.draft.request) {
                 return try result.get()
+            } else {
+                conflictCount += 1
             }
         } while !Task.isCancelled
         throw CallLimit.error("transaction")

@@ -49,6 +49,7 @@ public final class ZooKeeperClient: Sendable {
     let chroot: Chroot
     let options: Options
     let transactionLock = TransactionLock()
+    let priority = RemotePriority()
 
     private init(_ session: ClientSession, _ servers: [ServerAddress], _ chroot: Chroot, _ options: Options) {
         self.session = session
@@ -163,14 +164,7 @@ public final class ZooKeeperClient: Sendable {
     ///
     /// - Throws: the same errors as `get`.
     public func children(of path: String) async throws(AviaryError) -> [String] {
-        let body = try await read(.getChildren, path, watch: false)
-        return try body.decode(path) { reader throws(JuteError) in
-            var names: [String] = []
-            for _ in 0..<(try reader.vectorCount(elementByteCountMin: 4) ?? 0) {
-                names.append(String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self))
-            }
-            return names.sorted()
-        }
+        try await read(.getChildren, path, watch: false).childNames(of: path)
     }
 
     /// Returns the names of a znode's children in pages, ordered by their first 486 bytes of UTF-8.
@@ -421,5 +415,18 @@ extension ZooKeeperClient: CoordinationStore {
             return page.names.map { String(decoding: $0, as: UTF8.self) }.sorted()
         }
         return Array(try await children(of: path).prefix(limit))
+    }
+}
+
+extension ResultBody {
+    /// Decodes the reply to `getChildren`, and sorts the names.
+    func childNames(of path: String) throws(AviaryError) -> [String] {
+        try decode(path) { reader throws(JuteError) in
+            var names: [String] = []
+            for _ in 0..<(try reader.vectorCount(elementByteCountMin: 4) ?? 0) {
+                names.append(String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self))
+            }
+            return names.sorted()
+        }
     }
 }

@@ -64,13 +64,15 @@ public struct Transaction: Sendable {
 extension Transaction {
     /// Encodes the transaction as the body of a multi request.
     package func encode(into bytes: ByteBuilder) {
+        var last: (access: [AccessRule], acl: ACL) = ([], ACL([AccessRule]()))
         for operation in operations {
             let none = ErrorCode(rawValue: -1)
             switch operation {
             case .create(let path, let data, let mode, let access):
+                if access != last.access { last = (access, ACL(access)) }
                 MultiHeader(operation: mode.operation, error: none).encode(into: bytes)
                 bytes.append(
-                    createRequest: path, data: data, acl: ACL(access), mode: mode.createMode,
+                    createRequest: path, data: data, acl: last.acl, mode: mode.createMode,
                     ttlMilliseconds: mode.timeToLiveMilliseconds)
             case .set(let path, let data, let version):
                 MultiHeader(operation: .setData, error: none).encode(into: bytes)
@@ -102,12 +104,13 @@ extension Transaction {
     private func readOutcomes(_ body: ResultBody) throws -> [Outcome] {
         var reader = JuteReader(body.bytes)
         var outcomes: [Outcome] = []
+        outcomes.reserveCapacity(operations.count)
         var failure: AviaryError?
         for operation in operations {
             let header = try MultiHeader(from: &reader)
             switch header.operation {
             case .create, .create2:
-                let path = String(decoding: [UInt8](copying: try reader.string()), as: UTF8.self)
+                let path = try reader.string().withUnsafeBytes { String(decoding: $0, as: UTF8.self) }
                 // ZooKeeper 3.8 omits the Stat, even if the request asked for it.
                 let stat = header.operation == .create ? Stat() : try Stat(from: &reader)
                 outcomes.append(.created(path: path, stat: NodeStat(stat)))

@@ -5,20 +5,26 @@ import Testing
 /// The ways in which a program can reach a store.
 enum Deployment: CaseIterable {
     case standalone, replicated, remote
+    /// A client of an embedded store, which is the second writer.
+    case mixed
+
+    typealias Store = any TransactionalStore & ChangeFeedSource
 
     /// Runs `body` with the store under test and a second writer, which is the same object in a standalone store.
-    func run(_ body: (_ store: any TransactionalStore, _ other: any TransactionalStore) async throws -> Void)
-        async throws
+    func run(feedRetentionSeconds: Int = 0, _ body: (_ store: Store, _ other: Store) async throws -> Void) async throws
     {
-        switch self {
-        case .standalone: try await Self.withStore { try await body($0, $0) }
-        case .replicated: try await StoreCluster.run { _, stores in try await body(stores[0], stores[1]) }
-        case .remote:
-            try await Self.withStore(changing: { $0.clientPort = 0 }) { store in
-                try await store.create("/chroot")
-                let address = "127.0.0.1:\(try #require(store.clientPort))/chroot"
-                try await body(ZooKeeperClient.connect(address), ZooKeeperClient.connect(address))
-            }
+        var options = StoreOptions()
+        options.feedRetentionSeconds = feedRetentionSeconds
+        if self == .replicated {
+            return try await StoreCluster.run(options: options) { _, stores in try await body(stores[0], stores[1]) }
+        }
+        if self != .standalone { options.clientPort = 0 }
+        try await Self.withStore(changing: { $0 = options }) { store in
+            guard let port = store.clientPort else { return try await body(store, store) }
+            if self == .mixed { return try await body(ZooKeeperClient.connect("127.0.0.1:\(port)"), store) }
+            try await store.create("/chroot")
+            let address = "127.0.0.1:\(port)/chroot"
+            try await body(ZooKeeperClient.connect(address), ZooKeeperClient.connect(address))
         }
     }
 

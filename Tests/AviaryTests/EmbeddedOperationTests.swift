@@ -110,4 +110,28 @@ struct EmbeddedOperationTests {
             #expect(try store.get("/n").data == [100])
         }
     }
+
+    @Test("a new store accepts the largest writes at once, and closing it releases their log")
+    func largestWrites() async throws {
+        try await withScratchDirectory { directory in
+            var options = StoreOptions()
+            options.dataByteCountMax = 16 << 20 - 4_096
+            let store = try await MetadataStore.open(directory, options: options)
+            let byteCounts = [options.dataByteCountMax, 442_000, 443_000, 508_000, 9_000_000]
+            try await withThrowingDiscardingTaskGroup { group in
+                for count in byteCounts {
+                    group.addTask { try await store.create("/\(count)", Array(repeating: 1, count: count)) }
+                }
+            }
+            for _ in 0..<60 { try await store.put("/last", Array(repeating: 2, count: 1 << 20)) }
+            try await store.close()
+            #expect(try files(in: directory + "/log").map(\.st_size).reduce(0, +) <= 32 << 20)
+            // The snapshot and the remaining log can still rebuild the store.
+            try FileManager.default.removeItem(atPath: directory + "/store")
+            let rebuilt = try await MetadataStore.open(directory)
+            #expect(try byteCounts.map { try rebuilt.get("/\($0)").data?.count } == byteCounts)
+            #expect(try rebuilt.get("/last").stat.version == 59)
+            try await rebuilt.close()
+        }
+    }
 }

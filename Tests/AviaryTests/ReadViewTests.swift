@@ -1,7 +1,10 @@
-import Aviary
 import AviaryClient
 import CoreTypes
+import ReplicaEngine
 import Testing
+import ZnodeTree
+
+@testable import Aviary
 
 @Suite("Read views", .serialized, .timeLimit(.minutes(5)))
 struct ReadViewTests {
@@ -12,7 +15,7 @@ struct ReadViewTests {
         var random = SplitMix64(seed: seed)
         func draw(_ count: Int) -> Int { Int(random.next() % UInt64(count)) }
         try await Deployment.withStore(changing: { $0.checkpointByteCount = 60_000 }) { store in
-            func contents(_ path: String) throws -> [(path: String, znode: Znode, names: [String])] {
+            func contents(_ path: String) throws -> [(path: String, znode: AviaryCommon.Znode, names: [String])] {
                 let names = try store.children(of: path).names
                 return try [(path, store.get(path), names)] + names.flatMap { try contents("\(path)/\($0)") }
             }
@@ -146,5 +149,25 @@ struct ReadViewTests {
         #expect(try await values.next() == nil)
         await expectError(.closed) { try await view.get("/") }
         await expectError(.closed) { try await store.write { try await $0.exists("/") } }
+    }
+
+    @Test("an old view keeps the large images of newer views that closed, and frees them with its own")
+    func largeImages() async throws {
+        try await Deployment.withStore { store in
+            let (paths, data) = ((0..<6).map { "/\($0)" }, [UInt8](repeating: 1, count: 900_000))
+            for path in paths { try await store.create(path, data) }
+            var views: [ReadView] = []
+            for number in 0..<4 {
+                views.append(try store.openView())
+                try await store.put("/small", "\(number)")
+            }
+            for path in paths { try await store.set(path, []) }
+            while let view = views.popLast() {
+                for path in paths { #expect(try await view.get(path).data == data) }
+                view.close()
+            }
+            let (byteCount, isRecording) = store.tree.withLock { ($0.views.byteCount, $0.views.isRecording) }
+            #expect(byteCount == 0 && !isRecording)
+        }
     }
 }

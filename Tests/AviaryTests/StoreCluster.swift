@@ -15,12 +15,13 @@ final class StoreCluster: Sendable {
 
     /// Runs `body` with a new cluster whose stores are all open, and closes those that it leaves open.
     static func run(
-        count: Int = 3, sessionTimeoutMilliseconds: Int = 10_000,
+        count: Int = 3, sessionTimeoutMilliseconds: Int = 10_000, options: StoreOptions = StoreOptions(),
         _ body: (StoreCluster, [MetadataStore]) async throws -> Void
     ) async throws {
         try await withScratchDirectory { directory in
             let cluster = StoreCluster(directory, count: count)
-            let stores = try await cluster.openAll(sessionTimeoutMilliseconds: sessionTimeoutMilliseconds)
+            let stores = try await cluster.openAll(
+                sessionTimeoutMilliseconds: sessionTimeoutMilliseconds, options: options)
             do {
                 try await body(cluster, stores)
             } catch {
@@ -41,23 +42,27 @@ final class StoreCluster: Sendable {
         try await MetadataStore.open(directory(replica), cluster: configuration(replica))
     }
 
-    private func openAll(sessionTimeoutMilliseconds: Int) async throws -> [MetadataStore] {
+    private func openAll(sessionTimeoutMilliseconds: Int, options: StoreOptions) async throws -> [MetadataStore] {
         try await StoreCluster.openAll(
             (1...count).map { replica in
                 var configuration = configuration(replica)
                 configuration.sessionTimeoutMilliseconds = sessionTimeoutMilliseconds
                 return (directory(replica), configuration)
-            })
+            }, options: options)
     }
 
     /// Opens all stores concurrently. If one fails, closes the others.
-    static func openAll(_ places: [(String, ClusterConfiguration)]) async throws -> [MetadataStore] {
+    static func openAll(_ places: [(String, ClusterConfiguration)], options: StoreOptions = StoreOptions()) async throws
+        -> [MetadataStore]
+    {
         typealias Opened = (Int, Result<MetadataStore, AviaryError>)
         let results: [Opened] = await withTaskGroup(of: Opened.self) { group in
             for (index, place) in places.enumerated() {
                 group.addTask {
                     do throws(AviaryError) {
-                        return (index, .success(try await MetadataStore.open(place.0, cluster: place.1)))
+                        return (
+                            index, .success(try await MetadataStore.open(place.0, cluster: place.1, options: options))
+                        )
                     } catch {
                         return (index, .failure(error))
                     }

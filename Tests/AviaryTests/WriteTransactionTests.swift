@@ -77,6 +77,20 @@ struct WriteTransactionTests {
         }
     }
 
+    @Test(
+        "a size error that follows from an outdated read does not escape", arguments: [Deployment.replicated, .remote])
+    func outdatedSize(deployment: Deployment) async throws {
+        try await deployment.run { store, other in
+            try await store.put("/size", "3000000")
+            try await store.write { transaction in
+                let count = try await transaction.get("/size").decoded(Int.self)
+                if count > 1 { try await other.put("/size", "1") }
+                try await transaction.create("/data", [UInt8](repeating: 0, count: count))
+            }
+            #expect(try await store.get("/data").data == [0])
+        }
+    }
+
     /// Increments `/n`, and returns the value that was read.
     private static func increment(_ transaction: WriteTransaction) async throws -> Int {
         let value = try await transaction.get("/n").decoded(Int.self)
@@ -138,7 +152,12 @@ struct WriteTransactionTests {
         }
     }
 
-    @Test("busy writers cannot starve a transaction", arguments: [Deployment.standalone, .replicated], [false, true])
+    @Test(
+        "busy writers cannot starve a transaction",
+        arguments: [
+            (Deployment.standalone, false), (.standalone, true), (.replicated, false), (.replicated, true),
+            (.remote, true), (.mixed, false), (.mixed, true),
+        ])
     func starvation(deployment: Deployment, areTransactions: Bool) async throws {
         try await deployment.run { store, other in
             try await store.put("/n", "0")
@@ -168,7 +187,8 @@ struct WriteTransactionTests {
                     #expect(attemptCount <= 12)
                 }
             }
-            while try await store.childNames(of: "/zookeeper", limit: 9) != ["config", "quota"] {
+            // The chroot of the remote deployment hides the tickets.
+            while deployment != .remote, try await store.childNames(of: "/zookeeper", limit: 9) != ["config", "quota"] {
                 try await store.sync()
             }
         }

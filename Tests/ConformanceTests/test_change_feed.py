@@ -100,6 +100,8 @@ def test_retention_by_size_and_refusals(server, shared):
     with feed(server.hosts, zxids[-5]) as transactions:
         assert [next(transactions)["zxid"] for _ in range(4)] == zxids[-4:]
     assert "the feed begins after" in aviaryctl("watch", "-s", server.hosts, "--from", 0, status=1)
+    assert server.figure("feed_positions_too_old") == 1 and zxids[0] < server.figure("feed_oldest_zxid") <= zxids[-5]
+    assert server.figure("feed_sent_bytes") > 400_000 and 0 < server.figure("journal_bytes") <= 1 << 20
     assert "the newest zxid is" in aviaryctl("watch", "-s", server.hosts, "--from", 1 << 40, status=64)
     assert "feedRetentionMinutes" in aviaryctl("watch", "-s", shared.hosts, "--from", 0, status=1)
 

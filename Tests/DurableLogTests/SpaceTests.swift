@@ -196,4 +196,20 @@ struct SpaceTests {
         #expect(recovered.accepted.count == 20)
         #expect(try again.bytes(20)?.bytes == payload(20, count: 5_000))
     }
+
+    @Test("the limits grow with the segments, and a long log gets large segments")
+    func growth() throws {
+        var fixture = try LogFixture()
+        fixture.options.segmentDoublingCount = 1
+        let (log, _) = try fixture.open()
+        let room = log.sessionsRoomByteCount
+        func byteCount(_ slot: UInt64) -> Int { slot < 8 ? 30_000 : 100_000 }
+        for slot in 1...110 as ClosedRange<UInt64> {
+            try log.accept(slot, count: byteCount(slot))
+            log.flush()
+            while log.stepPreparer() {}
+        }
+        #expect(log.sessionsRoomByteCount == 2 * room && log.status.segmentCount < 100)
+        for slot in 1...110 as ClosedRange<UInt64> { #expect(try log.bytes(slot)?.bytes.count == byteCount(slot)) }
+    }
 }

@@ -33,11 +33,14 @@ final class JournalTests: Sendable {
     }
 
     /// Records and writes a slot that deletes /a. Its zxid equals its number.
-    private func record(_ slot: UInt64, in journal: Journal) {
+    private func record(_ slot: UInt64, in journal: Journal, changeCount: Int = 1) {
         let output = ApplyOutput()
         output.changes = ChangeRecorder()
-        output.changes?.bytes.append(bigEndian: slot)
-        for byte in bytes(Self.change + "00000000").dropFirst(8) { output.changes?.bytes.append(bigEndian: byte) }
+        let rest = Array(bytes(Self.change + "00000000").dropFirst(8))
+        for _ in 0..<changeCount {
+            output.changes?.bytes.append(bigEndian: slot)
+            output.changes?.bytes.append(rest.span.bytes)
+        }
         output.results = [
             CommandResult(
                 CommandHeader(.reap, session: .none, attachment: .none), commandIndex: 0, zxid: Zxid(rawValue: slot))
@@ -112,5 +115,24 @@ final class JournalTests: Sendable {
         journal.logBegins(at: Slot(rawValue: 3))
         journal.flush()
         #expect(try zxids(journal, after: 1) == [2] && disk.list(folder.path).count == 1)
+    }
+
+    @Test("frequent small writes do not keep old changes alive")
+    func quietRetention() throws {
+        let journal = open(at: 0)
+        for slot in 1...13 as ClosedRange<UInt64> {
+            time.add(100, ordering: .relaxed)
+            record(slot, in: journal)
+        }
+        #expect(try zxids(journal, after: 0) == nil && zxids(journal, after: 3) == Array(4...13))
+        #expect(journal.status.tooOldCount == 1 && journal.status.fileReadCount == 0)
+    }
+
+    @Test("the pages of a large transaction read its file once")
+    func largeTransaction() throws {
+        record(1, in: open(at: 0), changeCount: 40_000)
+        let journal = open(at: 1)
+        #expect(try zxids(journal, after: 0)?.count == 40_000)
+        #expect(journal.status.pageCount == 5 && journal.status.fileReadCount == 1)
     }
 }

@@ -203,6 +203,23 @@ struct LargeWriteTests {
         #expect(rowCounts == Array(stride(from: 1, to: 1_000, by: 10)))
     }
 
+    @Test("a view lists an ended session's ephemerals after another reader has skipped them")
+    func viewAfterListing() throws {
+        let (driver, proposal, path) = (try makeDriver(), ByteBuilder(), Array("/a".utf8))
+        _ = try driver.create("/a/z")
+        let view = driver.tree.openView(until: Tick(rawValue: 1), byteCountMax: .max)
+        let header = CommandHeader(.expireSession, session: driver.session, attachment: driver.attachment)
+        ProposalHeader(commandCount: 1, time: .zero).append(to: proposal)
+        CommandWriter.append(header, identities: RawSpan(), body: RawSpan(), to: proposal)
+        var watches = WatchTable()
+        while !driver.tree.prepare(proposal.bytes, watches: &watches, keepsAllEvents: true) {}
+        try driver.apply(header, body: ByteBuilder())
+        let parent = try driver.tree.znode(at: path.span.bytes)
+        try driver.tree.forEachChild(of: #require(parent), after: []) { _ in true }
+        let page = try driver.tree.children(of: path.span.bytes, ChildRange(), in: view, identities: RawSpan())
+        #expect(page.children.count == 512 && page.children.first?.name == Array("0".utf8))
+    }
+
     @Test("each step of a quota count visits a fixed number of znodes")
     func quotaSteps() throws {
         let driver = try makeDriver()

@@ -37,30 +37,41 @@ struct WatchCommand: AsyncParsableCommand {
 
     private func follow(_ feed: ChangeFeed) async throws {
         var lines = LineBuffer()
-        for try await transaction in feed.reportingProgress(every: .seconds(10)) {
-            if json {
-                let time: JSONValue = transaction.milliseconds.map { .signed($0) } ?? .none
-                _ = lines.add(
-                    jsonObject([
-                        ("zxid", .signed(transaction.zxid)), ("time_ms", time),
-                        ("changes", .list(transaction.changes.map(object))),
-                    ]))
-            } else {
-                for change in transaction.changes {
-                    let data = change.data.map { "  \(shown($0))" } ?? ""
-                    _ = lines.add(
-                        "\(hexadecimal(UInt64(bitPattern: transaction.zxid)))  \(change.kind)  \(shown(change.path.utf8))\(data)"
-                    )
-                }
-            }
+        var transactions = feed.reportingProgress(every: .seconds(10)).makeAsyncIterator()
+        while lines.isOpen, let first = try await transactions.next() {
+            add(first, to: &lines)
+            while let transaction = try transactions.nextFetched() { add(transaction, to: &lines) }
             lines.flush()
-            if !lines.isOpen { return }
+        }
+    }
+
+    private func add(_ transaction: CommittedTransaction, to lines: inout LineBuffer) {
+        if json {
+            let time: JSONValue = transaction.milliseconds.map { .signed($0) } ?? .none
+            let changes = JSONValue.list(transaction.changes.map(object))
+            _ = lines.add(jsonObject([("zxid", .signed(transaction.zxid)), ("time_ms", time), ("changes", changes)]))
+            return
+        }
+        let zxid = hexadecimal(UInt64(bitPattern: transaction.zxid))
+        for change in transaction.changes {
+            let data = change.data.map { "  \(shown($0))" } ?? ""
+            _ = lines.add("\(zxid)  \(name(change.kind))  \(shown(change.path.utf8))\(data)")
+        }
+    }
+
+    /// Interpolating the case would use reflection, which is slow.
+    private func name(_ kind: ZnodeChange.Kind) -> String {
+        switch kind {
+        case .created: "created"
+        case .deleted: "deleted"
+        case .dataChanged: "dataChanged"
+        case .accessChanged: "accessChanged"
         }
     }
 
     private func object(_ change: ZnodeChange) -> JSONValue {
         var members: [(name: String, value: JSONValue)] = [
-            ("change", .text("\(change.kind)")), ("path", .text(change.path)),
+            ("change", .text(name(change.kind))), ("path", .text(change.path)),
         ]
         if change.kind == .created || change.kind == .dataChanged {
             members.append(ZnodeRecord.member(data: change.data))

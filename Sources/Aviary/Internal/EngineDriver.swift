@@ -1,5 +1,6 @@
 internal import Clustering
 internal import CoreTypes
+internal import DurableLog
 internal import PosixIO
 internal import ReplicaEngine
 internal import Synchronization
@@ -31,6 +32,7 @@ final class EngineDriver: @unchecked Sendable {
     let server: (any StoreServer)?
     private let memoryDirectory: MemoryDirectory?
     let priority: WritePriority
+    let journal: Journal?
     private let mailbox = Mailbox()
     private let wake: EngineWake
     private let thread = Mutex<DedicatedThread?>(nil)
@@ -47,7 +49,7 @@ final class EngineDriver: @unchecked Sendable {
     /// The number of writers that were resumed in the last iteration and are expected to write again in the next.
     private var releasedCount = 0
     private var gathering = WriterGathering()
-    private var tickets = PriorityTickets()
+    private var tickets: PriorityTickets
     /// Whether the last drain of the mailbox found a job or a stop request. The driver then stops waiting for more
     /// writes.
     private var isInterrupted = false
@@ -74,6 +76,9 @@ final class EngineDriver: @unchecked Sendable {
     private static let touchMilliseconds: UInt64 = 250
     /// How long closing waits for results that depend on other replicas.
     private static let drainMilliseconds: UInt64 = 10_000
+    /// The store size, and the log written since opening, at which a standalone store shrinks its files when it closes.
+    private static let closingSnapshotStoreByteCountMax = 128 * 1_048_576
+    private static let closingSnapshotLogByteCountMin = 24 * 1_048_576
     /// How long a closing leader waits for one leadership transfer, which is slightly longer than the engine's own
     /// timeout for the transfer. `leadershipTransferCountMax` is the maximum number of attempts.
     private static let leadershipTransferMilliseconds: UInt64 = 500
@@ -116,6 +121,8 @@ final class EngineDriver: @unchecked Sendable {
         canWritersDrive = server == nil && DedicatedThread.processorCount > 1
         memoryDirectory = options.memoryDirectory
         priority = WritePriority(wake: wake)
+        tickets = PriorityTickets(isShared: replica != nil || server != nil)
+        journal = engine.journal
         self.engine = engine
         self.gateway = gateway
         self.wake = wake
@@ -248,6 +255,8 @@ final class EngineDriver: @unchecked Sendable {
         if let replica {
             leaveCluster(replica.member)
             replica.stop()
+        } else if memoryDirectory == nil {
+            shrinkFiles()
         }
         do throws(EngineError) {
             try engine.close()
@@ -256,6 +265,28 @@ final class EngineDriver: @unchecked Sendable {
         }
         gateway.close()
         reporter?.closed()
+    }
+
+    /// After many writes, compacts the store and takes a snapshot to release the log, if the store is small enough for
+    /// that to be quick. A failure only leaves the files larger.
+    private func shrinkFiles() {
+        let status = engine.status
+        guard status.storeByteCount <= Self.closingSnapshotStoreByteCountMax, status.shortage == nil,
+            status.log.writtenByteCount > Self.closingSnapshotLogByteCountMin, engine.options.log.archive == nil
+        else { return }
+        let deadline = MonotonicClock.tick.adding(milliseconds: Self.drainMilliseconds)
+        let (compacted, saved) = (OneShotValue<Bool>(), OneShotValue<Bool>())
+        engine.requestCompaction { _ in compacted.set(true) }
+        run(until: compacted, deadline)
+        engine.requestSnapshot(to: nil) { _ in saved.set(true) }
+        run(until: saved, deadline)
+    }
+
+    private func run(until done: OneShotValue<Bool>, _ deadline: Tick) {
+        while done.wait(milliseconds: 0) == nil, MonotonicClock.tick < deadline {
+            _ = wake.wait(nanoseconds: tickMilliseconds * 1_000_000)
+            runIteration(writesLog: false)
+        }
     }
 
     /// Closes the sessions, waits for pending results and transfers leadership. Each wait ends early if the quorum is
@@ -376,6 +407,8 @@ final class EngineDriver: @unchecked Sendable {
         for write in taken.writes {
             gateway.submit(write, body: bytes.bytes.extracting(write.bytes), to: engine)
             openCommandCount += 1
+            // A transaction that starts between two slots must predict the rest of its predecessors again.
+            if case .tracked = write.completion { continue }
             guard openCommandCount >= (isFirstSlot ? Self.firstSlotCommandCount : laterCount) else { continue }
             engine.endBatch()
             isFirstSlot = false

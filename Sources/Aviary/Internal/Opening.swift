@@ -81,7 +81,9 @@ final class Opening: Sendable {
         let wake = EngineWake()
         let engine: ReplicaEngine
         do throws(EngineError) {
-            engine = try ReplicaEngine.open(directory: directory, options: options.engineOptions) { wake.raise() }
+            engine = try ReplicaEngine.open(directory: directory, options: options.standaloneEngineOptions) {
+                wake.raise()
+            }
         } catch {
             throw AviaryError(error)
         }

@@ -20,6 +20,8 @@ public struct ChangeFeed: AsyncSequence, Sendable {
 
     /// The pause between two pages while the tree is changing, which lets many transactions share a page.
     private static let batchingPause = Duration.milliseconds(10)
+    /// A consumer lets other tasks run after this many transactions, so that a page does not delay the program's writers.
+    private static let yieldPeriod = 64
     /// The longest wait for a watch event. A change of an ACL triggers no watch.
     private static let idlePause = Duration.seconds(1)
 
@@ -47,7 +49,7 @@ public struct ChangeFeed: AsyncSequence, Sendable {
 
         private let feed: ChangeFeed
         private var cursor: FeedCursor
-        private var ready: ArraySlice<ArraySlice<ChangeRecord>> = []
+        private var callCount = 0
         private var pace = Pace.first
         private var delivered: (zxid: Int64, time: ContinuousClock.Instant)
 
@@ -57,16 +59,34 @@ public struct ChangeFeed: AsyncSequence, Sendable {
             delivered = (feed.zxid, .now)
         }
 
+        /// Returns the next transaction if it has been fetched already.
+        package mutating func nextFetched() throws -> CommittedTransaction? {
+            guard let zxid = cursor.nextZxid else { return nil }
+            var transaction = CommittedTransaction(zxid: zxid, milliseconds: nil, changes: [])
+            do throws(JuteError) {
+                repeat {
+                    let record = try cursor.takeChange()
+                    transaction.milliseconds = record.time
+                    transaction.changes.append(ZnodeChange(record, path: feed.clientPath(String(utf8: record.path))))
+                } while cursor.nextZxid == zxid
+            } catch {
+                throw AviaryError(.system, "\(feed.path.short): cannot decode the change feed: \(error)")
+            }
+            if cursor.nextZxid == nil { delivered = (zxid, .now) }
+            return transaction
+        }
+
         /// Waits for the next transaction. Returns nil if the task is cancelled.
         public mutating func next() async throws -> CommittedTransaction? {
+            callCount += 1
+            if callCount.isMultiple(of: ChangeFeed.yieldPeriod) { await Task.yield() }
+            if !Task.isCancelled, let transaction = try nextFetched() { return transaction }
+            return try await fetchNext()
+        }
+
+        private mutating func fetchNext() async throws -> CommittedTransaction? {
             while !Task.isCancelled {
-                if let records = ready.popFirst(), let first = records.first {
-                    if ready.isEmpty { delivered = (first.zxid, .now) }
-                    let changes = records.map {
-                        ZnodeChange($0, path: feed.clientPath(String(decoding: $0.path, as: UTF8.self)))
-                    }
-                    return CommittedTransaction(zxid: first.zxid, milliseconds: first.time, changes: changes)
-                }
+                if let transaction = try nextFetched() { return transaction }
                 if let interval = feed.progressInterval, cursor.position.zxid > delivered.zxid,
                     delivered.time.duration(to: .now) >= interval
                 {
@@ -85,7 +105,7 @@ public struct ChangeFeed: AsyncSequence, Sendable {
         private mutating func advance() async throws {
             switch pace {
             case .first: try feed.path.checkPath()
-            case .behind: break
+            case .behind: await Task.yield()
             case .following: try await Task.sleep(for: ChangeFeed.batchingPause)
             case .idle:
                 // The watch only ends the wait. The journal is the source of the changes, so a lost event loses nothing.
@@ -112,11 +132,7 @@ public struct ChangeFeed: AsyncSequence, Sendable {
                 page = try await feed.fetch(position)
             }
             try check(page)
-            do {
-                ready = try cursor.advance(over: page)[...]
-            } catch {
-                throw AviaryError(.system, "\(feed.path.short): cannot decode the change feed: \(error)")
-            }
+            cursor.add(page)
             pace = page.position.zxid < page.newestZxid ? .behind : page.position == position ? .idle : .following
         }
 

@@ -29,12 +29,12 @@ public final class WriteTransaction: @unchecked Sendable {
     }
 
     private let lock = Mutex(())
-    package var draft: TransactionDraft
+    @exclusivity(unchecked) package var draft: TransactionDraft
     private var remote: FetchedView?
     private let dataByteCountMax: Int
     private var writtenByteCount = 0
     /// An error that the commit cannot validate, so the attempt must not commit.
-    package private(set) var failure: AviaryError?
+    @exclusivity(unchecked) package private(set) var failure: AviaryError?
     private var hasEnded = false
 
     package init(_ draft: consuming TransactionDraft, dataByteCountMax: Int) {
@@ -148,13 +148,19 @@ public final class WriteTransaction: @unchecked Sendable {
     package nonisolated(nonsending) func run<Value>(
         _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
     ) async -> Result<Value, any Error> {
+        var result: Result<Value, any Error>
         do {
-            defer { lock.withLock { _ in hasEnded = true } }
-            return .success(try await body(self))
+            result = .success(try await body(self))
         } catch {
-            draft.discardWrites()
-            return .failure(error)
+            result = .failure(error)
         }
+        lock.withLock { _ in hasEnded = true }
+        // The size of a write can depend on the reads, so this error needs validation too.
+        if let error = failure, error.code == .tooLarge, draft.request.reads.count <= Limits.multiOperationCountMax {
+            (result, failure) = (.failure(error), nil)
+        }
+        if case .failure = result { draft.discardWrites() }
+        return result
     }
 
     @inline(__always)

@@ -17,6 +17,7 @@ struct ZnodeState {
 struct ZnodeOverlay {
     struct Entry {
         let path: [UInt8]
+        let hash: UInt64
         var state: ZnodeState
         /// The children that were created. Some may have been deleted again.
         var createdNames: [[UInt8]] = []
@@ -24,10 +25,20 @@ struct ZnodeOverlay {
     }
 
     var entries: [Entry] = []
-    private var indexes = HashTable<Int, Int>()
+    /// Nil while a linear search is faster.
+    private var indexes: HashTable<Int, Int>?
+
+    private static let searchedCountMax = 32
 
     func index(of path: [UInt8]) -> Int? {
-        indexes.value(hash: unsafe hash64(path.span.bytes)) { entries[$0].path == path }
+        let hash = unsafe hash64(path.span.bytes)
+        func matches(_ index: Int) -> Bool {
+            guard entries[index].hash == hash else { return false }
+            let known = entries[index].path
+            return unsafe known.span.bytes.equals(path.span.bytes)
+        }
+        guard let indexes else { return entries.indices.first(where: matches) }
+        return indexes.value(hash: hash, matches: matches)
     }
 
     subscript(path: [UInt8]) -> Entry? { index(of: path).map { entries[$0] } }
@@ -35,8 +46,12 @@ struct ZnodeOverlay {
     /// Adds a path that is not in the overlay, and returns its index.
     mutating func append(_ path: [UInt8], _ state: ZnodeState) -> Int {
         if entries.isEmpty { entries.reserveCapacity(4) }
-        indexes.insert(hash: unsafe hash64(path.span.bytes), key: entries.count, value: entries.count)
-        entries.append(Entry(path: path, state: state))
+        entries.append(Entry(path: path, hash: unsafe hash64(path.span.bytes), state: state))
+        if entries.count > Self.searchedCountMax {
+            let first = indexes == nil ? 0 : entries.count - 1
+            if indexes == nil { indexes = HashTable() }
+            for index in first..<entries.count { indexes?.insert(hash: entries[index].hash, key: index, value: index) }
+        }
         return entries.count - 1
     }
 

@@ -113,26 +113,50 @@ package struct ChangeRecord: Equatable, Sendable {
 /// A reader's place in the change feed. It joins the parts of a transaction that spans several pages.
 package struct FeedCursor: Sendable {
     package private(set) var position: FeedPosition
-    /// The changes received of the transaction after `position.zxid`.
-    private var partial: [ChangeRecord] = []
+    /// From `offset` on: the encoded changes that were received but not taken.
+    private var bytes: [UInt8] = []
+    private var offset = 0
 
     package init(after zxid: Int64) { position = FeedPosition(zxid: zxid) }
 
-    /// Takes the page that was requested for `position`, and returns the transactions that it completes. None is empty.
-    package mutating func advance(over page: ChangePage) throws(JuteError) -> [ArraySlice<ChangeRecord>] {
-        let bytes = page.records
-        var reader = unsafe JuteReader(bytes.span.bytes)
-        var new: [ChangeRecord] = []
-        while reader.remaining > 0 { new.append(try ChangeRecord(from: &reader)) }
-        position = page.position
-        partial += new
-        var (transactions, rest) = ([ArraySlice<ChangeRecord>](), partial[...])
-        while let zxid = rest.first?.zxid, zxid <= position.zxid {
-            let changes = rest.prefix { $0.zxid == zxid }
-            transactions.append(changes)
-            rest = rest.dropFirst(changes.count)
+    /// Takes the page that was requested for `position`.
+    package mutating func add(_ page: ChangePage) {
+        if offset == bytes.count {
+            bytes = page.records
+        } else {
+            bytes.removeFirst(offset)
+            bytes += page.records
         }
-        if !transactions.isEmpty { partial = Array(rest) }
+        (position, offset) = (page.position, 0)
+    }
+
+    /// The zxid of the next change, if all of its transaction has been received.
+    package var nextZxid: Int64? {
+        guard bytes.count - offset >= 8 else { return nil }
+        let bytes = bytes
+        let zxid = unsafe bytes.span.bytes.integer(bigEndianAt: offset, Int64.self)
+        return zxid <= position.zxid ? zxid : nil
+    }
+
+    /// Decodes the next change. After an error, the cursor stays before that change.
+    package mutating func takeChange() throws(JuteError) -> ChangeRecord {
+        let bytes = bytes
+        var reader = unsafe JuteReader(bytes.span.bytes)
+        _ = try reader.bytes(offset)
+        let change = try ChangeRecord(from: &reader)
+        offset = reader.offset
+        return change
+    }
+
+    /// Adds a page, and returns the transactions that it completes. None is empty.
+    package mutating func advance(over page: ChangePage) throws(JuteError) -> [ArraySlice<ChangeRecord>] {
+        add(page)
+        var transactions: [ArraySlice<ChangeRecord>] = []
+        while let zxid = nextZxid {
+            var changes: ArraySlice<ChangeRecord> = []
+            while nextZxid == zxid { changes.append(try takeChange()) }
+            transactions.append(changes)
+        }
         return transactions
     }
 }

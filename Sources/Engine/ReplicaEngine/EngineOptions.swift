@@ -40,6 +40,8 @@ package struct EngineOptions: Sendable {
     package var snapshotIntervalMilliseconds: UInt64 = 24 * 3_600_000
     /// The bytes of log that trigger a snapshot, after which the older segments can be recycled.
     package var logByteCountPerSnapshot = 256 * 1_048_576
+    /// The log's size on disk from which its padding counts towards `logByteCountPerSnapshot`.
+    package var writtenByteCountPerSnapshotMin = 256 * 1_048_576
     /// The bytes of log retained for lagging peers, beyond this replica's own needs. A peer that lags further receives
     /// a snapshot.
     package var logByteCountForPeers = Limits.logTailByteCountForPeers

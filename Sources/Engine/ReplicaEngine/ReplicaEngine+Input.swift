@@ -72,7 +72,7 @@ extension ReplicaEngine {
         // space.
         let isWrite = kind != OpCode.closeSession.rawValue
         let refusal = refusal(
-            ofByteCount: identities.byteCount + body.byteCount, leaving: isWrite ? sessionsRoomByteCount : 0)
+            ofByteCount: identities.byteCount + body.byteCount, leaving: isWrite ? log.sessionsRoomByteCount : 0)
         guard refusal == .accepted else { return refusal }
         if isWrite, checkpointer.schedule.isStuck(options) { return .diskFull }
         if !isClustered, commandVersion < options.commandVersionMax {
@@ -235,10 +235,6 @@ extension ReplicaEngine {
 
     // MARK: Internals
 
-    /// The log space that writes must leave free when the log cannot grow, so that sessions can still open and close on
-    /// a full disk. By default it is 4 MiB, enough for a thousand groups of one disk block each.
-    private var sessionsRoomByteCount: Int { options.log.segmentByteCount / 8 }
-
     /// Returns whether a command of `byteCount` bytes can be accepted.
     ///
     /// - Parameter leftByteCount: the free space that must remain in the log after the command.
@@ -248,7 +244,7 @@ extension ReplicaEngine {
         // without that space would get no response until space is freed.
         let needed = proposals.byteCount + byteCount + 4_096 + leftByteCount
         let isFull = !records.isTaken || !log.hasRoom(forByteCount: needed, longest: byteCount)
-        return isFull ? .diskFull : .accepted
+        return isFull || !log.canHold(backlogByteCount: needed + pending.byteCount) ? .diskFull : .accepted
     }
 
     func submitInternal(

@@ -46,6 +46,8 @@ package final class AttachedServer: Sendable {
                     + "\(socketErrorText(error)); choose another clientPort")
         }
         self.group = group
+        // The program's own commands pass through no lookahead.
+        perform { handover.engine.reads.areLocalCommandsLoaded = false }
     }
 
     package var port: Int? { running.addresses.first?.port }

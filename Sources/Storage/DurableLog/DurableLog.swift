@@ -21,9 +21,8 @@ package final class DurableLog: @unchecked Sendable {
     private let preparer: SegmentPreparer
     private let probe: [SyncModeProbe.Result]
     private let reader: LogReader
-    /// The longest payload that fits in a segment of normal size. Cached from `LogOptions`, which is too large to copy
-    /// for each command.
-    private let usualRecordByteCountMax: Int
+    /// Whether segments start small. Cached from `LogOptions`, which is too large to copy for each command.
+    private let startsSmall: Bool
     private let isClosed = Atomic<Bool>(false)
     private let writerThread: DedicatedThread?
     private let preparerThread: DedicatedThread?
@@ -65,7 +64,7 @@ package final class DurableLog: @unchecked Sendable {
         writer = parts.writer
         preparer = parts.preparer
         probe = parts.probe
-        usualRecordByteCountMax = parts.shared.options.usualRecordByteCountMax
+        startsSmall = parts.shared.options.segmentDoublingCount > 0
         reader = LogReader(parts.shared)
         let archiver = SegmentArchiver(parts.shared)
         self.archiver = archiver
@@ -242,10 +241,30 @@ package final class DurableLog: @unchecked Sendable {
         if shared.hasShortage.load(ordering: .acquiring), !shared.locked({ shared.hasRoom(for: byteCount) }) {
             return false
         }
-        if longest <= usualRecordByteCountMax { return true }
-        let options = shared.options
-        let needed = options.segmentByteCount(forRecordOf: longest) + 2 * shared.locked { shared.usualSegmentByteCount }
+        let size = shared.segmentSize
+        return longest <= size.recordByteCountMax || isFree(size.byteCount(forRecordOf: longest), andSegmentCount: 2)
+    }
+
+    /// Returns whether the log can grow to hold a backlog of accepted records. Call this before accepting a command.
+    ///
+    /// A full disk shows only when the next segment is prepared. Small segments cannot absorb a burst that arrives
+    /// before then, so its writers would wait until space is freed.
+    package func canHold(backlogByteCount: Int) -> Bool {
+        guard startsSmall, backlogByteCount > shared.segmentSize.recordByteCountMax else { return true }
+        // An oversized record leaves the prepared segments before it unused, and segments may double meanwhile.
+        return isFree(4 * backlogByteCount, andSegmentCount: 4)
+    }
+
+    private func isFree(_ byteCount: Int, andSegmentCount count: Int) -> Bool {
+        let needed = byteCount + count * shared.locked { shared.usualSegmentByteCount }
         return (try? shared.fileSystem.freeByteCount(shared.directory)).map { $0 >= UInt64(needed) } ?? false
+    }
+
+    /// The space that writes must leave free when the log cannot grow, so that sessions can still open and close on a
+    /// full disk. By default it is 4 MiB, enough for a thousand groups of one disk block each.
+    package var sessionsRoomByteCount: Int {
+        let byteCount = shared.segmentSize.byteCount
+        return startsSmall ? byteCount / 2 : byteCount / 8
     }
 
     /// The number of bytes appended but not yet durable. Thread-safe.
@@ -347,6 +366,8 @@ package final class DurableLog: @unchecked Sendable {
         shared.preparerWake.signal()
         writerThread?.join()
         preparerThread?.join()
+        // The next run reuses any file that is left.
+        if shared.options.trimsOnClose, failure == nil { try? preparer.trim() }
         guard let archiver, let archiverThread else { return }
         if archiver.finish() {
             archiverThread.join()

@@ -7,8 +7,7 @@ package struct LogOptions: Sendable {
     /// The size of a new segment: a multiple of 4096, at least 64 KiB. Existing segments of other sizes remain
     /// readable.
     package var segmentByteCount = 32 * 1_048_576
-    /// How many times the size of new segments doubles as the log gets longer. Limits on groups and records always
-    /// derive from `segmentByteCount`, so that they hold for every segment.
+    /// How many times the size of new segments doubles as the log gets longer.
     package var segmentDoublingCount = 0
     /// How groups are synced. Nil selects the fastest mode that the file system supports.
     package var syncMode: SyncMode?
@@ -23,6 +22,8 @@ package struct LogOptions: Sendable {
     /// that many segments. A higher limit than `spareCountMax` helps because a snapshot retires many segments at once.
     /// Each segment that is removed must later be recreated and zero-filled, which doubles the bytes written.
     package var spareCountMaxWithRoom = 2
+    /// Whether closing the log removes its obsolete and spare segments.
+    package var trimsOnClose = false
     /// The directory to which the log is copied; nil disables archiving. See `LogArchive`.
     package var archive: FilePath?
     /// How often the archive is brought up to date, including the active segment.
@@ -48,29 +49,16 @@ package struct LogOptions: Sendable {
     /// segment repeats both, so that older segments can be removed.
     package var stateByteCountMax: Int { min(65_536, segmentByteCount / 8) }
 
-    /// The space at the end of the last available segment that is reserved for promises, so that the replica can still
-    /// take part in elections when the disk is full. Accepted records cannot use it.
-    var reservedByteCount: Int {
-        min(1_048_576, segmentByteCount / 8) / Layout.blockByteCount * Layout.blockByteCount
-    }
-
-    /// The space that a segment needs in addition to its longest record.
-    private var overheadByteCount: Int { 4 * Layout.blockByteCount + stateByteCountMax }
-
-    /// The longest payload that fits in every segment. A longer one, up to `Limits.proposalByteCountMax`, gets an
-    /// oversized segment.
-    package var usualRecordByteCountMax: Int { segmentByteCount - overheadByteCount }
+    /// The longest payload that fits in every segment.
+    package var usualRecordByteCountMax: Int { segmentSize(ordinal: 1).recordByteCountMax }
 
     /// The usual size of the segment with this ordinal. The size doubles after every fourth segment.
     func segmentByteCount(ordinal: UInt64) -> Int {
         segmentByteCount << min(Int(clamping: (max(ordinal, 1) - 1) / 4), segmentDoublingCount)
     }
 
-    /// Returns the segment size needed for a payload. An oversized segment includes a reserve for promises, in case the
-    /// disk is full by then.
-    func segmentByteCount(forRecordOf byteCount: Int) -> Int {
-        if byteCount <= usualRecordByteCountMax { return segmentByteCount }
-        return AlignedBuffer.roundUp(overheadByteCount + byteCount + reservedByteCount)
+    func segmentSize(ordinal: UInt64) -> SegmentSize {
+        SegmentSize(byteCount: segmentByteCount(ordinal: ordinal), stateByteCountMax: stateByteCountMax)
     }
 
     /// A description of the first invalid option, or nil.

@@ -10,14 +10,12 @@ internal import ZooKeeperWire
 /// commit is queued, so commits reach the log in the order in which the pipeline predicted them.
 final class TransactionRunner: @unchecked Sendable {
     private let lock = TransactionLock()
-    private var pipeline = TransactionPipeline()
+    @exclusivity(unchecked) private var pipeline = TransactionPipeline()
     /// One for each transaction in the pipeline.
-    private var commits: Deque<TrackedWrite> = []
+    @exclusivity(unchecked) private var commits: Deque<TrackedWrite> = []
     private let encoded = ByteBuilder()
 
-    /// After this many conflicts, a transaction asks other writers to pause.
-    private static let priorityConflictCount = 3
-    /// After this many, it also waits for its predecessors. They may keep failing in a way that the pipeline cannot
+    /// After this many conflicts, a transaction waits for its predecessors. They may fail in a way that the pipeline cannot
     /// predict, for example on a quota.
     private static let drainConflictCount = 8
 
@@ -26,7 +24,7 @@ final class TransactionRunner: @unchecked Sendable {
     ) async throws -> Value {
         let priority = store.driver.priority
         var (conflictCount, expiries) = (0, ViewExpiries())
-        defer { if conflictCount >= Self.priorityConflictCount { priority.release() } }
+        defer { if conflictCount >= TicketQueue.conflictCount { priority.release() } }
         while true {
             if priority.isHeld { await priority.wait(isTransaction: true) }
             try await lock.lock()
@@ -53,7 +51,7 @@ final class TransactionRunner: @unchecked Sendable {
             pipeline.append(&transaction.draft)
             if try await commitAndUnlock(request, store) { return try result.get() }
             conflictCount += 1
-            if conflictCount == Self.priorityConflictCount { priority.request(in: store.own) }
+            if conflictCount == TicketQueue.conflictCount { priority.request(in: store.own) }
         }
     }
 

@@ -6,10 +6,12 @@ package struct ChangeFilter {
     private let request: ChangePageRequest
     private let identities: [UInt8]?
     private let byteCountMax: Int
-    private let output = ByteBuilder()
+    private let output = ByteBuilder(capacity: 16_384)
     /// The bytes of the ACLs that were checked. A page ends after much of this work, even if it is empty.
     private var checkedByteCount = 0
     package private(set) var position: FeedPosition
+    /// The offset of the first change that did not fit, in the bytes that were added last.
+    package private(set) var endOffset: Int?
 
     /// - Parameters:
     ///   - identities: the reader's, in the encoding of `Identities`; nil to check no ACL.
@@ -25,18 +27,22 @@ package struct ChangeFilter {
 
     /// Adds changes until the page is full.
     ///
-    /// - Parameter changes: those of whole slots, with no gap between `position` and `lastZxid`. Later ones are ignored.
-    package mutating func add(_ changes: RawSpan, through lastZxid: Int64) throws(JuteError) {
+    /// - Parameters:
+    ///   - changes: those of whole slots, with no gap between `position` and `lastZxid`. Later ones are ignored.
+    ///   - firstOffset: zero, or the `endOffset` in the same bytes of the page that ended at the requested position.
+    package mutating func add(_ changes: RawSpan, from firstOffset: Int = 0, through lastZxid: Int64) throws(JuteError)
+    {
         guard lastZxid > position.zxid else { return }
         let (root, start) = (request.path, request.position)
         var reader = JuteReader(changes)
-        var here = FeedPosition(zxid: .min)
+        _ = try reader.bytes(firstOffset)
+        var here = firstOffset > 0 ? FeedPosition(zxid: start.zxid, offset: start.offset - 1) : FeedPosition(zxid: .min)
         while reader.remaining > 0 {
             let offset = reader.offset
             let zxid = try reader.int64()
             if zxid > lastZxid { break }
             here = FeedPosition(zxid: zxid &- 1, offset: zxid &- 1 == here.zxid ? here.offset + 1 : 0)
-            if isFull { return position = here }
+            if isFull { return (position, endOffset) = (here, offset) }
             _ = try reader.int64()
             let kind = ChangeRecord.Kind(rawValue: try reader.byte())
             let path = try reader.string()

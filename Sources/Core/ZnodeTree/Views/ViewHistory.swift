@@ -29,9 +29,9 @@ package final class TreeView: @unchecked Sendable {
 package struct ViewHistory {
     final class Generation {
         let number: UInt64
-        var views: [TreeView] = []
+        @safe @exclusivity(unchecked) var views: [TreeView] = []
         /// Nil until the first change.
-        var images: Images?
+        @safe @exclusivity(unchecked) var images: Images?
 
         init(number: UInt64) { self.number = number }
     }
@@ -48,7 +48,7 @@ package struct ViewHistory {
         }
     }
 
-    /// Oldest first. Each has at least one open view.
+    /// Oldest first. The oldest has an open view.
     private(set) var generations: [Generation] = []
     private var generationCount: UInt64 = 0
     /// The memory of all before-images.
@@ -92,10 +92,18 @@ package struct ViewHistory {
         for view in generation.views where hasEnded(view) { view.isOpen = false }
         generation.views.removeAll { !$0.isOpen }
         guard generation.views.isEmpty else { return false }
+        guard place > 0 else {
+            while generations.first?.views.isEmpty == true {
+                byteCount -= generations.removeFirst().images?.byteCount ?? 0
+            }
+            return true
+        }
+        // Large images are copied only into larger ones. Otherwise every close of a series would copy them again.
+        let copiedByteCountMax = max(generations[place - 1].images?.byteCount ?? 0, 2 * 1_048_576)
+        guard generation.images?.byteCount ?? 0 <= copiedByteCountMax else { return false }
         generations.remove(at: place)
         guard let images = generation.images else { return true }
         byteCount -= images.byteCount
-        guard place > 0 else { return true }
         // Older views still need the rows that first changed in this generation.
         withExtendedLifetime(images) {
             for number in 0..<images.table.entryLimit {

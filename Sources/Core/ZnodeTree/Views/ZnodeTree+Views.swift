@@ -131,11 +131,14 @@ extension ZnodeTree {
     private mutating func candidateKeys(
         of parent: Znode, _ range: ChildRange, in view: TreeView
     ) throws(TreeFailure) -> [[UInt8]] {
+        let isCurrent = views.isCurrent(view)
         var keys: [[UInt8]] = []
         if range.isDescending {
             keys = try lastKeys(of: parent.id, range)
         } else {
-            try forEachChild(of: parent, after: range.after ?? []) { child in
+            // The cache of first children describes the current tree. A bound below every name bypasses it.
+            try forEachChild(of: parent, after: range.after.flatMap { $0.isEmpty ? nil : $0 } ?? (isCurrent ? [] : [0]))
+            { child in
                 keys.append(KeyName.of([UInt8](copying: child.name)))
                 return keys.count < range.limit
             }

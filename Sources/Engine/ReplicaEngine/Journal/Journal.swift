@@ -29,6 +29,27 @@ package final class Journal: Sendable {
         /// The results of the slots that the log still has are kept beyond the retention time.
         var firstLoggedSlot = Slot.none
         var notice: String?
+        /// The newest blocks that were written. A consumer that keeps up reads these instead of their file.
+        var recent: [JournalBlock] = []
+        var bookmarks = JournalBookmarks()
+        var status = JournalStatus()
+
+        /// The blocks in memory that hold the changes after `zxid`, or else the file that does.
+        func source(after zxid: Int64) -> (file: JournalFile?, blocks: [JournalBlock]) {
+            let isUnread = { (end: JournalPosition) in end.zxid.wireValue > zxid }
+            if let last = files.last, isUnread(last.end), recent.first.map({ isUnread($0.start) }) ?? true {
+                return (files.first { isUnread($0.end) }, [])
+            }
+            let closed = recent.filter { isUnread($0.end) } + blocks.filter { isUnread($0.end) }
+            return (nil, isUnread(end) ? closed + [openBlock] : closed)
+        }
+
+        mutating func noteWritten(through slot: Slot, keepingByteCount byteCountMax: Int) {
+            recent += blocks.prefix { $0.end.slot <= slot }
+            var byteCount = recent.reduce(0) { $0 + $1.byteCount }
+            while byteCount > byteCountMax { byteCount -= recent.removeFirst().byteCount }
+            removeBlocks(through: slot)
+        }
 
         var openBlock: JournalBlock {
             JournalBlock(
@@ -56,6 +77,8 @@ package final class Journal: Sendable {
         /// The file that this process wrote last, and its contents if it is small enough to be extended.
         var last: JournalFile?
         let bytes = ByteBuilder()
+        /// When the oldest part of `last` was written.
+        var firstTime: UInt64 = 0
         var isFailing = false
     }
 
@@ -90,6 +113,18 @@ package final class Journal: Sendable {
             oldest = file.start
         }
         state = Mutex(State(files: files, start: checkpoint, end: checkpoint, oldest: oldest.zxid, notice: notice))
+    }
+
+    private var now: UInt64 { UInt64(clamping: wallClock().rawValue) }
+
+    var status: JournalStatus {
+        state.withLock { state in
+            var status = state.status
+            status.byteCount = state.files.reduce(0) { $0 + $1.byteCount }
+            status.unwrittenByteCount = state.blockByteCount + state.results.count + state.changes.count
+            if options.keepsChanges { status.oldestZxid = state.oldest.wireValue }
+            return status
+        }
     }
 
     // MARK: Recording
@@ -178,8 +213,13 @@ package final class Journal: Sendable {
     private func writeFile(_ writer: inout Writer) {
         let (blocks, newest, bytes) = (state.withLock { $0.blocks }, state.withLock { $0.files.last }, writer.bytes)
         guard var end = blocks.first?.start else { return }
-        let extended = bytes.count > 0 && writer.last == newest && newest?.end == end ? newest : nil
-        if extended == nil { bytes.removeAll() }
+        // Extending a file renews its time, which must not keep its oldest changes much beyond the retention.
+        let isYoung = !options.keepsChanges || now <= writer.firstTime + options.retentionMilliseconds / 8
+        let extended = isYoung && bytes.count > 0 && writer.last == newest && newest?.end == end ? newest : nil
+        if extended == nil {
+            bytes.removeAll()
+            writer.firstTime = now
+        }
         let start = extended?.start ?? end
         var size = 0
         for block in blocks where block.start == end && size < options.fileByteCount {
@@ -187,7 +227,7 @@ package final class Journal: Sendable {
             (end, size) = (block.end, size + block.byteCount)
         }
         var file = JournalFile(
-            hasChanges: options.keepsChanges, start: start, end: end, time: UInt64(clamping: wallClock().rawValue),
+            hasChanges: options.keepsChanges, start: start, end: end, time: now,
             byteCount: bytes.count)
         do throws(FileError) {
             if writer.last == nil { try folder.create() }
@@ -196,7 +236,8 @@ package final class Journal: Sendable {
             state.withLock { [file] state in
                 if extended != nil { state.files.removeLast() }
                 state.files.append(file)
-                state.removeBlocks(through: file.end.slot)
+                state.noteWritten(
+                    through: file.end.slot, keepingByteCount: options.keepsChanges ? options.fileByteCount / 2 : 0)
             }
             if let extended { folder.remove(extended) }
         } catch {
@@ -207,8 +248,9 @@ package final class Journal: Sendable {
     }
 
     private func prune() {
-        let now = UInt64(clamping: wallClock().rawValue)
+        let now = now
         let obsolete = state.withLock { state in
+            state.bookmarks.expire(at: now)
             var (size, count) = (state.files.reduce(0) { $0 + $1.byteCount }, 0)
             for file in state.files {
                 let isExpired = file.time + options.retentionMilliseconds <= now
@@ -238,20 +280,29 @@ package final class Journal: Sendable {
         guard options.keepsChanges else { return ChangePage(.disabled) }
         let isUnread = { (end: JournalPosition) in end.zxid.wireValue > request.position.zxid }
         while true {
-            var (file, blocks) = (JournalFile?.none, [JournalBlock]())
+            var (file, blocks, firstOffset) = (JournalFile?.none, [JournalBlock](), 0)
             let (oldest, newest) = state.withLock { state in
-                file = state.files.last.map { isUnread($0.end) } == true ? state.files.first { isUnread($0.end) } : nil
-                if file == nil { blocks = state.blocks.filter { isUnread($0.end) } }
-                if file == nil, isUnread(state.end) { blocks.append(state.openBlock) }
+                if let bookmark = state.bookmarks.take(at: request.position) {
+                    (blocks, firstOffset) = ([bookmark.block], bookmark.offset)
+                } else {
+                    (file, blocks) = state.source(after: request.position.zxid)
+                }
                 return (state.oldest.wireValue, min(state.end.zxid.wireValue, lastZxid))
             }
             guard request.position.zxid >= oldest else {
+                state.withLock { $0.status.tooOldCount += 1 }
                 return ChangePage(.tooOld, position: FeedPosition(zxid: oldest), newestZxid: newest)
             }
             var filter = ChangeFilter(request, identities: identities, byteCountMax: options.pageByteCount)
             func add(_ block: JournalBlock) throws -> Bool {
                 let changes = block.changes
-                unsafe try filter.add(changes.span.bytes, through: min(block.end.zxid.wireValue, newest))
+                unsafe try filter.add(
+                    changes.span.bytes, from: firstOffset, through: min(block.end.zxid.wireValue, newest))
+                if let offset = filter.endOffset, block.byteCount > 2 * options.pageByteCount {
+                    let bookmark = JournalBookmarks.Bookmark(
+                        position: filter.position, block: block, offset: offset, time: now)
+                    state.withLock { $0.bookmarks.add(bookmark) }
+                }
                 return !filter.isFull
             }
             do {
@@ -268,6 +319,11 @@ package final class Journal: Sendable {
             }
             var page = ChangePage(.ok, position: filter.position, newestZxid: newest)
             page.records = filter.records
+            state.withLock { state in
+                state.status.pageCount += 1
+                state.status.sentByteCount += page.records.count
+                if file != nil { state.status.fileReadCount += 1 }
+            }
             return page
         }
     }

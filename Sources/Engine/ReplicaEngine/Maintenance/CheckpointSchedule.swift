@@ -48,7 +48,7 @@ package struct CheckpointSchedule {
     /// The number of bytes written to the log, including padding, from which the padding counts towards triggering a
     /// snapshot. Below it, only the size of the applied proposals counts. Each group is padded to whole blocks, so
     /// unbatched writes occupy about twenty times their size on disk.
-    private static let writtenByteCountPerSnapshotMin = 256 * 1_048_576
+    var writtenByteCountPerSnapshotMin = 256 * 1_048_576
     private var writtenSinceCheckpoint = 0
     private var writtenSinceSnapshot = 0
 
@@ -60,7 +60,7 @@ package struct CheckpointSchedule {
     mutating func noteWritten(byteCount: Int) {
         writtenSinceCheckpoint += byteCount
         writtenSinceSnapshot += byteCount
-        if writtenSinceSnapshot >= Self.writtenByteCountPerSnapshotMin {
+        if writtenSinceSnapshot >= writtenByteCountPerSnapshotMin {
             logByteCountSinceSnapshot = max(logByteCountSinceSnapshot, writtenSinceSnapshot)
         }
     }
@@ -125,7 +125,7 @@ package struct CheckpointSchedule {
             || activeReplayNanoseconds >= options.replayMillisecondsCheckpoint * 1_000_000
             // A snapshot is taken from the last checkpoint, so it makes the log obsolete only up to that checkpoint. A
             // log that grows fast on disk therefore needs checkpoints too.
-            || writtenSinceCheckpoint >= Self.writtenByteCountPerSnapshotMin / 2
+            || writtenSinceCheckpoint >= writtenByteCountPerSnapshotMin / 2
             || now >= checkpointTick.adding(milliseconds: options.checkpointIntervalMilliseconds)
     }
 
@@ -169,7 +169,9 @@ package struct CheckpointSchedule {
 
     /// Resets the schedule after a peer's snapshot has replaced the store. That snapshot is now the directory's newest.
     mutating func installed(slot: Slot, now: Tick) {
+        let written = writtenByteCountPerSnapshotMin
         self = CheckpointSchedule()
+        writtenByteCountPerSnapshotMin = written
         checkpointSlot = slot
         snapshotSlot = slot
         checkpointTick = now

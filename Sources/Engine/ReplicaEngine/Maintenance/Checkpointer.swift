@@ -51,6 +51,7 @@ final class Checkpointer {
         scrubbing = ScrubSchedule(tick: parts.now.adding(milliseconds: scrubDelay ?? 0))
         (schedule.checkpointSlot, schedule.snapshotSlot) = (replay.checkpointSlot, parts.snapshotSlot)
         (schedule.checkpointTick, schedule.snapshotTick) = (parts.now, parts.now)
+        schedule.writtenByteCountPerSnapshotMin = parts.options.writtenByteCountPerSnapshotMin
         schedule.formerStoreByteCount = parts.store.byteCount
         schedule.noteRetained(byteCount: parts.log.byteCount(after: parts.snapshotSlot))
         let (byteCount, isCut) = parts.shared.withLock { ($0.deltaByteCount, $0.frozenDelta != nil) }

@@ -1,4 +1,5 @@
 internal import CoreTypes
+internal import Synchronization
 package import ZnodeTree
 package import ZooKeeperWire
 
@@ -6,6 +7,7 @@ package import ZooKeeperWire
 package final class LocalView: ViewSource, Sendable {
     private let tree: SharedTree
     private let view: TreeView
+    private let isClosed = Atomic(false)
 
     package init(_ view: TreeView, of tree: SharedTree) {
         self.tree = tree
@@ -16,7 +18,9 @@ package final class LocalView: ViewSource, Sendable {
 
     package var zxid: Int64 { view.zxid.wireValue }
 
-    package func close() { tree.withLock { $0.views.close(view) } }
+    package func close() {
+        if !isClosed.exchange(true, ordering: .relaxed) { tree.withLock { $0.views.close(view) } }
+    }
 
     package func znode(at path: [UInt8], wantsData: Bool) throws(ViewFailure) -> ViewedZnode? {
         let owner = Identities.owner

@@ -105,7 +105,7 @@ extension EngineStatus {
             ("refused_admissions", "\(counters.refusedAdmissions)"),
             ("stale_sessions_expired", "\(counters.expiredSessions)"),
             ("reaped_znodes", "\(counters.reapedNodes)"),
-        ] + logMetrics + archiveMetrics + storeMetrics
+        ] + logMetrics + archiveMetrics + journal.figures + storeMetrics
     }
 
     /// The metrics of the transaction log, of startup and of unsafe settings.

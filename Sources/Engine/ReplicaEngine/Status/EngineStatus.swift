@@ -39,6 +39,7 @@ package struct EngineStatus: Sendable {
     package var holdsLease: Bool
     package var stopReason: String?
     package var acls: ACLStatus
+    package var journal = JournalStatus()
 }
 
 extension ReplicaEngine {
@@ -46,6 +47,7 @@ extension ReplicaEngine {
     package var status: EngineStatus {
         let checkpoints = checkpointer.schedule
         let acls = aclStatus
+        let journal = journal?.status ?? JournalStatus()
         return shared.withLock { tree in
             EngineStatus(
                 identity: identity, dataDirectory: directory.path.string, log: log.status, counters: counters,
@@ -58,7 +60,7 @@ extension ReplicaEngine {
                 pendingByteCount: proposals.byteCount, isCongested: proposals.isCongested,
                 unconfirmedMilliseconds: unconfirmedMilliseconds ?? 0, isDiskBehind: records.isDiskBehind,
                 isVoting: isVoting, holdsLease: consensus.leasedSlot(at: now) != nil,
-                stopReason: stopReason, acls: acls)
+                stopReason: stopReason, acls: acls, journal: journal)
         }
     }
 }

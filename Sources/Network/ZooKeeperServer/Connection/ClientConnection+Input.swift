@@ -148,8 +148,10 @@ extension ClientConnection {
 
     /// - Parameter isSingle: the input was one request, or one run of `getData` requests.
     private func noteContact(isSingle: Bool) {
-        server.heard(from: machine.session, attachment)
         lastContactAt = server.now
+        // Writers keep their fast paths while the only other requests are polls.
+        if isSingle, largeReads.last?.isPoll == true, machine.session != .none { return engine.touch(machine.session) }
+        server.heard(from: machine.session, attachment)
         if isSingle, submittedCount <= 1 {
             server.heavyClients.share.noteSingleRequest(from: attachment, at: server.now)
         }

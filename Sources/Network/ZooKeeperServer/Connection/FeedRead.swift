@@ -28,6 +28,7 @@ enum FeedRead {
             reply.writeBytes(bytes.bytes)
             return (reply, nil)
         }
+        connection.largeReads.last?.isPoll = true
         return true
     }
 

@@ -9,6 +9,8 @@ import ZooKeeperWire
 /// The request takes effect at once: it takes a view of the tree, sets its watch, and reserves its place in the output.
 /// Later replies and watch events wait for it, so the client receives the same bytes as from an immediate reply.
 final class LargeRead {
+    /// Whether this is a feed consumer's poll, whose latency does not matter.
+    var isPoll = false
     /// The connection's output that precedes the reply.
     var earlierOutput: ByteBuffer
     /// Nil until it is encoded.

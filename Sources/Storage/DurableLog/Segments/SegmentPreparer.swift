@@ -86,6 +86,12 @@ final class SegmentPreparer: @unchecked Sendable {
         }
     }
 
+    /// Removes the obsolete and spare segments of a log whose threads have ended.
+    func trim() throws(FileError) {
+        while let segment = shared.locked({ takeForRetirement() }) { try retire(segment) }
+        while let spare = shared.locked({ shared.catalog.spares.popLast() }) { try shared.fileSystem.remove(spare) }
+    }
+
     private func note(_ error: FileError) -> Outcome {
         guard error.isTransient else {
             shared.fail(error)
@@ -200,7 +206,7 @@ final class SegmentPreparer: @unchecked Sendable {
         }
         let isRecycled: Bool
         let source: FilePath
-        if let spare, byteCount == shared.options.segmentByteCount(ordinal: ordinal), try isWhole(spare, byteCount) {
+        if let spare, byteCount == shared.locked({ shared.usualSegmentByteCount }), try isWhole(spare, byteCount) {
             source = spare
             isRecycled = true
         } else {

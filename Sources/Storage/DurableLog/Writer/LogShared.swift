@@ -51,7 +51,10 @@ final class LogShared: @unchecked Sendable {
     /// The number of the last durable group.
     var durableGroup: UInt64 = 0
     /// The ordinal of the segment to which `activeByteCountLeft` refers. It may not be in the catalog yet.
-    var activeOrdinal: UInt64 = 0
+    var activeOrdinal: UInt64 = 0 { didSet { if activeOrdinal != oldValue { noteActiveSegment() } } }
+    /// The least size of the segments from the active one on. Atomic, because each command is checked against it.
+    private let leastSegmentByteCount: Atomic<Int>
+    private let stateByteCountMax: Int
     /// How groups are made durable.
     var syncMode: SyncMode
     /// The free space in the active segment.
@@ -78,6 +81,8 @@ final class LogShared: @unchecked Sendable {
         self.fileSystem = fileSystem
         self.directory = directory
         self.options = options
+        leastSegmentByteCount = Atomic(options.segmentByteCount)
+        stateByteCountMax = options.stateByteCountMax
         self.syncMode = syncMode
         self.identity = recovered.identity
         self.onProgress = onProgress
@@ -87,6 +92,15 @@ final class LogShared: @unchecked Sendable {
         chosenThrough = recovered.chosenThrough
         membership = recovered.membership
         base = recovered.base
+    }
+
+    private func noteActiveSegment() {
+        leastSegmentByteCount.store(options.segmentByteCount(ordinal: activeOrdinal), ordering: .relaxed)
+    }
+
+    /// The limits for new records. They only grow. Needs no lock.
+    var segmentSize: SegmentSize {
+        SegmentSize(byteCount: leastSegmentByteCount.load(ordering: .relaxed), stateByteCountMax: stateByteCountMax)
     }
 
     private func noteShortage() {
@@ -119,14 +133,16 @@ extension LogShared {
     func openGroup(for byteCount: Int) -> GroupBuffer {
         if let last = pending.last, last.fits(byteCount) { return last }
         let overhead = Layout.groupHeaderByteCount + Layout.recordEntryByteCount
-        let usual = min(options.groupByteCountMax, options.segmentByteCount - 4 * Layout.blockByteCount)
+        let usual = min(options.groupByteCountMax, segmentSize.byteCount - 4 * Layout.blockByteCount)
         let group: GroupBuffer
         if byteCount + overhead > usual {
             group = GroupBuffer(byteCount: byteCount + overhead)
-            if byteCount > options.usualRecordByteCountMax {
-                group.segmentByteCountMin = options.segmentByteCount(forRecordOf: byteCount)
+            if byteCount > segmentSize.recordByteCountMax {
+                group.segmentByteCountMin = segmentSize.byteCount(forRecordOf: byteCount)
             }
         } else {
+            // A buffer from before the segments grew may be too small.
+            free.removeAll { $0.memory.byteCount < usual }
             group = free.popLast() ?? GroupBuffer(byteCount: usual)
         }
         group.chosenThrough = chosenThrough
@@ -171,7 +187,7 @@ extension LogShared {
     /// The space at the end of the active segment that is reserved for promises and chosen slots. It is 0 while a
     /// prepared segment is available for them instead. The reserve lets a replica that restarts on a full disk still
     /// write the promise that it needs at startup.
-    var reservedByteCount: Int { catalog.prepared.isEmpty ? options.reservedByteCount : 0 }
+    var reservedByteCount: Int { catalog.prepared.isEmpty ? segmentSize.reservedByteCount : 0 }
 
     /// Returns whether an accepted record fits without using the space reserved for promises. Always true while
     /// segments can be prepared and written.
@@ -182,8 +198,7 @@ extension LogShared {
         // all later records, even promises, until it gets one. So accept no more proposals.
         if pending.contains(where: { $0.segmentByteCountMin > 0 }) { return false }
         let spare = max(catalog.prepared.count - 1, 0)
-        let body = options.segmentByteCount - 4 * Layout.blockByteCount - options.stateByteCountMax
-        let room = Int(activeByteCountLeft) - reservedByteCount + spare * body
+        let room = Int(activeByteCountLeft) - reservedByteCount + spare * segmentSize.recordByteCountMax
         let needed = Layout.groupByteCount(payloadByteCount: byteCount, recordCount: 1)
         return pendingByteCount + needed <= room
     }
@@ -192,7 +207,12 @@ extension LogShared {
     var nextSegmentByteCount: Int { max(lacksLongSegment ? longSegmentByteCount : 0, usualSegmentByteCount) }
 
     /// The size of the next segment, unless an oversized record needs more.
-    var usualSegmentByteCount: Int { options.segmentByteCount(ordinal: catalog.nextOrdinal) }
+    var usualSegmentByteCount: Int {
+        let byteCount = options.segmentByteCount(ordinal: catalog.nextOrdinal)
+        // Each live segment holds a file descriptor, so a long log gets segments of the default size.
+        let isLong = options.segmentDoublingCount > 0 && catalog.live.count >= 96
+        return isLong ? max(byteCount, LogOptions().segmentByteCount) : byteCount
+    }
 
     /// Whether an oversized record waits for a segment that is not yet prepared.
     var lacksLongSegment: Bool {

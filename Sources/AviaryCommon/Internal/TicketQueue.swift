@@ -1,0 +1,35 @@
+/// Decides which transaction has priority, so that busy writers cannot starve it.
+///
+/// A store or client that wants priority creates a *ticket*: an ephemeral child of `/zookeeper`. The oldest ticket holds
+/// priority for at most a second. All tickets together hold it for at most half of the time, so a crashed or faulty
+/// holder cannot stop the other writers. Tickets affect only when writes are submitted, never their results.
+package struct TicketQueue: Sendable {
+    package static let parent = "/zookeeper"
+    package static let prefix = "priority-"
+    /// Further tickets are ignored.
+    package static let countMax = 256
+    /// After this many conflicts, a transaction takes a ticket.
+    package static let conflictCount = 3
+    private static let hold = Duration.seconds(1)
+    private static let creditMax = Duration.seconds(3)
+
+    private var holder: (zxid: Int64, deadline: ContinuousClock.Instant)?
+    /// Tickets up to this zxid have used up their time.
+    package private(set) var spentZxid: Int64 = 0
+    /// Falls while a ticket holds priority, and rises otherwise.
+    private var credit = creditMax
+    private var updated: ContinuousClock.Instant?
+
+    package init() {}
+
+    /// Returns the ticket that has priority. A ticket is identified by the zxid of its creation.
+    package mutating func holder(among tickets: [Int64], at now: ContinuousClock.Instant = .now) -> Int64? {
+        let last = exchange(&updated, with: now) ?? now
+        let released = holder.map { min($0.deadline, now) } ?? last
+        credit = min(credit - (released - last) + (now - released), Self.creditMax)
+        if let holder, now >= holder.deadline { spentZxid = holder.zxid }
+        let oldest = tickets.filter { $0 > spentZxid }.min()
+        if oldest != holder?.zxid { holder = credit >= Self.hold ? oldest.map { ($0, now + Self.hold) } : nil }
+        return holder?.zxid
+    }
+}
