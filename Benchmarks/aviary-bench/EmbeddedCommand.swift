@@ -11,7 +11,7 @@ struct EmbeddedCommand: AsyncParsableCommand {
         abstract: "Compare the embedded library with SQLite, raw synced writes and raw LMDB.",
         discussion: """
             First runs the same loads, writes, gets and transactions on Aviary and on SQLite (WAL mode, \
-            synchronous=FULL), and compares their rates and disk use.
+            synchronous=FULL), and compares their rates and disk use. It repeats the writes with a change feed.
 
             Then reports five ratios, from rounds that alternate with their baselines:
               write1       p50 of a set by a single writer / p50 of a raw synced
@@ -88,14 +88,17 @@ struct EmbeddedCommand: AsyncParsableCommand {
         try report(await measure(in: directory), comparison, machine)
     }
 
-    private func compareWithSQLite(in directory: String) async throws -> JSONValue {
-        guard rows > 0 else { return .object([]) }
-        let results = try await SQLiteComparison(
+    private func compareWithSQLite(in directory: String) async throws -> [(String, JSONValue)] {
+        guard rows > 0 else { return [("sqlite", .object([])), ("feed", .list([]))] }
+        var work = SQLiteComparison(
             directory: "\(directory)/sqlite-comparison", keys: (0..<rows).map { "/rows/\(10_000_000 + $0)" },
-            valueByteCount: 100, writerCount: writers, nanoseconds: UInt64(seconds * 1e9)
-        ).run(roundCount: rounds)
+            valueByteCount: 100, writerCount: writers, nanoseconds: UInt64(seconds * 1e9))
+        let results = try await work.run(roundCount: rounds)
         common.print(["\(rows) rows of 100 bytes, \(writers) concurrent writers, \(rounds) rounds", results.text, ""])
-        return results.json
+        work.nanoseconds /= 4
+        let feed = try await FeedCost(work, sliceCount: 4 * rounds)
+        common.print([feed.text, ""])
+        return [("sqlite", results.json), ("feed", feed.json)]
     }
 
     func measure(in directory: String) async throws -> EmbeddedRounds {
@@ -188,7 +191,9 @@ struct EmbeddedCommand: AsyncParsableCommand {
 
     private func rate(_ series: [Double]) -> String { Format.rate(series.last ?? 0) }
 
-    private func report(_ figures: EmbeddedRounds, _ comparison: JSONValue, _ machine: MachineDescription) throws {
+    private func report(_ figures: EmbeddedRounds, _ comparison: [(String, JSONValue)], _ machine: MachineDescription)
+        throws
+    {
         common.print(figures.lines(writerCount: writers) + [""])
         var isKept = true
         var verdicts: [JSONValue] = []
@@ -203,10 +208,9 @@ struct EmbeddedCommand: AsyncParsableCommand {
             "embedded", figures.findings(writerCount: writers), machine,
             [
                 ("rounds", figures.json),
-                ("sqlite", comparison),
                 ("ratios", .object(Self.names.map { ($0, .rounded(figures.spread($0).median)) })),
                 ("requirements", .list(verdicts)),
-            ])
+            ] + comparison)
         if !isKept { throw ExitCode(2) }
     }
 }

@@ -5,8 +5,11 @@ import os
 import subprocess
 from types import SimpleNamespace
 
+import pytest
+
 from support.clients import kazoo
 from support.control import aviaryctl, znodes
+from support.disk import SmallDisk
 from support.server import Aviary, free_port, wait_until
 
 
@@ -62,8 +65,47 @@ def test_a_running_embedded_store_is_inspected_and_backed_up(tmp_path):
     aviaryctl("verify", data)
 
 
+@pytest.mark.parametrize(
+    ("history", "burst", "free_bytes"),
+    [
+        ("1x1x1", "1x400x10", 0),
+        ("1x1x1", "64x4x100000", 0),
+        ("1x1x1", "8x20x300000", 3 << 20),
+        ("1x1x1", "4x20x1000000", 20 << 20),
+        ("1x100x400000", "16x10x500000", 10 << 20),
+    ],
+)
+def test_an_embedded_store_survives_a_full_disk(tmp_path, history, burst, free_bytes):
+    """No write hangs, the store opens again while the disk is full, and it holds exactly the acknowledged writes."""
+    acknowledged, journal = {"zookeeper"}, tmp_path / "journal"
+
+    def is_rejected(shape: str) -> bool:
+        journal.write_text("")
+        command = [*disk.wrapper, Aviary.executable.parent / "sample-programs", "bursts", disk.folder / "data", journal]
+        with subprocess.Popen([*command, shape], stdin=subprocess.PIPE) as program:
+            try:
+                assert program.wait(30) == 0
+            finally:
+                program.kill()
+        lines = [line.split() for line in journal.read_text().splitlines()]
+        acknowledged.update(words[1] for words in lines if words[0] == "created")
+        assert lines[-2] == ["listed", *sorted(acknowledged)]
+        return ["full"] in lines
+
+    with SmallDisk(tmp_path / "disk", 512 << 20) as disk:
+        assert not is_rejected(history)
+        fillers = [disk.fill(leaving=free_bytes)]
+        assert is_rejected(burst)
+        for _ in range(8):
+            fillers.append(disk.fill())
+            is_rejected("1x100x10")
+        for filler in fillers:
+            filler.unlink()
+        assert not is_rejected("4x2x1000000")
+
+
 def test_the_embedded_benchmark_compares_with_sqlite(tmp_path):
     sizes = ["--rows", "500", "--keys", "1000", "--delta-keys", "100", "--rounds", "1", "--seconds", "0.02"]
     command = [Aviary.executable.parent / "aviary-bench", "embedded", *sizes, "--json", "--directory", tmp_path]
     table = json.loads(subprocess.run(command, capture_output=True, check=True, timeout=120).stdout)["sqlite"]
-    assert len(table) == 8 and all(row["aviary"][0] > 0 and row["sqlite"][0] > 0 for row in table.values()), table
+    assert len(table) == 10 and all(row["aviary"][0] > 0 and row["sqlite"][0] > 0 for row in table.values()), table

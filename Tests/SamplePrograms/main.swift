@@ -2,6 +2,7 @@
 //
 //   sample-programs jobs|settings|scheduler DIRECTORY JOURNAL NAME [NUMBER PORT...]
 //   sample-programs jobs|settings|scheduler HOST:PORT JOURNAL NAME
+//   sample-programs bursts DIRECTORY JOURNAL TASKSxWRITESxBYTES
 //
 // With NUMBER and ports, the program runs that replica of a local cluster. Without them, the store is standalone. With
 // HOST:PORT, the program is a client. NAME identifies it in the journal. "quit" on standard input shuts it down
@@ -34,6 +35,7 @@ let store: any CoordinationStore =
 journal.write("open \(name)")
 let work = Task {
     switch program {
+    case "bursts": try await Bursts(store: store, journal: journal).run(name)
     case "jobs": try await JobQueue(store, journal, name).run()
     case "settings": try await SettingsService(store, journal, name).run()
     case "scheduler": try await Scheduler(store, journal, name).run()
@@ -52,7 +54,8 @@ do throws(AviaryError) {
     try await store.close()
 } catch {
     // The server was unreachable, so the session expires after its timeout.
-    guard error.code == .outcomeUnknown else { fatalError("\(error)") }
+    // On a full disk, the final checkpoint fails.
+    guard error.code == .outcomeUnknown || program == "bursts" && error.code == .stopped else { fatalError("\(error)") }
 }
 journal.write("closed \(name)")
 exit(0)

@@ -12,17 +12,21 @@ struct SQLiteComparison: Sendable {
         case manyWriters = "concurrent writers"
         case gets
         case load = "load, 100 rows per transaction"
+        case concurrentLoad = "the same load from 8 tasks"
         case transfers = "16 tasks transferring between 8 rows"
         case storeBytes = "disk afterwards, store"
         case allBytes = "disk afterwards, all files"
+        case openBytes = "disk before closing, all files"
         case smallBytes = "disk for one row"
 
-        var isSize: Bool { [.storeBytes, .allBytes, .smallBytes].contains(self) }
+        var isSize: Bool { [.storeBytes, .allBytes, .openBytes, .smallBytes].contains(self) }
     }
 
     struct Results {
         var aviary: [Measure: [Double]] = [:]
         var sqlite: [Measure: [Double]] = [:]
+        /// The mean nanoseconds of a raw synced write of one load transaction's size.
+        var rawSyncs: [Double] = []
 
         var text: String {
             var table = TextTable(["median", "Aviary", "SQLite \(SQLiteRows.version)", "ratio", "range of ratios"])
@@ -34,7 +38,10 @@ struct SQLiteComparison: Sendable {
                     Format.ratio(ratio.median), "\(Format.ratio(ratio.lowest)) to \(Format.ratio(ratio.highest))",
                 ])
             }
+            let sync = Spread(rawSyncs).median
             return table.text
+                + "\nA raw synced write of 20 KiB takes \(Format.time(sync)), which limits one loading task to "
+                + "\(Format.rate(100e9 / sync))."
         }
 
         var json: JSONValue {
@@ -50,7 +57,7 @@ struct SQLiteComparison: Sendable {
     let keys: [String]
     let valueByteCount: Int
     let writerCount: Int
-    let nanoseconds: UInt64
+    var nanoseconds: UInt64
 
     private static let accountCount = 8
 
@@ -64,6 +71,11 @@ struct SQLiteComparison: Sendable {
                 return AviaryRows(store: store)
             }
             let other = try await measure(storeSuffix: ".db") { try SQLiteRows(path: "\(directory)/rows.db") }
+            try ScratchDirectory.make(directory)
+            defer { ScratchDirectory.remove(directory) }
+            let raw = try DiskBaseline.measure(
+                .directSynchronous, byteCount: 20_480, directory: directory, nanoseconds: nanoseconds / 4)
+            results.rawSyncs.append(raw.mean)
             results.aviary.merge(own.mapValues { [$0] }, uniquingKeysWith: +)
             results.sqlite.merge(other.mapValues { [$0] }, uniquingKeysWith: +)
         }
@@ -85,19 +97,14 @@ struct SQLiteComparison: Sendable {
         try await small.close()
         var results: [Measure: Double] = [.smallBytes: try byteCount()]
 
+        let loaded = try await openEmpty()
+        results[.concurrentLoad] = try await load(loaded, taskCount: 8)
+        try await loaded.close()
+
         let store = try await openEmpty()
-        let start = monotonicNanoseconds()
-        for first in stride(from: 0, to: keys.count, by: 100) {
-            try await store.insert(keys[first...].prefix(100), value)
-        }
-        results[.load] = Double(keys.count) * 1e9 / Double(monotonicNanoseconds() - start)
+        results[.load] = try await load(store, taskCount: 1)
         for (measure, count) in [(Measure.oneWriter, 1), (.manyWriters, writerCount)] {
-            results[measure] = try await rate(taskCount: count) { number in
-                // SQLite skips the write of an unchanged value.
-                var changed = value
-                withUnsafeBytes(of: number) { changed.replaceSubrange(0..<8, with: $0) }
-                try await store.set(keys[number % keys.count], changed)
-            }
+            results[measure] = try await writeRate(store, taskCount: count)
         }
         results[.gets] = try await rate(taskCount: 1) { _ = try store.get(keys[$0 % keys.count]) }
         let total = try balance(store)
@@ -107,9 +114,35 @@ struct SQLiteComparison: Sendable {
             try await store.transfer(from: keys[source], to: keys[(source + distance) % count])
         }
         guard try balance(store) == total else { throw BenchmarkError("the transfers changed the total balance") }
+        results[.openBytes] = try byteCount()
         try await store.close()
         (results[.storeBytes], results[.allBytes]) = (try byteCount(suffix: storeSuffix), try byteCount())
         return results
+    }
+
+    /// Inserts all rows, and returns the rows per second.
+    func load(_ store: some RowStore, taskCount: Int) async throws -> Double {
+        let (value, start) = (LoadPlan.value(byteCount: valueByteCount), monotonicNanoseconds())
+        try await withThrowingDiscardingTaskGroup { group in
+            for task in 0..<taskCount {
+                group.addTask {
+                    for first in stride(from: task * 100, to: keys.count, by: taskCount * 100) {
+                        try await store.insert(keys[first...].prefix(100), value)
+                    }
+                }
+            }
+        }
+        return Double(keys.count) * 1e9 / Double(monotonicNanoseconds() - start)
+    }
+
+    func writeRate(_ store: some RowStore, taskCount: Int) async throws -> Double {
+        let value = LoadPlan.value(byteCount: valueByteCount)
+        return try await rate(taskCount: taskCount) { number in
+            // SQLite skips the write of an unchanged value.
+            var changed = value
+            withUnsafeBytes(of: number) { changed.replaceSubrange(0..<8, with: $0) }
+            try await store.set(keys[number % keys.count], changed)
+        }
     }
 
     private func balance(_ store: some RowStore) throws -> UInt8 {
@@ -142,7 +175,10 @@ struct SQLiteComparison: Sendable {
         var count = 0
         for name in try FileManager.default.subpathsOfDirectory(atPath: directory) where name.hasSuffix(suffix) {
             var status = stat()
-            guard lstat("\(directory)/\(name)", &status) == 0 else { throw BenchmarkError.system("lstat", name) }
+            // An open store renames and removes files.
+            guard lstat("\(directory)/\(name)", &status) == 0 || errno == ENOENT else {
+                throw BenchmarkError.system("lstat", name)
+            }
             count += status.st_blocks * 512
         }
         return Double(count)
