@@ -58,7 +58,9 @@ package struct ViewHistory {
     /// Whether any view is open.
     package var isRecording: Bool { !generations.isEmpty }
 
-    mutating func open(at zxid: Zxid, until deadline: Tick, byteCountMax: Int, _ large: borrowing LargeWrites) -> TreeView {
+    mutating func open(at zxid: Zxid, until deadline: Tick, byteCountMax: Int, _ large: borrowing LargeWrites)
+        -> TreeView
+    {
         self.byteCountMax = byteCountMax
         if generations.isEmpty || generations.last?.images != nil {
             generationCount += 1

@@ -83,7 +83,9 @@ final class LargeRead {
         _ operation: OpCode, xid: Int32, body: RawSpan, receivedAt: Int64, on connection: ClientConnection
     ) -> Bool {
         guard mayBeLarge(operation) else { return false }
-        if operation == .changePage { return FeedRead.start(xid: xid, body: body, receivedAt: receivedAt, on: connection) }
+        if operation == .changePage {
+            return FeedRead.start(xid: xid, body: body, receivedAt: receivedAt, on: connection)
+        }
         let (engine, cost) = (connection.engine, cost(of: operation, body: body, in: connection.tree))
         connection.visitedCount += cost
         guard cost > SubtreeView.znodeCountMin, engine.reads.hasScanCapacity else { return false }
