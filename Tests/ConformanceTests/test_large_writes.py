@@ -1,6 +1,7 @@
 """Writes whose preparation and clean-up run in steps: the end of a large session, and the initial count of a quota."""
 
 import pytest
+
 from support.wire import EPHEMERAL, Event, Op, Wire, multi_create, multi_get
 
 COUNT = 30_000

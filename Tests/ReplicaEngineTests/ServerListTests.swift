@@ -88,6 +88,25 @@ struct ServerListTests {
         #expect(try #require(removed.unconfirmedMilliseconds) >= 1_000)
     }
 
+    @Test("a server in neverLead serves within three seconds if no other server can be elected")
+    func barredServerLeads() throws {
+        let cluster = try changeableCluster()
+        let leader = try #require(cluster.leader?.engine)
+        let barred = try #require(cluster.replicas.first { !$0.isServing })
+        let (former, own) = (leader.options.replica, barred.identity.replica)
+        leader.submit(try leader.plan(ServerChange(joining: ["aviary.neverLead=\(own.rawValue)"])))
+        cluster.pass(milliseconds: 500)
+        cluster.loses = { sender, receiver, body in
+            if sender == former || receiver == former { return true }
+            guard case .consensus(.preVote)? = try? PeerWire.decode(body.span.bytes).message else { return false }
+            return sender != own
+        }
+        cluster.pass(milliseconds: 1_400)
+        #expect(!barred.isServing)
+        cluster.pass(milliseconds: 1_600)
+        #expect(barred.isServing)
+    }
+
     @Test("a replica that waits for a snapshot does not let a peer wait for its own")
     func noCircularWait() throws {
         let cluster = try changeableCluster()

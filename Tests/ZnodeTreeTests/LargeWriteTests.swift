@@ -11,6 +11,7 @@ private final class TreePair {
         let base = ModelZnodeBase()
         var tree: ZnodeTree
         var watches = WatchTable()
+        var views: [TreeView] = []
 
         init() throws { tree = try ZnodeTree.open(base) }
 
@@ -25,6 +26,21 @@ private final class TreePair {
                 if !fired.isEmpty { lines.append("\(event.type) \([UInt8](copying: output.path(of: event)))") }
             }
             return lines + ["\(tree.nodeCount) \(tree.ephemeralCount)"]
+        }
+
+        func openView() {
+            if views.count == 3 { tree.views.close(views.removeFirst()) }
+            views.append(tree.openView(until: Tick(rawValue: 1), byteCountMax: .max))
+        }
+
+        func readViews(_ path: [UInt8]) throws -> [[[UInt8]]] {
+            try views.map { view in
+                guard let znode = try tree.znode(at: path.span.bytes, in: view, identities: RawSpan(), wantsData: true)
+                else { return [] }
+                let page = try tree.children(of: path.span.bytes, ChildRange(), in: view, identities: RawSpan())
+                #expect(page.children.count == znode.stat.numChildren)
+                return [znode.data ?? []] + page.children.map(\.name)
+            }
         }
 
         func read(_ path: [UInt8]) throws -> [[UInt8]] {
@@ -146,6 +162,9 @@ private final class TreePair {
         if draw(3) == 0 { try stepwise.tree.continueDeferredWork() }
         let path = Array((draw(40) == 0 ? drawQuotaPath() : drawPath()).utf8)
         try #require(try stepwise.read(path) == whole.read(path))
+        if draw(8) == 0 { for side in [whole, stepwise] { side.openView() } }
+        let viewed = Array(drawPath().utf8)
+        try #require(try stepwise.readViews(viewed) == whole.readViews(viewed))
         if !stepwise.tree.hasDeferredWork { try #require(stepwise.tree.digest() == whole.tree.digest()) }
         if draw(10) == 0 { try stepCheckpoint() }
     }
@@ -163,7 +182,7 @@ private final class TreePair {
 
 @Suite("Large writes")
 struct LargeWriteTests {
-    @Test("results, notifications, reads and checkpoints do not depend on the steps", arguments: 1...6)
+    @Test("results, notifications, reads, views and checkpoints do not depend on the steps", arguments: 1...6)
     func equivalence(seed: Int) throws {
         let pair = try TreePair(seed: UInt64(seed))
         for _ in 0..<3_000 { try pair.step() }

@@ -56,8 +56,9 @@ final class LeaderPolicy {
     /// A preferred server must have been up to date for this long, so that one that flaps does not get the leadership.
     private static let probationMilliseconds: UInt64 = 2_000
     /// How long a connected quorum may be without a leader before a replica that is configured never to lead runs for
-    /// election anyway. It is long enough for several normal elections.
-    private static let leaderlessMillisecondsMax: UInt64 = 5_000
+    /// election anyway. It is long enough for two normal elections, and short enough that every healthy quorum serves
+    /// within three seconds.
+    private static let leaderlessMillisecondsMax: UInt64 = 1_500
 
     /// Tells consensus which replicas should not start an election.
     ///
