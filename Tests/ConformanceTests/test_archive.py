@@ -196,8 +196,8 @@ def test_every_source_can_be_read(server, archive, tmp_path):
     snapshot = aviaryctl_json("snapshot", server.data)["file"]
     wait_until_archived(server)
     for number, source in enumerate((server.data, archive, snapshot)):
-        aviaryctl("verify", source, "--replay")
-        summary = aviaryctl_json("inspect", source)
+        aviaryctl("verify", source, "--replay", "--running")
+        summary = aviaryctl_json("inspect", source, "--running")
         assert summary["znodes"] == 6 and "would_start" not in summary
         assert [child["name"] for child in aviaryctl_lines("store", "ls", source)] == ["new", "old", "zookeeper"]
         point = [] if source == snapshot else ["--to-zxid", past]
@@ -213,4 +213,4 @@ def test_every_source_can_be_read(server, archive, tmp_path):
         with open(segment, "r+b") as file:
             file.seek(segment.read_bytes().index(b"/old"))
             file.write(b"?")
-        assert "DAMAGED log" in aviaryctl("verify", source, status=DAMAGED)
+        assert "DAMAGED log" in aviaryctl("verify", source, "--running", status=DAMAGED)

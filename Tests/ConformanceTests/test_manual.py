@@ -245,7 +245,8 @@ def test_exit_codes_are_returned(server):
     aviaryctl("create", "/a", "--server", server.hosts, status=1)
     aviaryctl("no-such-command", status=64)
     aviaryctl("get", "/missing", "--server", server.hosts, status=66)
-    aviaryctl("repair", server.data, status=73)
+    for command in ("inspect", "verify", "repair"):
+        aviaryctl(command, server.data, status=73)
     assert run("aviaryd", "--data-dir", str(server.data), "--client-port", "0").returncode == 73
     assert server.stop() == 0
     aviaryctl("status", server.data, status=69)

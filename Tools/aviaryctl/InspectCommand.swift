@@ -15,7 +15,7 @@ struct InspectCommand: ParsableCommand {
         discussion: """
             Reads only what a server reads at startup, and changes nothing. To find corruption elsewhere, use \
             "aviaryctl verify", which reads every byte. You can also give a snapshot file, an archive or the \
-            directory of a running server. The last two are rebuilt in a temporary directory.
+            directory of a running server (--running). The last two are rebuilt in a temporary directory.
 
             Example:
               aviaryctl inspect /var/lib/aviary
@@ -24,6 +24,8 @@ struct InspectCommand: ParsableCommand {
 
     @OptionGroup var place: DirectoryOptions
     @OptionGroup var scratch: ScratchOptions
+    @Flag(help: "Accept the directory of a running server, and read only its snapshots and transaction log.")
+    var running = false
     @Flag(help: "Print one JSON object.")
     var json = false
 
@@ -31,11 +33,17 @@ struct InspectCommand: ParsableCommand {
         if place.isFile { return try VerifySnapshot.parse([place.directory] + (json ? ["--json"] : [])).run() }
         let summary: DirectorySummary
         do throws(EngineError) {
-            let directory = try StoppedDirectory.history(
-                at: place.directory, logDirectory: place.logDirectory, archive: nil, scratch: scratch.prefix)
+            let directory =
+                if running || StoppedDirectory.isArchive(place.directory) {
+                    try StoppedDirectory.history(
+                        at: place.directory, logDirectory: place.logDirectory, archive: nil, scratch: scratch.prefix)
+                } else {
+                    try StoppedDirectory(place.directory, logDirectory: place.logDirectory)
+                }
             summary = try DirectorySummary(directory, scratch: scratch.prefix)
         } catch {
             printError("aviaryctl: \(error)")
+            if error.kind == .directoryInUse { printError("to inspect a running server's directory, add --running") }
             throw ExitCode(error)
         }
         if json { print(jsonObject(members(summary))) } else { lines(summary).forEach { print($0) } }

@@ -15,7 +15,7 @@ struct VerifyCommand: ParsableCommand {
             Checks the identity file, the transaction log, the store (pages, row checksums and parent-child \
             consistency) and the snapshots. A torn log tail that was never acknowledged is not corruption. In a \
             cluster, the next start fetches corrupt data from the peers. You can also give a snapshot file, an \
-            archive, or the directory of a running server, whose store is left to the server's own scrub.
+            archive, or, with --running, the directory of a running server, whose own scrub checks its store.
 
             Example:
               aviaryctl verify /var/lib/aviary
@@ -29,6 +29,8 @@ struct VerifyCommand: ParsableCommand {
             directory or else in TMPDIR, and compare it with the store.
             """)
     var replay = false
+    @Flag(help: "Accept the directory of a running server, and read only its snapshots and transaction log.")
+    var running = false
     @Flag(help: "Print one JSON array: part, whole, text.")
     var json = false
 
@@ -66,6 +68,10 @@ struct VerifyCommand: ParsableCommand {
             return try DirectoryCheck(place.directory, logDirectory: place.logDirectory)
         } catch {
             guard error.kind == .directoryInUse else { throw error }
+            guard running else {
+                printError("to read the snapshots and transaction log of a running server, add --running")
+                throw error
+            }
             printError("\(place.directory) is in use, so its store is NOT checked; the server's scrub does that")
             return nil
         }
