@@ -11,7 +11,7 @@ import pytest
 from support.clients import kazoo
 from support.cluster import Cluster
 from support.server import Aviary, wait_until
-from support.wire import EPHEMERAL, Op, Wire, multi_get, multi_set
+from support.wire import EPHEMERAL, Closed, Op, Wire, multi_get, multi_set
 
 SHORT_SESSIONS = {"minSessionTimeout": 1000, "tickTime": 200, "maxSessionTimeout": 60_000}
 
@@ -97,7 +97,25 @@ def test_a_delayed_client_that_goes_silent_still_expires(server):
         wire.create("/e", bytes(500_000), flags=EPHEMERAL)
         assert is_delayed(wire)
         wait_until(lambda: server.figure("ephemerals_count") == 0, 20, "the session expires")
-        assert wire.is_closed()
+        with pytest.raises(Closed):
+            while wire.receive().xid == -2:
+                pass
+
+
+def test_a_backlog_does_not_keep_a_silent_session_alive(server):
+    server.settings |= SHORT_SESSIONS | {"aviary.rateLimit.session.requests": 10}
+    with connect(server.start(), timeout=1500) as wire:
+        wire.create("/e", flags=EPHEMERAL)
+        wire.submit_together(*[multi_get("/e")] * 5000)
+        wait_until(lambda: server.figure("ephemerals_count") == 0, 20, "the session expires")
+
+
+def test_a_delayed_client_hears_from_the_server_without_sending_pings(server):
+    server.settings |= SHORT_SESSIONS | {"aviary.rateLimit.session.bytes": 1000}
+    with connect(server.start(), timeout=4000) as wire:
+        wire.create("/n", bytes(500_000))
+        wire.submit(*multi_get("/"))
+        assert wire.receive().xid == -2
 
 
 def test_an_invalid_limit_is_refused(server):

@@ -99,6 +99,8 @@ extension ClientConnection {
         // Check once whether the client has too many unread replies. That cannot change during the loop, which writes
         // nothing to the channel.
         let isBehind = isBehindInReading
+        // Requests that have waited for a rate limit counted as contact when they arrived.
+        let waitedByteCount = throttle?.scannedByteCount ?? 0
         // While this replica holds a lease, its local reads are linearizable without a barrier. One check of the lease
         // covers all requests in the buffer, because they all arrived before the check.
         if readsAreLinearizable { machine.readsAreLinearizable = !engine.isFreshByLease() }
@@ -142,7 +144,9 @@ extension ClientConnection {
             guard let next = take(frameAt: offset..<start + count, in: bytes) else { break }
             offset = next
         }
-        if takenCount > 0 { noteContact(isSingle: takenCount == 1 && offset == bytes.byteCount) }
+        if takenCount > 0, waitedByteCount == 0 || offset > waitedByteCount {
+            noteContact(isSingle: takenCount == 1 && offset == bytes.byteCount)
+        }
         return offset
     }
 
@@ -190,10 +194,12 @@ extension ClientConnection {
             return true
         }
         let operation = OpCode(rawValue: bytes.integer(bigEndianAt: bodyStart - 4, Int32.self))
-        guard LargeRead.mayBeLarge(operation), server.heavyClients.isScanQueued(before: self),
+        // Reads that wait for a write all take their views at once, and a clean-up makes each view large.
+        let awaitsWrite = engine.hasDeferredWork && submittedCount > 0
+        guard LargeRead.mayBeLarge(operation), awaitsWrite || server.heavyClients.isScanQueued(before: self),
             LargeRead.isLarge(operation, body: bytes.extracting(bodyStart..<frame.upperBound), in: tree)
         else { return false }
-        server.heavyClients.awaitScan(self)
+        if awaitsWrite { server.heavyClients.add(self, server) } else { server.heavyClients.awaitScan(self) }
         return true
     }
 

@@ -34,11 +34,14 @@ final class LargeRead {
     }
 
     static func isLarge(_ operation: OpCode, body: RawSpan, in tree: SharedTree) -> Bool {
-        operation == .changePage || cost(of: operation, body: body, in: tree) > SubtreeView.znodeCountMin
+        operation == .changePage || cost(of: operation, body: body, in: tree).needsView
     }
 
-    /// Estimates the number of znodes that a request visits. Returns 0 if only the connection can answer it.
-    private static func cost(of operation: OpCode, body: RawSpan, in tree: SharedTree) -> Int {
+    /// Estimates the number of znodes that a request visits. Only the connection can answer a request that is
+    /// malformed or reads a synthetic znode.
+    private static func cost(of operation: OpCode, body: RawSpan, in tree: SharedTree) -> (
+        znodeCount: Int, needsView: Bool
+    ) {
         var (cost, isSpecial) = (0, false)
         let decoded: Void? = try? ZnodeRead.forEach(in: operation, body) { read in
             if read.isSpecial { isSpecial = true }
@@ -47,7 +50,7 @@ final class LargeRead {
             let (path, isRecursive) = (read.path, read.isRecursive)
             cost += tree.withLock { SubtreeView.cost(ofListing: path, isRecursive: isRecursive, &$0) }
         }
-        return decoded == nil || isSpecial ? 0 : cost
+        return (cost, cost > SubtreeView.znodeCountMin && decoded != nil && !isSpecial)
     }
 
     /// Sets the watches of the reads whose znode is readable. Returns false if the connection has too many.
@@ -87,8 +90,8 @@ final class LargeRead {
             return FeedRead.start(xid: xid, body: body, receivedAt: receivedAt, on: connection)
         }
         let (engine, cost) = (connection.engine, cost(of: operation, body: body, in: connection.tree))
-        connection.visitedCount += cost
-        guard cost > SubtreeView.znodeCountMin, engine.reads.hasScanCapacity else { return false }
+        connection.visitedCount += cost.znodeCount
+        guard cost.needsView, engine.reads.hasScanCapacity else { return false }
         guard connection.lifecycle.state != .closed else { return true }
         guard let view = connection.tree.withLock({ try? makeView(operation, body: body, of: &$0) }),
             setWatches(operation, body: body, on: connection)

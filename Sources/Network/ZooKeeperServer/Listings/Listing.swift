@@ -23,9 +23,10 @@ struct Listing: Sendable {
 
     /// Longer lists are refused, which bounds the memory and the time to take a view.
     static let entryCountMax = 100_000
-    static let byteCountMax = 64 << 20
+    /// No new list starts while clients have left this much unread.
+    static let unreadByteCountMax = 64 << 20
     static let refusal =
-        "too many entries to list (more than \(entryCountMax), or 64 MiB); use wchs or mntr for the counts\n"
+        "too many entries to list (more than \(entryCountMax)); use wchs or mntr for the counts\n"
 
     let kind: Kind
     let connections: [ConnectionSummary]

@@ -7,13 +7,9 @@ struct ListingFormat {
     private let listing: Listing
     private var entries: [(path: String, sessions: [SessionID])]
 
-    /// Fails if the paths in the response would exceed `Listing.byteCountMax`.
-    ///
     /// - Parameter shown: whether to include each of the listing's entries.
-    init?(_ listing: Listing, shown: [Bool]) {
+    init(_ listing: Listing, shown: [Bool]) {
         let visible = zip(listing.entries, shown).filter(\.1).map(\.0)
-        let byteCount = visible.reduce(0) { $0 + $1.path.count * (listing.kind == .watches ? $1.sessions.count : 1) }
-        guard byteCount <= Listing.byteCountMax else { return nil }
         self.listing = listing
         entries = visible.map { (String(decoding: $0.path, as: UTF8.self), $0.sessions) }
         if listing.kind != .dump { entries.sort { $0.path < $1.path } }

@@ -29,7 +29,7 @@ final class ListingQueue {
     func add(_ request: Request, _ server: ZooKeeperServer) {
         if !request.kind.hasPaths, server.connections.count <= Self.immediateCountMax {
             let listing = Listing(request.kind, of: server)
-            return request.completion(listing.flatMap { ListingFormat($0, shown: [])?.bytes(isJSON: request.isJSON) })
+            return request.completion(listing.map { ListingFormat($0, shown: []).bytes(isJSON: request.isJSON) })
         }
         waiting.append(request)
         startNext(server)
@@ -42,7 +42,7 @@ final class ListingQueue {
 
     private func startNext(_ server: ZooKeeperServer) {
         guard server.engine.stopReason == nil else { return stop() }
-        guard active.isEmpty, unreadByteCount < Listing.byteCountMax, let first = waiting.first else { return }
+        guard active.isEmpty, unreadByteCount < Listing.unreadByteCountMax, let first = waiting.first else { return }
         let isEqual: (Request) -> Bool = { $0.kind == first.kind && $0.isJSON == first.isJSON }
         active = waiting.filter(isEqual)
         waiting.removeAll(where: isEqual)
@@ -68,7 +68,7 @@ final class ListingQueue {
             return
         }
         runOffLoop(
-            server, { ListingFormat(listing, shown: shown)?.bytes(isJSON: isJSON) },
+            server, { ListingFormat(listing, shown: shown).bytes(isJSON: isJSON) },
             then: { self.finish(with: $0, server) })
     }
 

@@ -22,8 +22,9 @@ final class ConnectionThrottle {
     /// The first request in the buffer, if it has taken its tokens and waits.
     private var waiting: (until: Int64, byteCount: Int)?
     /// The leading bytes of the buffer in which all pings have been answered.
-    private var scannedByteCount = 0
+    private(set) var scannedByteCount = 0
     private var lastPingReplyAt: Int64 = 0
+    private var waitingSince: Int64 = 0
     private var timer: Scheduled<Void>?
     private var isClosed = false
     /// Whether so much input waits that the server must stop reading.
@@ -44,6 +45,7 @@ final class ConnectionThrottle {
             guard !isClosed else { return .wait }
             let until = waiting?.until ?? reserve(byteCount, connection)
             guard until <= connection.server.now else {
+                if waiting == nil { waitingSince = connection.server.now }
                 waiting = (until, byteCount)
                 // A request that fits the backlog must not use up the memory that other clients' large requests need.
                 if byteCount <= Self.backlogByteCountMax { connection.expectNothing() }
@@ -115,11 +117,14 @@ final class ConnectionThrottle {
         answerPings(in: input, connection)
         isFull = input.byteCount >= Self.backlogByteCountMax
         if isFull {
-            // The client's pings cannot arrive now, so assume one. The zxid -1 marks the reply as unsolicited.
+            // The client's pings cannot arrive now, so assume one.
             server.heard(from: connection.machine.session, connection.attachment)
             connection.lastContactAt = server.now
-            if server.now - lastPingReplyAt >= period { replyToPing(zxid: -1, connection) }
         }
+        // A client that keeps sending requests sends no pings, but gives up on a silent server. The zxid -1 marks the
+        // reply as unsolicited.
+        let dueAt = isFull ? lastPingReplyAt + period : max(lastPingReplyAt, waitingSince) + 5 * period
+        if server.now >= dueAt { replyToPing(zxid: -1, connection) }
         guard timer == nil else { return }
         let delay = max(min(until - server.now, period), 1_000_000)
         timer = server.eventLoop.assumeIsolated().scheduleTask(in: .nanoseconds(delay)) {
