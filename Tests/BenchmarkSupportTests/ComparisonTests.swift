@@ -38,6 +38,15 @@ struct ComparisonTests {
         }
     }
 
+    @Test("a round of several slices has their mean rate, their total costs and their longest wait")
+    func slices() {
+        var round = Self.round(writes: 10, latency: 900, counters: ["zk_log_group_count": 5])
+        round.append(Self.round(writes: 30, counters: ["zk_log_group_count": 15]))
+        #expect(round.value(.rate) == 20 && round.value(.max) == 900)
+        #expect(round.value(.timePerWrite) == 1_000 && round.value(.diskBytesPerWrite) == 600)
+        #expect(round.value(.syncsPerWrite) == 0.5)
+    }
+
     @Test(
         "written bytes exclude other writers of the disk, and never exceed the disk's",
         arguments: [(9000, 500), (3000, 300)])

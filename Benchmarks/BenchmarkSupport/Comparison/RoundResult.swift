@@ -51,6 +51,17 @@ package struct RoundResult: Sendable {
         }
     }
 
+    /// Extends the round by a later part.
+    mutating func append(_ later: RoundResult) {
+        result.append(later.result)
+        server = later.server?.adding(earlier: server ?? ProcessUsage())
+        generator = later.generator.adding(earlier: generator)
+        othersNanoseconds += later.othersNanoseconds
+        stolenNanoseconds += later.stolenNanoseconds
+        diskBytes = diskBytes.flatMap { first in later.diskBytes.map { first + $0 } }
+        counters.merge(later.counters, uniquingKeysWith: +)
+    }
+
     /// The number of requests that costs are divided by: the writes, or the reads of a read-only workload.
     package var costDivisor: Double {
         Double(max(1, result.writes.count > 0 ? result.writes.count : result.reads.count))

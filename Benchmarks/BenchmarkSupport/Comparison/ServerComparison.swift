@@ -70,7 +70,7 @@ package final class ServerComparison {
     package let options: Options
     package private(set) var servers: [MeasuredServer] = []
     package private(set) var floors = BaselineResults()
-    private let directory: String
+    let directory: String
     private var warmedUp: Set<String> = []
 
     /// - Parameter directory: an absolute path on a real disk, for the servers' data and the baseline files.
@@ -137,10 +137,14 @@ package final class ServerComparison {
         outcome.stallCounts = stallCounts
         outcome.backgroundWork = observed.map { server, before in
             let after = server.counters()
-            let counts = ["zk_checkpoint_count", "zk_snap_count"].map { Int((after[$0] ?? 0) - (before[$0] ?? 0)) }
-            return "\(server.name) completed \(counts[0]) checkpoints and \(counts[1]) snapshots during the rounds"
+            return Self.backgroundWork(of: server) { (after[$0] ?? 0) - (before[$0] ?? 0) }
         }
         return outcome
+    }
+
+    static func backgroundWork(of server: MeasuredServer, increase: (_ counter: String) -> Double) -> String {
+        let counts = ["zk_checkpoint_count", "zk_snap_count"].map { Int(increase($0)) }
+        return "\(server.name) completed \(counts[0]) checkpoints and \(counts[1]) snapshots during the rounds"
     }
 
     /// Measures the stale-read rate of each cluster, in alternating rounds.
@@ -229,11 +233,17 @@ package final class ServerComparison {
         server.purgeSnapshots()
         sync()
         if !server.waitUntilIdle() { ProgressReporter.step("\(server.name) was still busy when its round began") }
+        return try measureAtOnce(server, workload, nanoseconds: options.roundNanoseconds, seed: seed)
+    }
+
+    /// Measures without waiting for earlier work to end.
+    func measureAtOnce(_ server: MeasuredServer, _ workload: Workload, nanoseconds: UInt64, seed: UInt64) throws
+        -> RoundResult
+    {
         let place = try server.place(options.placement)
         let meter = RoundMeter(server)
         let result = try load(
-            server, workload, at: place, nanoseconds: options.roundNanoseconds, seed: seed, atStart: meter.start,
-            atEnd: meter.stop)
+            server, workload, at: place, nanoseconds: nanoseconds, seed: seed, atStart: meter.start, atEnd: meter.stop)
         if try server.place(options.placement) != place {
             ProgressReporter.step("\(server.name): leader changed during the round")
         }

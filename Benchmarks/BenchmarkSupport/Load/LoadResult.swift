@@ -60,6 +60,13 @@ package struct LoadResult: Sendable {
         replySpan = (min(first, span.first), max(last, span.last))
     }
 
+    /// Extends this run by a later one, leaving out the time between them.
+    mutating func append(_ later: LoadResult) {
+        let (elapsed, complete) = (elapsedNanoseconds + later.elapsedNanoseconds, tenths.dropLast())
+        merge(later)
+        (elapsedNanoseconds, tenths) = (elapsed, complete + later.tenths)
+    }
+
     /// Merges the results of a concurrent or later run.
     mutating func merge(_ other: LoadResult) {
         if let span = other.replySpan { extendSpan(span.first, span.last) }

@@ -73,12 +73,17 @@ package struct ProcessUsage: Sendable {
     }
 
     /// Returns the usage since an earlier sample. Memory values come from the later sample.
-    package func since(_ earlier: ProcessUsage) -> ProcessUsage {
-        var difference = ProcessUsage(self, earlier) { $0 >= $1 ? $0 - $1 : 0 }
-        difference.residentBytes = residentBytes
-        difference.anonymousBytes = anonymousBytes
-        difference.fileBytes = fileBytes
-        return difference
+    package func since(_ earlier: ProcessUsage) -> ProcessUsage { combined(with: earlier) { $0 >= $1 ? $0 - $1 : 0 } }
+
+    /// Returns the usage of two intervals. Memory values come from this one.
+    func adding(earlier: ProcessUsage) -> ProcessUsage { combined(with: earlier, +) }
+
+    private func combined(with earlier: ProcessUsage, _ combine: (UInt64, UInt64) -> UInt64) -> ProcessUsage {
+        var result = ProcessUsage(self, earlier, combine)
+        result.residentBytes = residentBytes
+        result.anonymousBytes = anonymousBytes
+        result.fileBytes = fileBytes
+        return result
     }
 
     /// This process.

@@ -363,6 +363,9 @@ package final class MeasuredServer {
     /// The last lines of the first process's output.
     package var outputTail: String { children.first?.outputTail ?? "" }
 
+    /// Sends a signal to all processes.
+    func signal(_ number: Int32) { for child in children where child.isRunning { Glibc.kill(child.process, number) } }
+
     /// Kills all processes with SIGKILL.
     package func kill() { for child in children { child.kill() } }
 

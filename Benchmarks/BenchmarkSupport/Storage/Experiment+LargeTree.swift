@@ -39,21 +39,30 @@ package enum TreeRow: String, Sendable, CaseIterable {
 extension Experiment {
     /// Compares large trees with the smallest of `sizes`, and with ZooKeeper, which skips that smallest tree.
     ///
-    /// Each tree is loaded once for all rows. Only one server or cluster runs at a time, so that the background work
-    /// of a large tree cannot slow down its reference.
+    /// Each tree is loaded once for all rows. The aviaryd trees alternate, and ZooKeeper runs alone afterwards.
     package func largeTree(rows: [TreeRow], sizes: [Int], replicaCount: Int) throws -> Findings {
-        let sizes = sizes.sorted()
+        let (sizes, workloads) = (sizes.sorted(), rows.map(\.workload))
         var byRow = rows.map { _ in Findings() }
-        for size in sizes {
-            for recipe in recipes where recipe.isAviary || size > sizes[0] || sizes.count == 1 {
-                _ = try alone(recipe, size, replicaCount).withServers(for: rows.map(\.workload)) { comparison, _ in
-                    _ = comparison.servers[0].waitUntilIdle(seconds: 60)
-                    for (index, row) in rows.enumerated() {
-                        let (subject, outcome) = (row.subject(replicaCount, size), try comparison.run(row.workload))
-                        byRow[index].add(outcome, of: [recipe], as: subject)
-                        byRow[index].add(
-                            subject, recipe.name, "max", .nanoseconds, outcome.rounds[0].map { $0.value(.max) })
-                    }
+        func add(_ outcome: ServerComparison.Outcome, _ index: Int, _ recipe: ServerRecipe, _ size: Int) {
+            let subject = rows[index].subject(replicaCount, size)
+            byRow[index].add(outcome, of: [recipe], as: subject)
+            byRow[index].add(subject, recipe.name, "max", .nanoseconds, outcome.rounds[0].map { $0.value(.max) })
+        }
+        for recipe in recipes { try recipe.checkInstalled() }
+        let cases = sizes.flatMap { size in recipes.map { (recipe: $0, size: size) } }
+        let (own, trees) = (cases.filter(\.recipe.isAviary), AlternatingTrees())
+        do {
+            defer { trees.stop() }
+            for (recipe, size) in own { try trees.add(alone(recipe, size, replicaCount), workloads: workloads) }
+            for (index, workload) in workloads.enumerated() {
+                for (outcome, tree) in zip(try trees.run(workload), own) { add(outcome, index, tree.recipe, tree.size) }
+            }
+        }
+        for (recipe, size) in cases where !recipe.isAviary && (size > sizes[0] || sizes.count == 1) {
+            _ = try alone(recipe, size, replicaCount).withServers(for: workloads) { comparison, _ in
+                _ = comparison.servers[0].waitUntilIdle(seconds: 60)
+                for (index, workload) in workloads.enumerated() {
+                    add(try comparison.run(workload), index, recipe, size)
                 }
             }
         }
