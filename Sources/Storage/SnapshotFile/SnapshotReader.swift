@@ -17,21 +17,21 @@ package final class SnapshotReader {
     private let file: any File
     private let headerChecksum: UInt32
     private let codec = BlockCodec()
-    private var input: AlignedBuffer
-    private var counted = SnapshotFooter()
+    @safe @exclusivity(unchecked) private var input: AlignedBuffer
+    @safe @exclusivity(unchecked) private var counted = SnapshotFooter()
     /// Where the next block begins in the file.
     private var offset = UInt64(SnapshotFormat.headerByteCount)
     /// Where the block that is being read begins, for errors.
     private var blockOffset: UInt64 = 0
-    private var block: BlockHeader?
-    private var blockRowsLeft: UInt32 = 0
-    private var rowEnd = 0
-    private var keyRange = 0..<0
-    private var valueRange = 0..<0
+    @safe @exclusivity(unchecked) private var block: BlockHeader?
+    @safe @exclusivity(unchecked) private var blockRowsLeft: UInt32 = 0
+    @safe @exclusivity(unchecked) private var rowEnd = 0
+    @safe @exclusivity(unchecked) private var keyRange = 0..<0
+    @safe @exclusivity(unchecked) private var valueRange = 0..<0
     private let lastKey = ByteBuilder(capacity: 1024)
 
     /// The section of the row the reader is at.
-    package private(set) var section: SnapshotSection?
+    @safe @exclusivity(unchecked) package private(set) var section: SnapshotSection?
 
     /// Opens a file and reads its header and footer, so that an unfinished file is rejected at once.
     package init(_ path: FilePath, fileSystem: any FileSystem) throws(SnapshotError) {

@@ -17,9 +17,9 @@ package final class SnapshotWriter {
     private let rows = ByteBuilder(capacity: 256 * 1024)
     private let lastKey = ByteBuilder(capacity: 1024)
     private let small = ByteBuilder(capacity: 256)
-    private var lastSection: SnapshotSection?
-    private var footer = SnapshotFooter()
-    private var blockRowCount: UInt32 = 0
+    @safe @exclusivity(unchecked) private var lastSection: SnapshotSection?
+    @safe @exclusivity(unchecked) private var footer = SnapshotFooter()
+    @safe @exclusivity(unchecked) private var blockRowCount: UInt32 = 0
     private var offset: UInt64 = 0
     private var unsyncedByteCount = 0
     /// Set by `finish`. An unfinished writer removes its temporary file when it is released.

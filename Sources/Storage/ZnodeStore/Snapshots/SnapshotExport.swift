@@ -9,11 +9,11 @@ final class SnapshotExport {
     private let path: String
     private let meta: MetaRow
     private let buffer = ZnodeBuffer()
-    private var digest = TreeDigest()
-    private var rowCount: UInt64 = 0
+    @safe @exclusivity(unchecked) private var digest = TreeDigest()
+    @safe @exclusivity(unchecked) private var rowCount: UInt64 = 0
     private var failure: StoreError?
     private let progress: (_ byteCount: Int) -> Void
-    private var unreportedByteCount = 0
+    @safe @exclusivity(unchecked) private var unreportedByteCount = 0
 
     /// - Parameter progress: called periodically with the bytes copied since the last call.
     init(_ writer: SnapshotWriter, meta: MetaRow, path: String, progress: @escaping (_ byteCount: Int) -> Void) {
@@ -54,8 +54,8 @@ final class SnapshotExport {
     ) throws(StorageFault) {
         rowCount += 1
         digest.znodes &+= value.integer(at: 0, UInt64.self)
+        guard ZnodeRow.hasLargeData(value: value) else { return }
         do throws(RowError) {
-            guard try ZnodeRow.peek(value: value).largeData != nil else { return }
             try ZnodeRow.decode(key: key, value: value, into: buffer, verifying: false)
         } catch {
             throw StorageFault(error.description, path, "nodes", key: key)
