@@ -78,7 +78,7 @@ let storage: [Target] = [
         path: "Sources/Storage/SnapshotFile", swiftSettings: strict),
     .target(
         name: "ZnodeStore",
-        dependencies: ["LMDB", "SnapshotFile", "PosixIO", "ZnodeTree", "CoreTypes", system],
+        dependencies: ["LMDB", "SnapshotFile", "PosixIO", "ZnodeTree", "CIntrinsics", "CoreTypes", system],
         path: "Sources/Storage/ZnodeStore", swiftSettings: strict),
 ]
 

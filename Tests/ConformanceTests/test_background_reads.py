@@ -40,11 +40,15 @@ def fill(server):
         create_all(wire, [multi_create(path(number), value(number)) for number in range(COLD_COUNT)])
 
 
-def restart_cold(server):
+def evict(server):
     """Needs a temporary directory on a disk: tmpfs evicts nothing."""
-    assert server.stop() == 0
     with open(server.data / "store/znodes.mdb") as store:
         os.posix_fadvise(store.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def restart_cold(server):
+    assert server.stop() == 0
+    evict(server)
     server.start()
 
 
@@ -77,6 +81,23 @@ def test_the_event_loop_does_not_wait_for_a_cold_store(server):
         wire.submit_together(*(multi_get(path(number), op=Op.EXISTS) for number in range(0, COLD_COUNT, 3000)))
         wire.socket.shutdown(socket.SHUT_WR)
         assert [wire.receive().error for _ in range(30)] == [0] * 30
+
+
+def test_replay_loads_the_pages_of_a_slot_together(server):
+    fill(server.start())
+    restart_cold(server)
+    numbers = range(1, COLD_COUNT, 90)
+    with connect(server) as wire:
+        wire.multi(*(multi_set(path(number), b"new") for number in numbers))
+    server.kill()
+    evict(server)
+    server.start()
+    with connect(server) as wire:
+        assert wire.get(path(numbers[-1])).body[0] == b"new"
+    # Without the lookahead, page faults and their read-ahead would read most of the store.
+    with open(f"/proc/{server.process.pid}/io") as counters:
+        read_bytes = next(int(line.split()[1]) for line in counters if line.startswith("read_bytes"))
+    assert read_bytes < (server.data / "store/znodes.mdb").stat().st_size // 4
 
 
 def test_a_follower_loads_the_pages_of_accepted_slots(tmp_path):

@@ -14,7 +14,7 @@ extension StoreDriver {
     func lookAhead(_ paths: [String]) -> LookupList? {
         var lookahead = Lookahead()
         for path in paths.map({ Array($0.utf8) }) { lookahead.add(path: path.span.bytes, .data, &tree) }
-        return lookahead.finish(tree)
+        return lookahead.finish(&tree)
     }
 }
 

@@ -209,6 +209,37 @@ struct RunTests {
         }
     }
 
+    @Test("keep their filters intact for an old reader, while newer runs share and reuse their bank")
+    func sharedFilters() throws {
+        let directory = try ScratchDirectory("runs-banks")
+        let driver = try makeStoreWithRuns(directory.path)
+        let (old, buffer) = (try driver.store.makeStoreReader(), ZnodeBuffer())
+        let parent = try #require(try driver.tree.znode(at: Array("/dir".utf8).span.bytes)).id
+        for round in 1...45 {
+            let paths = stride(from: 100 + round + 3, to: 700, by: 50).map { "/dir/z\($0)" }
+            for path in paths { try driver.set(path, [UInt8(round)]) }
+            try driver.checkpoint(allowsRuns: true)
+            for path in paths { #expect(try driver.data(path) == [UInt8(round)]) }
+        }
+        for number in stride(from: 100, to: 700, by: 50) {
+            let name = Array("z\(number)".utf8)
+            #expect(try old.read(parent: parent, keyName: name.span.bytes, includingLargeData: true, into: buffer))
+            #expect(buffer.data.copied == [3])
+        }
+        #expect(try driver.store.verify().findings == [])
+    }
+
+    @Test("take a released column of a bank before a new bank")
+    func bankColumns() {
+        let banks = FilterBanks()
+        let taken = (0..<17).map { _ in banks.takeColumn(blockCount: 8) }
+        #expect(taken.map(\.column) == Array(0..<16) + [0] && taken[15].bank === taken[0].bank)
+        #expect(taken[16].bank !== taken[0].bank && banks.takeColumn(blockCount: 4).bank.blockCount == 4)
+        taken[5].bank.release(column: 5)
+        let reused = banks.takeColumn(blockCount: 8)
+        #expect(reused.bank === taken[0].bank && reused.column == 5)
+    }
+
     enum Corruption: CaseIterable { case key, value, tombstone, lostRow, filter, table }
 
     @Test("never uncover an older row when they are corrupt", arguments: Corruption.allCases)
@@ -279,6 +310,32 @@ struct RunTests {
         #expect(try directory.fileSystem.list(directory.path).sorted() == ["backup", "znodes.mdb"])
         #expect(#expect(throws: StoreError.self) { try ZnodeStore.open(directory.path) }?.kind == .inUse)
         #expect(try driver.store.verify().findings == [])
+    }
+
+    @Test("compact once when scattered deletions leave pages mostly empty", arguments: [100, 1_000])
+    func sparsePages(dataByteCount: Int) throws {
+        let directory = try ScratchDirectory("runs-sparse")
+        var options = ZnodeStoreOptions()
+        options.tuning.toleratedByteCount = 100_000
+        options.tuning.idleNanoseconds = 0
+        let driver = try StoreDriver(directory.path, options: options)
+        try driver.open()
+        let paths = (10_000..<10_000 + 1_000_000 / dataByteCount).map { "/\($0)" }
+        for path in paths { try driver.create(path, data: [UInt8](repeating: 7, count: dataByteCount)) }
+        try driver.checkpoint()
+        let before = driver.store.usedByteCount
+        // Small checkpoints reuse their pages, so the file has few free pages.
+        for (index, path) in paths.enumerated() {
+            if !index.isMultiple(of: 3) { try driver.delete(path) }
+            if index.isMultiple(of: paths.count / 20) { try driver.checkpoint() }
+        }
+        try driver.checkpoint()
+        for _ in 0..<100 where driver.store.maintenanceNeed != .none {
+            _ = try driver.store.maintain()
+            try driver.tree.renewReader()
+        }
+        #expect(driver.store.status.compactionCount == 1)
+        #expect(driver.store.usedByteCount < before / 2)
     }
 
     @Test("a long read hurries when half of its allowance is written, and pauses the writer when all of it is")

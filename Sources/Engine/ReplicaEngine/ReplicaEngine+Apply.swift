@@ -72,7 +72,7 @@ extension ReplicaEngine {
         guard appliedSlot < chosenSlot, stopReason == nil else { return }
         let before = appliedSlot
         notifyPeersFirst()
-        reads.loadPending(self)
+        reads.loadPending(through: chosenSlot, self)
         while appliedSlot < chosenSlot, stopReason == nil, mayApply {
             let slot = appliedSlot.next
             if let held = pending[slot], held.batch != nil || held.value.kind == .noOp {

@@ -166,7 +166,7 @@ extension ReplicaEngine {
         if stopReason == nil { flushToPeers() }
         guard writesLog else {
             log.submit()
-            reads.loadPending(self)
+            if !reads.isDrivenByServer { reads.loadPending(self) }
             return false
         }
         return prefetching {

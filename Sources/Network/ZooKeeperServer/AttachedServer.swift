@@ -47,7 +47,7 @@ package final class AttachedServer: Sendable {
         }
         self.group = group
         // The program's own commands pass through no lookahead.
-        perform { handover.engine.reads.areLocalCommandsLoaded = false }
+        perform { handover.engine.reads.isDrivenByServer = false }
     }
 
     package var port: Int? { running.addresses.first?.port }

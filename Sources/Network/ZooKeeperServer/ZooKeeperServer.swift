@@ -120,7 +120,7 @@ package final class ZooKeeperServer {
         admissionControl = AdmissionControl(configuration.security, protection, eventLoop: eventLoop)
         admissionControl.start(self)
         engine.register(self)
-        engine.reads.areLocalCommandsLoaded = true
+        engine.reads.isDrivenByServer = true
         if configuration.security.closesRoot {
             rootClosing = RootClosing(engine, configuration.security.digest, logger: logger)
         }
@@ -220,6 +220,7 @@ package final class ZooKeeperServer {
         takenByteCount = 0
         if engine.endOfInput(writesLog: writesLog) { engine.processCompletions() }
         writeOutput()
+        engine.reads.loadPending(engine)
     }
 
     /// Whether the event loop may write and sync the transaction log itself, which blocks it. The disk must be fast,
@@ -339,6 +340,7 @@ package final class ZooKeeperServer {
         body()
         handToLog()
         writeOutput()
+        engine.reads.loadPending(engine)
         isTurnEndScheduled = isScheduled
         // Flushing can make a paused connection writable again, which queues its waiting requests.
         if !connectionsWithInput.isEmpty { noteInput() }

@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 
@@ -14,8 +15,10 @@ typedef struct {
     size_t page_count, page_size, header_size;
     /// LMDB 1.0 counts positions from the end of the page header, and pads keys to an even length.
     bool is_lmdb_1;
-    /// One bit for each page that is known to be in the page cache; null to check every page.
+    /// One bit for each page that is known to be in the page cache; null to check every page. Threads share it.
     uint64_t *cached;
+    /// Whether to check all 64 pages of a word of `cached` together. Requires pages of the machine's size.
+    bool checks_neighbors;
 } aviary_pages;
 
 typedef struct {
@@ -33,6 +36,9 @@ typedef struct {
 /// A binary search within one page, for the last entry that is not above the key.
 typedef struct {
     aviary_search *search;
+    /// The key's first 24 bytes as big-endian words, padded with zeros.
+    uint64_t words[3];
+    /// `entry` is the one to compare next, and finally the result.
     const uint8_t *page, *entry;
     size_t first, count;
 } aviary_bisection;
@@ -41,13 +47,32 @@ enum { aviary_search_width = 16, aviary_depth_max = 32, aviary_entry_header = 8,
 
 static inline size_t aviary_u16(const uint8_t *bytes) { return bytes[0] | (size_t)bytes[1] << 8; }
 
+static inline uint64_t *aviary_lmdb_make_bits(size_t page_count) { return calloc(page_count / 64 + 1, 8); }
+
+static inline void aviary_lmdb_free_bits(uint64_t *bits) { free(bits); }
+
+static inline void aviary_lmdb_forget_cached(aviary_pages pages) {
+    for (size_t word = 0; pages.cached && word <= pages.page_count / 64; word++) {
+        __atomic_store_n(&pages.cached[word], 0, __ATOMIC_RELAXED);
+    }
+}
+
+static inline void aviary_note_cached(const aviary_pages *pages, size_t page, uint64_t bits) {
+    if (pages->cached) __atomic_fetch_or(&pages->cached[page / 64], bits, __ATOMIC_RELAXED);
+}
+
 static inline bool aviary_is_cached(const aviary_pages *pages, size_t page) {
-    uint64_t bit = 1ull << page % 64;
-    if (pages->cached && pages->cached[page / 64] & bit) return true;
-    unsigned char state = 0;
-    if (mincore((void *)(pages->map + page * pages->page_size), 1, &state) == 0 && !(state & 1)) return false;
-    if (pages->cached) pages->cached[page / 64] |= bit;
-    return true;
+    uint64_t bit = 1ull << page % 64, bits = 0;
+    if (pages->cached && __atomic_load_n(&pages->cached[page / 64], __ATOMIC_RELAXED) & bit) return true;
+    bool is_wide = pages->checks_neighbors && (page | 63) < pages->page_count;
+    size_t first = is_wide ? page / 64 * 64 : page, count = is_wide ? 64 : 1;
+    unsigned char states[64];
+    if (mincore((void *)(pages->map + first * pages->page_size), (count - 1) * pages->page_size + 1, states) != 0) {
+        memset(states, 1, sizeof states);
+    }
+    for (size_t index = 0; index < count; index++) bits |= (uint64_t)(states[index] & 1) << (first + index) % 64;
+    if (bits) aviary_note_cached(pages, page, bits);
+    return bits & bit;
 }
 
 /// Returns an entry of a page. Its header is within the page, even if the page is corrupt.
@@ -56,32 +81,59 @@ static inline const uint8_t *aviary_entry(const aviary_pages *pages, const uint8
     return page + (offset <= pages->page_size - aviary_entry_header ? offset : 0);
 }
 
+/// Hides a value's origin from the compiler, which would otherwise turn arithmetic on it into branches.
+static inline uint64_t aviary_opaque(uint64_t value) {
+    __asm__("" : "+r"(value));
+    return value;
+}
+
+/// Loads the first 24 bytes of a key as `aviary_bisection.words`. All 24 must be readable.
+static inline void aviary_load_words(const uint8_t *key, size_t size, uint64_t words[3]) {
+    static const uint64_t masks[6] = {~0ull, ~0ull, ~0ull};
+    const uint8_t *mask = (const uint8_t *)masks + (size < 24 ? 24 - size : 0);
+    for (int index = 0; index < 3; index++) {
+        uint64_t word, kept;
+        memcpy(&word, key + 8 * index, 8), memcpy(&kept, mask + 8 * index, 8);
+        words[index] = __builtin_bswap64(word & kept);
+    }
+}
+
 /// Compares the key of `step->entry` with the wanted key.
 static inline int aviary_compare_entry(const aviary_pages *pages, const aviary_bisection *step) {
     const uint8_t *key = step->entry + aviary_entry_header;
     size_t size = aviary_u16(step->entry + 6), wanted = step->search->key_size;
     if (size > (size_t)(step->page + pages->page_size - key)) return 1;
-    size_t common = size < wanted ? size : wanted;
-    int order = 0;
-    if (common >= 8 && common <= 24) {
-        // Three words cover such a key. Comparing all of them avoids branches that the CPU cannot predict.
-        const size_t offsets[3] = {0, common / 2 - 4, common - 8};
-        for (int word = 0; word < 3; word++) {
-            uint64_t left, right;
-            memcpy(&left, key + offsets[word], 8), memcpy(&right, step->search->key + offsets[word], 8);
-            left = __builtin_bswap64(left), right = __builtin_bswap64(right);
-            order = 2 * order + (left > right) - (left < right);
-        }
-    } else {
-        order = memcmp(key, step->search->key, common);
-        order = (order > 0) - (order < 0);
+    int order = memcmp(key, step->search->key, size < wanted ? size : wanted);
+    return order ? order : (size > wanted) - (size < wanted);
+}
+
+/// Whether `aviary_compare_entry` is at most 0. The first words usually decide that without an unpredictable branch.
+static inline size_t aviary_is_not_above(const aviary_pages *pages, const aviary_bisection *step) {
+    const uint8_t *key = step->entry + aviary_entry_header;
+    if (__builtin_expect(key + 24 <= step->page + pages->page_size, 1)) {
+        uint64_t words[3];
+        aviary_load_words(key, aviary_u16(step->entry + 6), words);
+        __uint128_t found = (__uint128_t)words[1] << 64 | words[2];
+        __uint128_t wanted = (__uint128_t)step->words[1] << 64 | step->words[2];
+        uint64_t difference = (words[0] ^ step->words[0]) | (words[1] ^ step->words[1]) | (words[2] ^ step->words[2]);
+        size_t is_below = (words[0] < step->words[0]) | ((words[0] == step->words[0]) & (found < wanted));
+        if (__builtin_expect(aviary_opaque(difference) != 0, 1)) return aviary_opaque(is_below);
     }
-    return 2 * order + (size > wanted) - (size < wanted);
+    return aviary_compare_entry(pages, step) <= 0;
+}
+
+/// Selects the entry to compare next, and prefetches it.
+static inline void aviary_aim(const aviary_pages *pages, aviary_bisection *step) {
+    step->entry = aviary_entry(pages, step->page, step->first + step->count / 2);
+    __builtin_prefetch(step->entry);
+    __builtin_prefetch(step->entry + 31);
 }
 
 /// Bisects several pages in lockstep, so that their CPU cache misses overlap.
 static inline void aviary_bisect(const aviary_pages *pages, aviary_bisection *steps, size_t count) {
     size_t longest = 0, most = (pages->page_size - pages->header_size) / 2;
+    // A prefetch waits for the address translation. In a loop this short, those waits overlap.
+    for (aviary_bisection *step = steps; step < steps + count; step++) __builtin_prefetch(step->page);
     for (aviary_bisection *step = steps; step < steps + count; step++) {
         size_t lower = aviary_u16(step->page + pages->header_size - 4);
         step->first = 0;
@@ -92,16 +144,13 @@ static inline void aviary_bisect(const aviary_pages *pages, aviary_bisection *st
             __builtin_prefetch(step->page + line);
         }
     }
+    for (aviary_bisection *step = steps; step < steps + count; step++) aviary_aim(pages, step);
     for (; longest > 1; longest -= longest / 2) {
         for (aviary_bisection *step = steps; step < steps + count; step++) {
-            step->entry = aviary_entry(pages, step->page, step->first + step->count / 2);
-            __builtin_prefetch(step->entry);
-            __builtin_prefetch(step->entry + 31);
-        }
-        for (aviary_bisection *step = steps; step < steps + count; step++) {
             size_t half = step->count / 2;
-            step->first += half & -(size_t)(aviary_compare_entry(pages, step) <= 0);
+            step->first += half & aviary_opaque(-aviary_is_not_above(pages, step));
             step->count -= half;
+            aviary_aim(pages, step);
         }
     }
 }
@@ -109,7 +158,7 @@ static inline void aviary_bisect(const aviary_pages *pages, aviary_bisection *st
 /// Follows the entry that a bisection found. Returns whether the search continues in a child page.
 static inline bool aviary_follow(const aviary_pages *pages, aviary_bisection *step) {
     if (step->count == 0) return false;
-    const uint8_t *entry = step->entry = aviary_entry(pages, step->page, step->first);
+    const uint8_t *entry = step->entry;
     size_t number = aviary_u16(entry) | aviary_u16(entry + 2) << 16, flags = aviary_u16(entry + 4);
     if (aviary_u16(step->page + pages->header_size - 6) & aviary_page_branch) {
         step->search->page = number | flags << 32;
@@ -125,39 +174,69 @@ static inline bool aviary_follow(const aviary_pages *pages, aviary_bisection *st
     return false;
 }
 
+/// Moves a bisection to its search's page. Returns false if the page is invalid or not cached.
+static inline bool aviary_enter(const aviary_pages *pages, aviary_bisection *step) {
+    aviary_search *search = step->search;
+    if (search->page >= pages->page_count) return false;
+    search->is_cold = !aviary_is_cached(pages, search->page);
+    if (search->is_cold) return false;
+    step->page = pages->map + search->page * pages->page_size;
+    return true;
+}
+
 /// Runs each search until it reaches a leaf, an invalid page, or a page that is not in the page cache.
 static inline void aviary_lmdb_probe(aviary_pages pages, aviary_search *searches, size_t search_count) {
     for (size_t next = 0; next < search_count;) {
         aviary_bisection steps[aviary_search_width];
         size_t count = 0;
-        while (count < aviary_search_width && next < search_count) steps[count++].search = &searches[next++];
+        while (count < aviary_search_width && next < search_count) {
+            aviary_search *search = steps[count].search = &searches[next++];
+            uint8_t start[24] = {0};
+            if (search->key_size > 0) memcpy(start, search->key, search->key_size < 24 ? search->key_size : 24);
+            aviary_load_words(start, 24, steps[count].words);
+            count += aviary_enter(&pages, &steps[count]);
+        }
         for (int depth = 0; count > 0 && depth < aviary_depth_max; depth++) {
+            aviary_bisect(&pages, steps, count);
             size_t reached = 0;
-            for (size_t index = 0; index < count; index++) {
-                aviary_search *search = steps[index].search;
-                if (search->page >= pages.page_count) continue;
-                search->is_cold = !aviary_is_cached(&pages, search->page);
-                if (search->is_cold) continue;
-                steps[reached].search = search;
-                steps[reached].page = pages.map + search->page * pages.page_size;
-                __builtin_prefetch(steps[reached++].page);
+            for (aviary_bisection *step = steps; step < steps + count; step++) {
+                if (aviary_follow(&pages, step) && aviary_enter(&pages, step)) steps[reached++] = *step;
             }
-            aviary_bisect(&pages, steps, reached);
-            count = 0;
-            for (size_t index = 0; index < reached; index++) {
-                if (aviary_follow(&pages, &steps[index])) steps[count++].search = steps[index].search;
-            }
+            count = reached;
         }
     }
 }
 
+/// Descends to a leaf along the entries that `random` selects, and returns its used bytes. An invalid page counts as
+/// full. `weight` receives the inverse of the leaf's probability. This may wait for the disk.
+static inline size_t aviary_lmdb_sample_leaf(aviary_pages pages, size_t number, uint64_t random, double *weight) {
+    *weight = 1;
+    for (int depth = 0; number < pages.page_count && depth < aviary_depth_max; depth++) {
+        const uint8_t *page = pages.map + number * pages.page_size, *header_end = page + pages.header_size;
+        size_t lower = aviary_u16(header_end - 4), upper = aviary_u16(header_end - 2);
+        size_t count = (lower - (pages.is_lmdb_1 ? 0 : pages.header_size)) / 2;
+        if (lower > upper || upper > pages.page_size || count == 0) break;
+        if (count > (pages.page_size - pages.header_size) / 2) break;
+        if (!(aviary_u16(header_end - 6) & aviary_page_branch)) return pages.page_size - (upper - lower);
+        const uint8_t *entry = aviary_entry(&pages, page, random % count);
+        random /= count, *weight *= (double)count;
+        number = aviary_u16(entry) | aviary_u16(entry + 2) << 16 | aviary_u16(entry + 4) << 32;
+    }
+    return pages.page_size;
+}
+
 /// Reads mapped pages from the disk in parallel, and waits for them. Requesting a page before touching it also keeps the
 /// kernel from reading ahead, which would multiply the cost of a random read.
-static inline void aviary_lmdb_load(void *map, size_t page_size, const size_t *pages, size_t count) {
-    for (size_t index = 0; index < count; index++) {
-        madvise((uint8_t *)map + pages[index] * page_size, page_size, MADV_WILLNEED);
+static inline void aviary_lmdb_load(aviary_pages pages, const size_t *numbers, size_t count) {
+    for (const size_t *page = numbers; page < numbers + count; page++) {
+        if (*page >= pages.page_count) continue;
+        madvise((void *)(pages.map + *page * pages.page_size), pages.page_size, MADV_WILLNEED);
     }
-    for (size_t index = 0; index < count; index++) (void)((volatile uint8_t *)map)[pages[index] * page_size];
+    for (const size_t *page = numbers; page < numbers + count; page++) {
+        if (*page >= pages.page_count) continue;
+        (void)((const volatile uint8_t *)pages.map)[*page * pages.page_size];
+        aviary_note_cached(&pages, *page, 1ull << *page % 64);
+    }
 }
 
 #endif

@@ -27,6 +27,7 @@ internal import Synchronization
     package static var machinePageByteCount: Int { aviary_lmdb_machine_page() }
     /// The address of the memory map; nil if it cannot be determined.
     let map: UnsafeMutableRawPointer?
+    let cachedPages: CachedPages
     /// Read transactions that are reset and wait for reuse.
     let pool = Mutex<[ReadHandle]>([])
     /// Nil after another environment has taken over this one's file name.
@@ -68,6 +69,7 @@ internal import Synchronization
         self.identity = Mutex(identity)
         mapByteCount = unsafe information.me_mapsize
         pageByteCount = Int(statistics.ms_psize)
+        cachedPages = CachedPages(pageCountMax: mapByteCount / pageByteCount)
         let inode = (try? EnvironmentIdentity.status(of: path, reportedAs: path))?.1 ?? 0
         unsafe map = UnsafeMutableRawPointer(
             bitPattern: unsafe aviary_lmdb_find_map(path, inode, UInt64(mapByteCount)))

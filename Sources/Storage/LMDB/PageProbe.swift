@@ -1,4 +1,5 @@
 internal import CLMDB
+internal import CoreTypes
 
 /// Searches for many keys at once, and never waits for the disk.
 ///
@@ -6,7 +7,7 @@ internal import CLMDB
 /// their CPU cache misses. A search stops at a page that is not in the page cache. It checks all offsets, but reports
 /// no corruption: a key that it does not find must be looked up with `ReadTransaction.value`.
 ///
-/// Used by one thread at a time, with the transactions of one environment.
+/// Used by one thread at a time.
 @safe package struct PageProbe: ~Copyable {
     /// A value in the memory map. It is valid while the transaction that found it is open.
     @safe package struct Value {
@@ -26,16 +27,12 @@ internal import CLMDB
     }
 
     private var searches: [aviary_search] = unsafe []
-    /// One bit for each page that was seen in the page cache, so that most pages cost no system call.
-    private var cached: [UInt64] = []
+    /// Whether checking a page also records the state of the 63 pages around it, which saves system calls.
+    package var checksNeighbors = false
 
-    private let remembers: Bool
+    private static let machinePageByteCount = Environment.machinePageByteCount
 
-    /// - Parameter remembers: false for a probe that is used only a few times, and so checks every page.
-    package init(remembers: Bool = true) { self.remembers = remembers }
-
-    /// Makes later searches check each page again, because the kernel may have evicted it.
-    package mutating func forgetCachedPages() { cached.removeAll(keepingCapacity: true) }
+    package init() {}
 
     package mutating func removeAll() { unsafe searches.removeAll(keepingCapacity: true) }
 
@@ -49,20 +46,10 @@ internal import CLMDB
     }
 
     package mutating func run(in transaction: borrowing ReadTransaction) {
-        let (environment, bounds) = (transaction.environment, transaction.handle.bounds)
-        guard let map = unsafe environment.map else { return }
-        let pageCount = Int(bounds.end - bounds.start) / environment.pageByteCount
-        if remembers, cached.count <= pageCount / 64 {
-            cached += repeatElement(0, count: pageCount / 64 + 1 - cached.count)
-        }
+        guard var pages = unsafe transaction.pages else { return }
+        unsafe pages.checks_neighbors = checksNeighbors && pages.page_size == Self.machinePageByteCount
         let count = unsafe searches.count
-        unsafe cached.withUnsafeMutableBufferPointer { cached in
-            let pages = unsafe aviary_pages(
-                map: map.assumingMemoryBound(to: UInt8.self), page_count: pageCount,
-                page_size: environment.pageByteCount, header_size: environment.format.pageHeaderByteCount,
-                is_lmdb_1: environment.format == .lmdb10, cached: cached.isEmpty ? nil : cached.baseAddress)
-            unsafe aviary_lmdb_probe(pages, &searches, count)
-        }
+        unsafe aviary_lmdb_probe(pages, &searches, count)
     }
 
     package func outcome(of index: Int) -> Outcome {
@@ -74,6 +61,31 @@ internal import CLMDB
 }
 
 extension ReadTransaction {
+    /// Nil if the address of the map is unknown.
+    fileprivate var pages: aviary_pages? {
+        guard let map = unsafe environment.map else { return nil }
+        return unsafe aviary_pages(
+            map: map.assumingMemoryBound(to: UInt8.self),
+            page_count: Int(handle.bounds.end - handle.bounds.start) / environment.pageByteCount,
+            page_size: environment.pageByteCount, header_size: environment.format.pageHeaderByteCount,
+            is_lmdb_1: environment.format == .lmdb10, cached: environment.cachedPages.bits, checks_neighbors: false)
+    }
+
+    /// Estimates the used share of a database's leaf pages from a random sample. This may wait for the disk.
+    package func leafFill(ofDatabaseNamed name: String, sampleCount: Int) -> Double {
+        guard let pages = unsafe pages else { return 1 }
+        let root = rootPage(ofDatabaseNamed: name)
+        var random = SplitMix64(seed: transactionID)
+        var (used, total) = (0.0, 0.0)
+        for _ in 0..<sampleCount {
+            var weight = 0.0
+            let byteCount = unsafe aviary_lmdb_sample_leaf(pages, root, random.next(), &weight)
+            used += weight * Double(byteCount)
+            total += weight * Double(environment.pageByteCount)
+        }
+        return used / total
+    }
+
     /// The root page of a database, for `PageProbe`. It is -1, which finds nothing, if the database is empty or missing.
     package func rootPage(ofDatabaseNamed name: String) -> Int {
         let key = Array(name.utf8) + (environment.format == .lmdb10 ? [0] : [])
@@ -84,8 +96,11 @@ extension ReadTransaction {
         return unsafe record.unsafeLoadUnaligned(fromByteOffset: 40, as: Int.self)
     }
 
-    /// Waits for the pages at which a probe of this transaction stopped.
-    package func load(pages: [Int]) {
-        unsafe aviary_lmdb_load(environment.map, environment.pageByteCount, pages, pages.count)
+    /// Waits for the pages at which a probe stopped. Pages beyond this transaction's file are ignored.
+    package func load(pages numbers: [Int]) {
+        if let pages = unsafe pages { unsafe aviary_lmdb_load(pages, numbers, numbers.count) }
     }
+
+    /// Makes all probes of this file check each page again, because the kernel may have evicted it.
+    package func forgetCachedPages() { if let pages = unsafe pages { unsafe aviary_lmdb_forget_cached(pages) } }
 }

@@ -11,6 +11,8 @@ struct MaintenancePlan: Sendable {
     var lastRunTime: UInt64 = 0
     var lastCheckpoint: (time: UInt64, byteCount: Int) = (0, 0)
     var liveByteCount = 0
+    /// The part of `liveByteCount` that a compaction would save by packing the rows more tightly.
+    var sparseByteCount = 0
     var usedByteCount = 0
     var isCompacting = false
     /// When to free more of a file that a compaction has replaced; nil if there is none.
@@ -29,7 +31,8 @@ struct MaintenancePlan: Sendable {
     /// checkpoints are frequent, because the next ones reuse them.
     func isCompactionDue(now: UInt64) -> Bool {
         let churn = now < lastCheckpoint.time + tuning.idleNanoseconds ? 4 * lastCheckpoint.byteCount : 0
-        return now >= compactionTime && usedByteCount > liveByteCount / 10 * 18 + tuning.toleratedByteCount + churn
+        let packed = liveByteCount - sparseByteCount
+        return now >= compactionTime && usedByteCount > packed + max(packed / 10 * 8, tuning.toleratedByteCount) + churn
     }
 
     mutating func postponeCompaction(now: UInt64) { compactionTime = now + Self.compactionRetryNanoseconds }

@@ -22,35 +22,40 @@ struct RowProbe: ~Copyable {
         case firstChild
     }
 
-    private var pages: PageProbe
+    private var pages = PageProbe()
+    /// False for the probe of one `load`.
     private let remembers: Bool
     private let keys = ByteBuilder(capacity: 0)
     private var steps: [Step] = []
+    /// The hash of each lookup's key.
+    private var hashes: [UInt64] = []
     /// The root pages of `nodes`, `chunks` and each run in the current view. Empty before its first probe.
     private var roots: [Int] = []
     /// The rows found in the current view, indexed by the low bits of their key's hash.
     private var found: [(hash: UInt64, value: PageProbe.Value?)] = []
     private var missCount = 0
     private var expiry: UInt64 = 0
+    /// Whether the cached pages were last forgotten because of time, and not because of misses.
+    private var wasWarm = true
 
     private static let foundCount = 2_048
     /// A page counts as cached until this much time has passed, or until this many other pages have been read from the
     /// disk. The kernel is unlikely to evict a page that was used more recently.
     private static let cachedNanoseconds: UInt64 = 30_000_000_000
     private static let missCountMax = 8_192
+    /// With fewer misses, the kernel is not evicting the store, so even a page that was only seen is likely to stay.
+    private static let warmMissCountMax = 256
 
     /// The maximum number of consecutive disk reads for one lookup, in case its pages are evicted meanwhile.
     private static let roundCountMax = 16
 
-    init(remembers: Bool = true) {
-        pages = PageProbe(remembers: remembers)
-        self.remembers = remembers
-    }
+    init(remembers: Bool = true) { self.remembers = remembers }
 
     /// Reads the missing pages of all lookups, one level of the B-trees at a time.
     static func load(_ list: LookupList, in view: borrowing StoreView) {
         var probe = RowProbe(remembers: false)
         var list = list
+        view.transaction.load(pages: list.lookups.compactMap(\.coldPage))
         for _ in 0..<roundCountMax where !list.lookups.isEmpty {
             for index in list.lookups.indices { list.lookups[index].coldPage = nil }
             probe.probe(&list, in: view)
@@ -60,10 +65,9 @@ struct RowProbe: ~Copyable {
     }
 
     /// Must be called when the reader leaves its view.
-    mutating func viewChanged(isSameFile: Bool) {
+    mutating func viewChanged() {
         roots.removeAll(keepingCapacity: true)
         found.removeAll(keepingCapacity: true)
-        if !isSameFile { pages.forgetCachedPages() }
     }
 
     /// Reads a row that the last probes have found. Returns false if the caller must search for it.
@@ -84,9 +88,11 @@ struct RowProbe: ~Copyable {
         let (keys, runs) = (keys, view.runs)
         keys.removeAll()
         keys.append(list.bytes.bytes)
+        hashes.removeAll(keepingCapacity: true)
+        for lookup in list.lookups { hashes.append(hash64(keys.bytes.extracting(lookup.key))) }
         for (index, lookup) in list.lookups.enumerated() {
-            let key = keys.bytes.extracting(lookup.key)
-            let target = Target.row(runs: runs?.candidates(for: key) ?? 0, hash: hash64(key))
+            if index + 1 < hashes.count { runs?.prefetch(hash: hashes[index + 1]) }
+            let target = Target.row(runs: runs?.candidates(forHash: hashes[index]) ?? 0, hash: hashes[index])
             steps.append(Step(lookup: index, key: lookup.key, target: target))
         }
         while !steps.isEmpty {
@@ -100,17 +106,23 @@ struct RowProbe: ~Copyable {
     }
 
     private mutating func prepare(for view: borrowing StoreView) {
-        let now = MonotonicClock.nanoseconds
-        if now >= expiry || missCount >= Self.missCountMax {
-            (expiry, missCount) = (now + Self.cachedNanoseconds, 0)
-            pages.forgetCachedPages()
-        }
+        if remembers { ageCachedPages(view) }
         guard roots.isEmpty else { return }
         let runNames = view.runs?.table.runs.map { StoreDatabases.runNames[$0.slot] } ?? []
         for name in [StoreDatabases.nodesName, StoreDatabases.chunksName] + runNames {
             roots.append(view.transaction.rootPage(ofDatabaseNamed: name))
         }
         if remembers { found += repeatElement((hash: 0, value: nil), count: Self.foundCount) }
+    }
+
+    private mutating func ageCachedPages(_ view: borrowing StoreView) {
+        let now = MonotonicClock.nanoseconds
+        if now >= expiry || missCount >= Self.missCountMax {
+            wasWarm = missCount < Self.missCountMax
+            (expiry, missCount) = (now + Self.cachedNanoseconds, 0)
+            view.transaction.forgetCachedPages()
+        }
+        pages.checksNeighbors = wasWarm && missCount < Self.warmMissCountMax
     }
 
     private func root(of target: Target) -> Int {

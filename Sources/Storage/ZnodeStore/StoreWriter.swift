@@ -17,6 +17,11 @@ final class StoreWriter: @unchecked Sendable {
     private var needsDirectorySync = false
     /// Whether the last step was a merge step. Merging and compacting take turns.
     private var didMerge = false
+    /// The used share of the leaf pages of `nodes`: at the last sample, and as a compaction leaves it.
+    private var fill = (current: 1.0, packed: StoreWriter.packedFillMax)
+
+    private static let packedFillMax = 0.85
+    private static let fillSampleCount = 32
 
     /// The free disk space that a compaction must leave for the transaction log.
     private static let spareByteCount = 128 * 1_048_576
@@ -47,6 +52,7 @@ final class StoreWriter: @unchecked Sendable {
         plan.lastCheckpoint = (MonotonicClock.nanoseconds, written.counts.writtenByteCount)
         if written.counts.deferredRowCount > 0 { plan.lastRunTime = MonotonicClock.nanoseconds }
         // The checkpoint is durable. If its runs cannot be read, the next reader reports that.
+        sampleFill()
         try? measure()
         return written
     }
@@ -64,7 +70,10 @@ final class StoreWriter: @unchecked Sendable {
         if compaction == nil, compacts || plan.isCompactionDue(now: now) { try beginCompaction(now: now) }
         didMerge = plan.isMergeDue(now: now) && (compaction == nil || !didMerge || plan.isOverdue)
         if didMerge, !plan.isTargetLater {
-            defer { file.didCommit(at: location) }
+            defer {
+                file.didCommit(at: location)
+                if plan.runCount > 0, (try? file.runSet(file.beginReading())) == nil { sampleFill() }
+            }
             return (try RunMerge.step(file), nil)
         }
         guard let compaction else { return (0, nil) }
@@ -95,6 +104,9 @@ final class StoreWriter: @unchecked Sendable {
         compaction.target.environment.takeName(of: file.environment)
         retired.append(RetiredFile(exchange(&file, with: compaction.target), handle: handle))
         (self.compaction, needsDirectorySync, plan.releaseTime) = (nil, true, 0)
+        // Some row sizes pack badly. Remembering that keeps one compaction from causing the next.
+        sampleFill()
+        fill.packed = min(fill.current, Self.packedFillMax)
         // Both files hold the same checkpoint, so a failure matters only to the next one, which tries again.
         try? syncDirectoryIfNeeded()
         return CompactionReport(formerByteCount: compaction.formerByteCount, byteCount: file.usedByteCount)
@@ -135,12 +147,22 @@ final class StoreWriter: @unchecked Sendable {
         plan.releaseTime = retired.isEmpty ? nil : retired.allSatisfy(\.isInUse) ? now + 100_000_000 : now
     }
 
+    /// LMDB joins pages only when they are three quarters empty, so the number of pages overstates the rows' size.
+    private func sampleFill() {
+        guard file.usedByteCount > file.tuning.toleratedByteCount, let transaction = try? file.beginReading() else {
+            return
+        }
+        fill.current = transaction.leafFill(
+            ofDatabaseNamed: StoreDatabases.nodesName, sampleCount: Self.fillSampleCount)
+    }
+
     /// Updates the plan from the newest state. This also loads the filter of a new run, so that no reader has to.
     private func measure() throws(StoreError) {
         let own = try StoreShape(file)
         let target = compaction.flatMap { try? StoreShape($0.target) }
         plan.runCount = own.runCount
         plan.liveByteCount = own.liveByteCount
+        plan.sparseByteCount = Int(Double(own.mainByteCount) * max(1 - fill.current / fill.packed, 0))
         plan.usedByteCount = file.usedByteCount
         plan.isCompacting = compaction != nil
         plan.isTargetLater = target.map { $0.lateness > max(own.lateness, 0) } ?? false
@@ -153,6 +175,7 @@ private struct StoreShape {
     var runCount = 0
     /// The size of the pages that hold rows.
     var liveByteCount = 0
+    var mainByteCount = 0
     var lateness = -Double.infinity
 
     init(_ file: StoreFile) throws(StoreError) {
@@ -165,7 +188,7 @@ private struct StoreShape {
                 throw StoreError(error)
             }
         }
-        let mainByteCount = try byteCount(file.databases.nodes)
+        mainByteCount = try byteCount(file.databases.nodes)
         liveByteCount = try mainByteCount + byteCount(file.databases.chunks) + byteCount(file.databases.system)
         guard let table = view.runs?.table else { return }
         runCount = table.runs.count

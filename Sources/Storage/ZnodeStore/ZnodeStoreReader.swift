@@ -74,7 +74,7 @@ package final class ZnodeStoreReader: ZnodeBaseReader {
     package func renew() throws(StorageFault) {
         // An optimized build (Swift 6.3) does not run the transaction's `deinit` when the view is simply assigned.
         var other = try store.makeView()
-        rows.viewChanged(isSameFile: unsafe view.file === other.file)
+        rows.viewChanged()
         unsafe swap(&view, &other)
         store.readers.renewed(number)
     }

@@ -103,6 +103,12 @@ struct DeltaTable: ~Copyable {
         if data.count > Self.lineByteCount { unsafe aviary_prefetch(start + Self.lineByteCount) }
     }
 
+    /// Prefetches the bucket at which `find` starts.
+    @inline(__always)
+    func prefetch(parent: NodeID, nameHash: UInt64) {
+        unsafe aviary_prefetch(slots + Int(home(DeltaTable.hash(parent: parent, nameHash: nameHash))))
+    }
+
     private static let lineByteCount = 64
 
     /// The table hash of a key.
@@ -186,6 +192,11 @@ struct DeltaTable: ~Copyable {
             unsafe blocks.append(UnsafeMutablePointer<DeltaEntry>.allocate(capacity: DeltaTable.blockCapacity))
         }
         entryLimit += 1
+        // Later inserts will use the memory that follows.
+        let ahead = unsafe UnsafeRawPointer(pointer(DeltaIndex(rawValue: entryLimit - 1)) + 3)
+        for offset in stride(from: 0, to: MemoryLayout<DeltaEntry>.stride, by: Self.lineByteCount) {
+            unsafe aviary_prefetch(ahead + offset)
+        }
         return DeltaIndex(rawValue: entryLimit - 1)
     }
 

@@ -5,10 +5,24 @@ package import ZooKeeperWire
 ///
 /// It never waits for the disk and has no observable effect, so it may skip any request. It ignores malformed requests
 /// and read faults, which are reported when the request executes.
+///
+/// Each stage handles all paths of a round, and prefetches what the next stage reads, so that CPU cache misses overlap.
 package struct Lookahead {
+    private struct Request {
+        /// In `paths`.
+        var path: Range<Int>
+        var nameByteCount: Int
+        var need: LookupList.Need
+        /// `hash64` of the parent's path until the parent is resolved, and then that of the name.
+        var hash: UInt64
+        /// Nil if the lookup cannot reach the store.
+        var parent: NodeID?
+    }
+
+    private let paths = ByteBuilder()
+    private var requests: [Request] = []
     private var list = LookupList()
     private var ancestor = LookupList()
-    private var pathCount = 0
 
     /// Limit the time and memory of one round.
     private static let pathCountMax = 1_024
@@ -16,7 +30,7 @@ package struct Lookahead {
 
     package init() {}
 
-    package var isFull: Bool { pathCount >= Self.pathCountMax || list.bytes.count >= Self.byteCountMax }
+    package var isFull: Bool { requests.count >= Self.pathCountMax || paths.count >= Self.byteCountMax }
 
     /// Adds a client's request.
     package mutating func add(_ operation: OpCode, body: RawSpan, _ tree: inout ZnodeTree) {
@@ -42,22 +56,52 @@ package struct Lookahead {
         }
     }
 
+    /// Runs one round for a proposal, and waits while the disk reads its missing pages in parallel.
+    package mutating func load(proposal: RawSpan, _ tree: inout ZnodeTree) {
+        add(proposal: proposal, &tree)
+        finish(&tree)?.load(with: tree.reader)
+    }
+
     package mutating func add(path: RawSpan, _ need: LookupList.Need, _ tree: inout ZnodeTree) {
-        pathCount += 1
-        guard path.byteCount <= Limits.pathByteCountMax, let parts = PathParts(path),
-            let parent = path.isRootPath ? NodeID.none : resolve(parts.parent, of: path, need, &tree),
-            Self.isInStore(parent, parts.name, need, tree)
-        else { return }
-        list.add(parent: parent, name: parts.name, rest: RawSpan(), need)
+        guard path.byteCount <= Limits.pathByteCountMax, let parts = PathParts(path) else { return }
+        let (start, hash) = (paths.count, hash64(parts.parent))
+        tree.paths.prefetch(hash: hash)
+        paths.append(path)
+        requests.append(Request(path: start..<paths.count, nameByteCount: parts.name.byteCount, need: need, hash: hash))
     }
 
     /// Ends the round, and returns the lookups that would wait for the disk.
-    package mutating func finish(_ tree: borrowing ZnodeTree) -> LookupList? {
-        pathCount = 0
+    package mutating func finish(_ tree: inout ZnodeTree) -> LookupList? {
+        let paths = paths
+        defer {
+            paths.removeAll()
+            requests.removeAll(keepingCapacity: true)
+            list.removeAll()
+        }
+        for index in requests.indices { resolve(requestAt: index, paths.bytes, &tree) }
+        for request in requests {
+            let name = paths.bytes.extracting(request.path).extracting(last: request.nameByteCount)
+            guard let parent = request.parent, Self.isInStore(parent, name, hash: request.hash, request.need, tree)
+            else { continue }
+            list.add(parent: parent, name: name, rest: RawSpan(), request.need)
+        }
         guard !list.lookups.isEmpty else { return nil }
-        defer { list.removeAll() }
         tree.reader.probe(&list)
         return list.coldLookups
+    }
+
+    private mutating func resolve(requestAt index: Int, _ bytes: RawSpan, _ tree: inout ZnodeTree) {
+        let request = requests[index]
+        let path = bytes.extracting(request.path)
+        let directory = path.extracting(first: max(path.byteCount - request.nameByteCount - 1, 1))
+        let known = path.isRootPath ? NodeID.none : directory.isRootPath ? .root : tree.paths.guess(hash: request.hash)
+        guard let parent = known ?? resolve(directory, hash: request.hash, of: path, request.need, &tree) else {
+            return
+        }
+        let hash = hash64(path.extracting(last: request.nameByteCount))
+        tree.active.prefetch(parent: parent, nameHash: hash)
+        tree.frozen?.table.prefetch(parent: parent, nameHash: hash)
+        (requests[index].parent, requests[index].hash) = (parent, hash)
     }
 
     private mutating func add(_ operation: OpCode, _ request: JuteReader, _ tree: inout ZnodeTree) {
@@ -79,17 +123,14 @@ package struct Lookahead {
 
     /// Returns the ID of the parent znode. If an ancestor is not in the page cache, adds its lookup and returns nil.
     private mutating func resolve(
-        _ directory: RawSpan, of path: RawSpan, _ need: LookupList.Need, _ tree: inout ZnodeTree
+        _ directory: RawSpan, hash: UInt64, of path: RawSpan, _ need: LookupList.Need, _ tree: inout ZnodeTree
     ) -> NodeID? {
-        if directory.isRootPath { return .root }
-        let hash = hash64(directory)
-        if let node = tree.paths.node(at: directory, hash: hash) { return node }
         guard directory.byte(at: 0) == UInt8(ascii: "/") else { return nil }
         var (parent, start) = (NodeID.root, 1)
         while start <= directory.byteCount {
             let end = directory.endOfComponent(at: start)
             let name = directory.extracting(start..<end)
-            if Self.isInStore(parent, name, .row, tree) {
+            if Self.isInStore(parent, name, hash: hash64(name), .row, tree) {
                 ancestor.removeAll()
                 ancestor.add(parent: parent, name: name, rest: RawSpan(), .row)
                 tree.reader.probe(&ancestor)
@@ -107,10 +148,9 @@ package struct Lookahead {
 
     /// Whether a lookup continues below the deltas.
     private static func isInStore(
-        _ parent: NodeID, _ name: RawSpan, _ need: LookupList.Need, _ tree: borrowing ZnodeTree
+        _ parent: NodeID, _ name: RawSpan, hash: UInt64, _ need: LookupList.Need, _ tree: borrowing ZnodeTree
     ) -> Bool {
         guard parent < tree.firstNodeNotInBase else { return false }
-        let hash = hash64(name)
         func flags(in table: borrowing DeltaTable) -> DeltaEntry.Flags? {
             let index = table.find(parent: parent, keyName: name, nameHash: hash)
             return index.isNone ? nil : table[index].flags

@@ -1,3 +1,4 @@
+internal import CIntrinsics
 internal import CoreTypes
 
 /// Maps the path of a parent znode to its ID, so that a deep path costs one lookup instead of one per component.
@@ -26,9 +27,10 @@ struct PathCache: ~Copyable {
     deinit { unsafe Self.free(entries) }
 
     private static func makeEntries(_ count: Int) -> UnsafeMutableBufferPointer<Entry> {
-        let entries = UnsafeMutableBufferPointer<Entry>.allocate(capacity: count)
-        unsafe entries.initialize(repeating: Entry())
-        return unsafe entries
+        // A pair of buckets fills one CPU cache line.
+        let memory = unsafe UnsafeMutableRawBufferPointer.allocate(
+            byteCount: count * MemoryLayout<Entry>.stride, alignment: 64)
+        return unsafe memory.initializeMemory(as: Entry.self, repeating: Entry())
     }
 
     private static func free(_ entries: UnsafeMutableBufferPointer<Entry>) {
@@ -48,6 +50,19 @@ struct PathCache: ~Copyable {
     func node(at path: RawSpan, hash: UInt64) -> NodeID? {
         for slot in pair(hash) where unsafe entries[slot].hash == hash && entries[slot].node != .none {
             if unsafe path.equals(RawSpan(_unsafeBytes: entries[slot].path)) { return unsafe entries[slot].node }
+        }
+        return nil
+    }
+
+    @inline(__always)
+    func prefetch(hash: UInt64) { unsafe aviary_prefetch(entries.baseAddress?.advanced(by: pair(hash).lowerBound)) }
+
+    /// The ID of a cached path with this hash, which may be another path. Prefetches that path for `node(at:hash:)`.
+    @inline(__always)
+    func guess(hash: UInt64) -> NodeID? {
+        for slot in pair(hash) where unsafe entries[slot].hash == hash && entries[slot].node != .none {
+            unsafe aviary_prefetch(entries[slot].path.baseAddress)
+            return unsafe entries[slot].node
         }
         return nil
     }

@@ -321,6 +321,7 @@ struct EngineOpening {
         }
         let commandCountMax = min(
             options.commandsPerCheckpointMax, CheckpointSchedule.commandCountDue(storeByteCount: storeByteCount))
+        var lookahead = storeByteCount > Limits.auditedAtOpenByteCountMax ? Lookahead() : nil
         for entry in recovered.accepted where entry.slot > tree.appliedSlot {
             if isShared, entry.slot > recovered.chosenThrough || recovered.mayMissRecords { break }
             bytes.removeAll()
@@ -333,6 +334,7 @@ struct EngineOpening {
                     "\(path): the log has no intact record for slot \(tree.appliedSlot.next.rawValue), which the store "
                         + "needs next; run aviaryctl verify on the directory")
             }
+            lookahead?.load(proposal: bytes.bytes, &tree)
             try apply(entry.slot, bytes, &tree, output)
             if journal?.record(entry.slot, lastZxid: tree.lastZxid, output) == true { journal?.flush() }
             report.activeCommandCount += max(output.results.count, 1)

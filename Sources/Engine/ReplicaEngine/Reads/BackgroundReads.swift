@@ -1,4 +1,4 @@
-internal import CoreTypes
+package import CoreTypes
 internal import Synchronization
 package import ZnodeTree
 
@@ -10,12 +10,19 @@ package final class BackgroundReads {
     private let scanner: ReadPool
     /// Whether requests should pass through a `Lookahead`. A small store is assumed to be in the page cache.
     @safe @exclusivity(unchecked) package private(set) var looksAhead = false
-    /// Set by a gateway that looks ahead at its commands before it submits them.
-    package var areLocalCommandsLoaded = false
+    /// Whether a lookup has recently missed the page cache.
+    @safe @exclusivity(unchecked) package private(set) var isCold = true
+    /// Set by a server. It looks ahead at its own writes or reports them to `noteUnexamined`, and calls `loadPending`
+    /// after it has sent its replies.
+    @safe @exclusivity(unchecked) package var isDrivenByServer = false
+    private var lastMiss: Tick?
+    /// The number of the server's writes that still need a lookahead.
+    private var unexaminedCount = 0
     /// The last pending slot whose pages were requested.
     private var requestedSlot = Slot.none
 
     private static let loaderCount = 16
+    private static let coldMilliseconds: UInt64 = 10_000
     /// With this many jobs in progress, the pages of pending slots are no longer requested in advance.
     private static let loadCountMax = 1_024
     /// Each scan holds a reader of the store and a copy of the active delta's names.
@@ -34,10 +41,15 @@ package final class BackgroundReads {
     func noteStoreSize(_ engine: ReplicaEngine) {
         looksAhead = engine.options.runsMaintenanceThreads && engine.store.byteCount > Limits.auditedAtOpenByteCountMax
         engine.shared.setLooksAhead(looksAhead)
+        isCold = engine.now < (lastMiss ?? engine.openTick).adding(milliseconds: Self.coldMilliseconds)
     }
+
+    /// Leaves the lookahead of upcoming writes to `loadPending`.
+    package func noteUnexamined(writeCount: Int) { unexaminedCount += writeCount }
 
     /// Reads the pages of `lookups` on another thread, and then calls `completion` on the driver.
     package func load(_ lookups: LookupList, _ engine: ReplicaEngine, completion: @escaping () -> Void) {
+        (isCold, lastMiss) = (true, engine.now)
         engine.counters.coldLookups += UInt64(lookups.lookups.count)
         let job: @Sendable () -> Void = { [store = engine.store] in
             if let reader = try? store.makeReader() { lookups.load(with: reader) }
@@ -57,13 +69,18 @@ package final class BackgroundReads {
 
     /// Requests the pages of newly accepted slots, so that the disk reads them in parallel, during the log's sync. A
     /// chosen slot is applied even if its pages have not arrived, because reads would be stale meanwhile.
-    func loadPending(_ engine: ReplicaEngine) {
-        guard looksAhead, !engine.isInstalling else { return }
+    package func loadPending(through last: Slot? = nil, _ engine: ReplicaEngine) {
+        guard looksAhead, !engine.isInstalling, engine.stopReason == nil else { return }
+        let last = last ?? engine.pending.lastSlot
         requestedSlot = max(requestedSlot, engine.appliedSlot)
-        while requestedSlot < engine.pending.lastSlot, loaders.count < Self.loadCountMax {
+        while requestedSlot < last, loaders.count < Self.loadCountMax {
             guard let value = engine.pending[requestedSlot.next] else { return }
             requestedSlot = requestedSlot.next
-            guard let batch = value.batch, batch.number == 0 || !areLocalCommandsLoaded else { continue }
+            guard let batch = value.batch else { continue }
+            if batch.number != 0, isDrivenByServer {
+                guard unexaminedCount > 0 else { continue }
+                unexaminedCount = max(unexaminedCount - batch.commandCount, 0)
+            }
             let bytes = batch.bytes
             if let cold = engine.shared.lookAhead({ $0.add(proposal: bytes.bytes, &$1) }) { load(cold, engine) {} }
         }

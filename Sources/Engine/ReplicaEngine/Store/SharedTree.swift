@@ -39,7 +39,7 @@ package final class SharedTree: @unchecked Sendable {
     package func lookAhead(_ body: (inout Lookahead, inout ZnodeTree) -> Void) -> LookupList? {
         lock.withLock { _ in
             body(&lookahead, &tree)
-            return lookahead.finish(tree)
+            return lookahead.finish(&tree)
         }
     }
 

@@ -184,7 +184,7 @@ extension ClientConnection {
             return true
         }
         if frame.lowerBound >= cold.examinedByteCount, engine.reads.looksAhead,
-            let lookups = cold.examine(bytes, from: frame.lowerBound, in: tree)
+            let lookups = cold.examine(bytes, from: frame.lowerBound, for: server)
         {
             cold.isLoading = true
             engine.reads.load(lookups, engine) { [self] in

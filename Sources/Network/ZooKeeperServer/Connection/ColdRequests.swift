@@ -12,19 +12,33 @@ struct ColdRequests {
     /// even if its pages are evicted again.
     var examinedByteCount = 0
 
+    /// With fewer writes in flight and a warm store, a write's lookahead can overlap with its sync. If the store turns out
+    /// to be cold, the event loop waits once for at most this many parallel reads.
+    private static let unexaminedCountMax = 256
+
     /// Examines the complete frames from `offset` on, and returns their lookups that would wait for the disk.
-    mutating func examine(_ bytes: RawSpan, from offset: Int, in tree: SharedTree) -> LookupList? {
-        var offset = offset
-        defer { examinedByteCount = offset }
-        return tree.lookAhead { lookahead, tree in
+    mutating func examine(_ bytes: RawSpan, from offset: Int, for server: ZooKeeperServer) -> LookupList? {
+        let reads = server.engine.reads
+        let skippedCountMax = reads.isCold ? 0 : Self.unexaminedCountMax - server.outstandingCount
+        var (offset, skippedCount) = (offset, 0)
+        defer {
+            examinedByteCount = offset
+            if skippedCount > 0 { reads.noteUnexamined(writeCount: skippedCount) }
+        }
+        return server.engine.shared.lookAhead { lookahead, tree in
             while !lookahead.isFull, bytes.byteCount - offset >= FrameLength.byteCount {
                 let start = offset + FrameLength.byteCount
                 let count = Int(bytes.integer(bigEndianAt: offset, Int32.self))
                 guard count >= RequestHeader.byteCount, count <= bytes.byteCount - start else { return }
                 offset = start + count
-                lookahead.add(
-                    OpCode(rawValue: bytes.integer(bigEndianAt: start + 4, Int32.self)),
-                    body: bytes.extracting(start + RequestHeader.byteCount..<offset), &tree)
+                let operation = OpCode(rawValue: bytes.integer(bigEndianAt: start + 4, Int32.self))
+                if skippedCount < skippedCountMax, operation != .multi, operation != .removeRecursive,
+                    case .write = RequestKind(operation)
+                {
+                    skippedCount += 1
+                    continue
+                }
+                lookahead.add(operation, body: bytes.extracting(start + RequestHeader.byteCount..<offset), &tree)
             }
         }
     }

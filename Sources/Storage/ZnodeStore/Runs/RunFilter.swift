@@ -3,17 +3,28 @@ internal import LMDB
 internal import ZnodeTree
 
 /// A Bloom filter over the keys of one run and over their parents. All bits of a key are in one block of 32 bytes, so a
-/// test costs one cache miss. About 0.15% of absent keys pass.
+/// test costs one cache miss. At most 0.15% of absent keys pass.
 // Safe to share: the words do not change after `init`.
 @safe final class RunFilter: @unchecked Sendable {
     /// The filter's memory, without a reference count. Valid while the filter exists.
     @safe struct Blocks {
         let words: UnsafeMutablePointer<UInt64>
         let count: Int
+        /// The distance from one block to the next, in words.
+        let stride: Int
+
+        /// A word of the filter, counted as in its rows.
+        subscript(word index: Int) -> UInt64 {
+            get { unsafe words[index / 4 * stride + index % 4] }
+            nonmutating set { unsafe words[index / 4 * stride + index % 4] = newValue }
+        }
+
+        @inline(__always)
+        func block(of probe: Probe) -> UnsafeMutablePointer<UInt64> { unsafe words + probe.block(of: count) &* stride }
 
         @inline(__always)
         func mayContain(_ probe: Probe) -> Bool {
-            let block = unsafe words + probe.block(of: count) * 4
+            let block = unsafe block(of: probe)
             let low = unsafe probe.masks.0 & ~block[0] | probe.masks.1 & ~block[1]
             let high = unsafe probe.masks.2 & ~block[2] | probe.masks.3 & ~block[3]
             return low | high == 0
@@ -38,24 +49,31 @@ internal import ZnodeTree
     }
 
     let blocks: Blocks
+    private let bank: FilterBank
+    private let column: Int
 
     private static let hashesPerBlock = 16
     /// Two rows of this size fit in a page under both LMDB 0.9 and 1.0.
     private static let blocksPerRow = 62
 
-    private init(blockCount: Int) {
-        let words = UnsafeMutablePointer<UInt64>.allocate(capacity: blockCount * 4)
-        unsafe words.initialize(repeating: 0, count: blockCount * 4)
-        blocks = unsafe Blocks(words: words, count: blockCount)
+    private init(_ bank: FilterBank, column: Int) {
+        self.bank = bank
+        self.column = column
+        blocks = bank.blocks(of: column)
     }
 
-    deinit { unsafe blocks.words.deallocate() }
+    deinit { bank.release(column: column) }
 
+    /// A filter of several rows has a power of two of blocks, so that the filters of similar runs can share a bank.
     convenience init(hashes: [UInt64]) {
-        self.init(blockCount: hashes.count / Self.hashesPerBlock + 1)
+        let fullCount = hashes.count / Self.hashesPerBlock
+        let blockCount =
+            fullCount < Self.blocksPerRow ? fullCount + 1 : 1 << (Int.bitWidth - fullCount.leadingZeroBitCount)
+        self.init(FilterBank(blockCount: blockCount, columnCount: 1), column: 0)
+        unsafe blocks.words.initialize(repeating: 0, count: blockCount * FilterBank.wordsPerBlock)
         for hash in hashes {
             let probe = Probe(hash: hash)
-            let block = unsafe blocks.words + probe.block(of: blocks.count) * 4
+            let block = unsafe blocks.block(of: probe)
             unsafe block[0] |= probe.masks.0
             unsafe block[1] |= probe.masks.1
             unsafe block[2] |= probe.masks.2
@@ -67,7 +85,8 @@ internal import ZnodeTree
     convenience init(
         of run: RunTable.Run, _ transaction: borrowing ReadTransaction, _ file: StoreFile
     ) throws(StoreError) {
-        self.init(blockCount: run.filterBlockCount)
+        let (bank, column) = file.filterBanks.takeColumn(blockCount: run.filterBlockCount)
+        self.init(bank, column: column)
         let key = ByteBuilder(capacity: 4)
         for (index, words) in Self.rows(blockCount: blocks.count).enumerated() {
             Self.replace(key, slot: run.slot, index: index)
@@ -80,9 +99,7 @@ internal import ZnodeTree
             guard let value, let payload = SystemRow.payload(key: key.bytes, value: value),
                 payload.byteCount == words.count * 8
             else { throw StoreError(.damaged, file.path, "system, key \(hexadecimal(key.bytes)): corrupt run filter") }
-            for word in words {
-                unsafe blocks.words[word] = payload.integer(at: (word - words.lowerBound) * 8, UInt64.self)
-            }
+            for word in words { blocks[word: word] = payload.integer(at: (word - words.lowerBound) * 8, UInt64.self) }
         }
     }
 
@@ -91,7 +108,7 @@ internal import ZnodeTree
         for (index, words) in Self.rows(blockCount: blocks.count).enumerated() {
             Self.replace(key, slot: slot, index: index)
             payload.removeAll()
-            for word in words { payload.append(littleEndian: unsafe blocks.words[word]) }
+            for word in words { payload.append(littleEndian: blocks[word: word]) }
             SystemRow.encode(key: key.bytes, payload: payload.bytes, into: value)
             try transaction.put(system, key.bytes, value.bytes)
         }

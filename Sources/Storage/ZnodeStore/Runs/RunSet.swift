@@ -1,3 +1,4 @@
+internal import CIntrinsics
 internal import CoreTypes
 internal import LMDB
 internal import ZnodeTree
@@ -30,8 +31,16 @@ final class RunSet: @unchecked Sendable {
     }
 
     /// Returns one bit for each run that may hold a key, or children of the parent whose ID is `key`.
-    func candidates(for key: RawSpan) -> UInt64 {
-        let probe = RunFilter.Probe(hash: hash64(key))
+    func candidates(for key: RawSpan) -> UInt64 { candidates(forHash: hash64(key)) }
+
+    /// Prefetches the blocks that `candidates` reads.
+    func prefetch(hash: UInt64) {
+        let probe = RunFilter.Probe(hash: hash)
+        for filter in blocks { unsafe aviary_prefetch(filter.block(of: probe)) }
+    }
+
+    func candidates(forHash hash: UInt64) -> UInt64 {
+        let probe = RunFilter.Probe(hash: hash)
         var (found, index): (UInt64, UInt64) = (0, 0)
         // The loop has no branch that depends on a filter, so the cache misses overlap.
         for filter in blocks {
