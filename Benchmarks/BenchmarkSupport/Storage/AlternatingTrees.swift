@@ -4,8 +4,8 @@ import ToolOutput
 /// Runs a workload on several aviaryd trees in alternating slices, so that changes in the machine's speed affect all of
 /// them equally.
 ///
-/// A server is suspended outside its slices. Its background work can therefore neither slow down another tree nor catch
-/// up while it has no load.
+/// A server is suspended outside its slices. Its background work therefore does not slow down another tree, and can catch
+/// up only while the load's sessions reconnect.
 final class AlternatingTrees {
     private var comparisons: [ServerComparison] = []
 
@@ -36,19 +36,13 @@ final class AlternatingTrees {
                 warmUps: [try resuming(comparison) { try comparison.warmUp($0, workload) }], repeatCounts: [0],
                 stallCounts: [0], tree: try comparison.label(workload))
         }
-        let sliceCount = Int((options.roundNanoseconds - 1) / Self.sliceNanoseconds) + 1
         for round in 0..<options.roundCount {
-            var slices = comparisons.map { _ in [RoundResult]() }
-            for (slice, index) in turns(of: comparisons.count, roundCount: sliceCount) {
-                let result = try resuming(comparisons[index]) {
-                    try comparisons[index].measureAtOnce(
-                        $0, workload, nanoseconds: options.roundNanoseconds / UInt64(sliceCount),
-                        seed: options.seed &+ UInt64(round * sliceCount + slice))
-                }
-                slices[index].append(result)
+            var results = try alternate(workload, round: round, options)
+            for _ in 0..<options.repeatCountMax where results.contains(where: { $0.otherCores > options.othersMax }) {
+                results = try alternate(workload, round: round, options)
+                for index in outcomes.indices { outcomes[index].repeatCounts[0] += 1 }
             }
-            for index in outcomes.indices {
-                let result = slices[index].dropFirst().reduce(into: slices[index][0]) { $0.append($1) }
+            for (index, result) in results.enumerated() {
                 outcomes[index].rounds[0].append(result)
                 ProgressReporter.step(
                     "\(workload) round \(round + 1)/\(options.roundCount) \(comparisons[index].servers[0].name), "
@@ -65,12 +59,33 @@ final class AlternatingTrees {
         return outcomes
     }
 
+    /// Runs one round on every tree. An open loop runs in one piece, because each new slice would drop its backlog.
+    private func alternate(_ workload: Workload, round: Int, _ options: ServerComparison.Options) throws
+        -> [RoundResult]
+    {
+        let sliceCount =
+            workload.ratePerSecond != nil ? 1 : Int((options.roundNanoseconds - 1) / Self.sliceNanoseconds) + 1
+        var slices = comparisons.map { _ in [RoundResult]() }
+        for (slice, index) in turns(of: comparisons.count, roundCount: sliceCount) {
+            let result = try resuming(comparisons[index]) {
+                try comparisons[index].measureAtOnce(
+                    $0, workload, nanoseconds: options.roundNanoseconds / UInt64(sliceCount),
+                    seed: options.seed &+ UInt64(round * sliceCount + slice))
+            }
+            slices[index].append(result)
+        }
+        return slices.map { $0.dropFirst().reduce(into: $0[0]) { $0.append($1) } }
+    }
+
     private func resuming<Value>(_ comparison: ServerComparison, _ body: (MeasuredServer) throws -> Value) rethrows
         -> Value
     {
         let server = comparison.servers[0]
         server.signal(SIGCONT)
-        defer { server.signal(SIGSTOP) }
+        defer {
+            server.signal(SIGSTOP)
+            sync()
+        }
         return try body(server)
     }
 }
