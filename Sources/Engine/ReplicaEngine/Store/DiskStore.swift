@@ -138,7 +138,11 @@ package final class DiskStore: EngineStore {
 
     private func verify(_ path: FilePath) throws(StoreError) {
         do throws(SnapshotError) {
-            try SnapshotReader(path, fileSystem: fileSystem).verify()
+            var yields = YieldSchedule()
+            try SnapshotReader(path, fileSystem: fileSystem).verify { _ in
+                yields.yieldIfDue()
+                return true
+            }
         } catch {
             throw StoreError(.damaged, path.string, "the new snapshot failed verification: \(error)")
         }

@@ -27,10 +27,6 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
     private let chunkKey = ByteBuilder(capacity: ChunkKey.byteCount)
     private var counts = CheckpointCounts()
 
-    /// The number of rows (about 50 µs of work) after which the writer yields the CPU. Otherwise even a
-    /// latency-critical thread on the same CPU may wait a millisecond or more for the time slice to end. The kernel
-    /// lets a thread preempt others when it wakes from sleep, but not when it has only yielded and is still runnable.
-    static let rowsPerYield = 32
     private static let rowsPerProgressUpdate = 4_096
     /// A row in the main database pays for this many times its size in copied pages. That is about what a row costs
     /// in a run and its merge.
@@ -99,11 +95,11 @@ struct CheckpointWriter: ~Copyable, ~Escapable {
     private mutating func put(
         _ delta: Delta, _ view: borrowing StoreView, _ progress: (_ rowCount: Int) -> Void
     ) throws(StoreError) -> CheckpointCounts {
-        var rowCount = 0
+        var (rowCount, yields) = (0, YieldSchedule())
         try delta.forEachRow { row throws(StoreError) in
             if position.includes(.nodes, row.key) { try put(row, view) }
             rowCount += 1
-            if rowCount.isMultiple(of: Self.rowsPerYield) { DedicatedThread.yield() }
+            yields.noteRow()
             if rowCount.isMultiple(of: Self.rowsPerProgressUpdate) { progress(rowCount) }
         }
         do throws(LMDBError) { try nodes.finish() } catch { throw StoreError(error) }

@@ -11,6 +11,7 @@ struct RunMerge {
     private var pageCount = 0
     private var rowCount = 0
     private var addedByteCount = 0
+    private var yields = YieldSchedule()
 
     /// Runs one step, which is durable on return.
     ///
@@ -71,7 +72,7 @@ struct RunMerge {
     @_lifetime(nodes: copy nodes)
     private mutating func copy(_ key: RawSpan, _ value: RawSpan, _ nodes: inout NodeWriter) throws(LMDBError) -> Bool {
         rowCount += 1
-        if rowCount.isMultiple(of: CheckpointWriter.rowsPerYield) { DedicatedThread.yield() }
+        yields.noteRow()
         let isStored = try nodes.seek(key)
         guard ZnodeRow.verify(key: key, value: value), !isStored || ZnodeRow.verify(key: key, value: nodes.value)
         else { return false }

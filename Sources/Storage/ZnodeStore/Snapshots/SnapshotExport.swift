@@ -1,5 +1,6 @@
 package import CoreTypes
 internal import LMDB
+internal import PosixIO
 internal import SnapshotFile
 internal import ZnodeTree
 
@@ -11,6 +12,7 @@ final class SnapshotExport {
     private let buffer = ZnodeBuffer()
     @safe @exclusivity(unchecked) private var digest = TreeDigest()
     @safe @exclusivity(unchecked) private var rowCount: UInt64 = 0
+    @safe @exclusivity(unchecked) private var yields = YieldSchedule()
     private var failure: StoreError?
     private let progress: (_ byteCount: Int) -> Void
     @safe @exclusivity(unchecked) private var unreportedByteCount = 0
@@ -74,6 +76,7 @@ final class SnapshotExport {
             try view.scan(database, name) { key, value throws(StorageFault) in
                 unreportedByteCount += key.byteCount + value.byteCount
                 if unreportedByteCount >= 262_144 { progress(exchange(&unreportedByteCount, with: 0)) }
+                yields.noteRow()
                 guard try check(key, value) else { return true }
                 do throws(SnapshotError) {
                     try writer.append(section, key: key, value: value)
