@@ -4,6 +4,7 @@ import os
 import pathlib
 import random
 import socket
+import time
 
 from support.cluster import Cluster
 from support.jute import Writer
@@ -98,6 +99,22 @@ def test_replay_loads_the_pages_of_a_slot_together(server):
     with open(f"/proc/{server.process.pid}/io") as counters:
         read_bytes = next(int(line.split()[1]) for line in counters if line.startswith("read_bytes"))
     assert read_bytes < (server.data / "store/znodes.mdb").stat().st_size // 4
+
+
+def test_writes_to_a_store_that_seemed_warm_still_get_a_lookahead(server):
+    fill(server.start())
+    with connect(server) as wire:
+        wire.create("/hot")
+    restart_cold(server)
+    with connect(server) as wire:
+        end = time.monotonic() + 11
+        while time.monotonic() < end:
+            wire.submit_together(*[multi_set("/hot", b"")] * 200)
+            assert all(wire.receive().error == 0 for _ in range(200))
+        before = server.figure("store_cold_lookups")
+        wire.submit_together(*(multi_set(path(number), b"new") for number in range(1, COLD_COUNT, 900)))
+        assert [wire.receive().error for _ in range(100)] == [0] * 100
+    assert server.figure("store_cold_lookups") - before >= 50
 
 
 def test_a_follower_loads_the_pages_of_accepted_slots(tmp_path):

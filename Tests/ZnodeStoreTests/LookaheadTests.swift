@@ -76,6 +76,24 @@ struct LookaheadTests {
         }
     }
 
+    @Test("a page fault or many misses end the trust in pages that were only seen, until a quiet period has passed")
+    func aging() {
+        var aging = CacheAging()
+        func advance(seconds: UInt64, faultCount: Int) -> [Bool] {
+            [aging.advance(to: seconds * 1_000_000_000) { faultCount }, aging.trustsNeighbors]
+        }
+        #expect(advance(seconds: 1, faultCount: 5) == [true, true])
+        #expect(advance(seconds: 2, faultCount: 5) == [false, true])
+        #expect(advance(seconds: 3, faultCount: 6) == [true, false])
+        #expect(advance(seconds: 4, faultCount: 7) == [false, false])
+        #expect(advance(seconds: 33, faultCount: 7) == [true, true])
+        #expect(advance(seconds: 34, faultCount: 7) == [false, true])
+        aging.missCount = 300
+        #expect(advance(seconds: 35, faultCount: 7) == [false, false])
+        aging.missCount = 9_000
+        #expect(advance(seconds: 36, faultCount: 7) == [true, false])
+    }
+
     @Test("a probe of corrupt pages returns only values within a page")
     func corruptPages() throws {
         var random = SplitMix64(seed: 12)

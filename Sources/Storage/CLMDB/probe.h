@@ -213,6 +213,7 @@ static inline size_t aviary_lmdb_sample_leaf(aviary_pages pages, size_t number, 
     *weight = 1;
     for (int depth = 0; number < pages.page_count && depth < aviary_depth_max; depth++) {
         const uint8_t *page = pages.map + number * pages.page_size, *header_end = page + pages.header_size;
+        madvise((void *)page, pages.page_size, MADV_WILLNEED);  // Prevents read-ahead.
         size_t lower = aviary_u16(header_end - 4), upper = aviary_u16(header_end - 2);
         size_t count = (lower - (pages.is_lmdb_1 ? 0 : pages.header_size)) / 2;
         if (lower > upper || upper > pages.page_size || count == 0) break;

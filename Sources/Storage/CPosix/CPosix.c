@@ -344,6 +344,11 @@ int aviary_thread_join(uint64_t thread) { return -pthread_join((pthread_t)thread
 
 int64_t aviary_processor_count(void) { return sysconf(_SC_NPROCESSORS_ONLN); }
 
+int64_t aviary_major_fault_count(void) {
+    struct rusage usage;
+    return getrusage(RUSAGE_SELF, &usage) == 0 ? usage.ru_majflt : 0;
+}
+
 uint64_t aviary_thread_self(void) { return (uint64_t)pthread_self(); }
 
 void aviary_thread_yield(void) { sched_yield(); }

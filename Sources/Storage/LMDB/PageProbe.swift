@@ -27,7 +27,7 @@ internal import CoreTypes
     }
 
     private var searches: [aviary_search] = unsafe []
-    /// Whether checking a page also records the state of the 63 pages around it, which saves system calls.
+    /// Whether checking a page also records the state of its aligned group of 64, which saves system calls.
     package var checksNeighbors = false
 
     private static let machinePageByteCount = Environment.machinePageByteCount

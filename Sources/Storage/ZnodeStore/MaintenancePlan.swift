@@ -27,7 +27,7 @@ struct MaintenancePlan: Sendable {
         lateness > 0 || runCount > 0 && now >= lastRunTime + tuning.idleNanoseconds
     }
 
-    /// Whether about half of the file is free. The pages that the last checkpoints have freed do not count while
+    /// Whether a compaction would about halve the file. The pages that the last checkpoints have freed do not count while
     /// checkpoints are frequent, because the next ones reuse them.
     func isCompactionDue(now: UInt64) -> Bool {
         let churn = now < lastCheckpoint.time + tuning.idleNanoseconds ? 4 * lastCheckpoint.byteCount : 0
@@ -54,6 +54,6 @@ package struct StoreTuning: Sendable {
     package var bytesPerCompactionStep = 1_048_576
     /// The time without a new run after which all runs are merged.
     package var idleNanoseconds: UInt64 = 5_000_000_000
-    /// Free space in the file that never causes a compaction.
+    /// A compaction that would gain less does not start by itself.
     package var toleratedByteCount = 32 * 1_048_576
 }

@@ -33,19 +33,9 @@ struct RowProbe: ~Copyable {
     private var roots: [Int] = []
     /// The rows found in the current view, indexed by the low bits of their key's hash.
     private var found: [(hash: UInt64, value: PageProbe.Value?)] = []
-    private var missCount = 0
-    private var expiry: UInt64 = 0
-    /// Whether the cached pages were last forgotten because of time, and not because of misses.
-    private var wasWarm = true
+    private var aging = CacheAging()
 
     private static let foundCount = 2_048
-    /// A page counts as cached until this much time has passed, or until this many other pages have been read from the
-    /// disk. The kernel is unlikely to evict a page that was used more recently.
-    private static let cachedNanoseconds: UInt64 = 30_000_000_000
-    private static let missCountMax = 8_192
-    /// With fewer misses, the kernel is not evicting the store, so even a page that was only seen is likely to stay.
-    private static let warmMissCountMax = 256
-
     /// The maximum number of consecutive disk reads for one lookup, in case its pages are evicted meanwhile.
     private static let roundCountMax = 16
 
@@ -116,13 +106,10 @@ struct RowProbe: ~Copyable {
     }
 
     private mutating func ageCachedPages(_ view: borrowing StoreView) {
-        let now = MonotonicClock.nanoseconds
-        if now >= expiry || missCount >= Self.missCountMax {
-            wasWarm = missCount < Self.missCountMax
-            (expiry, missCount) = (now + Self.cachedNanoseconds, 0)
+        if aging.advance(to: MonotonicClock.nanoseconds, majorFaultCount: { PageFaults.majorCount }) {
             view.transaction.forgetCachedPages()
         }
-        pages.checksNeighbors = wasWarm && missCount < Self.warmMissCountMax
+        pages.checksNeighbors = aging.trustsNeighbors
     }
 
     private func root(of target: Target) -> Int {
@@ -139,7 +126,7 @@ struct RowProbe: ~Copyable {
     ) {
         switch (outcome, step.target) {
         case (.cold(let page), _):
-            missCount += 1
+            aging.missCount += 1
             list.lookups[step.lookup].coldPage = page
         case (.notFound, .row(let runs, _)) where runs != 0:
             steps.append(Step(lookup: step.lookup, key: step.key, target: .row(runs: runs & (runs - 1), hash: nil)))

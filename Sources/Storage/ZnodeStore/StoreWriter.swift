@@ -105,8 +105,8 @@ final class StoreWriter: @unchecked Sendable {
         retired.append(RetiredFile(exchange(&file, with: compaction.target), handle: handle))
         (self.compaction, needsDirectorySync, plan.releaseTime) = (nil, true, 0)
         // Some row sizes pack badly. Remembering that keeps one compaction from causing the next.
+        fill.packed = min(compaction.fill ?? 1, Self.packedFillMax)
         sampleFill()
-        fill.packed = min(fill.current, Self.packedFillMax)
         // Both files hold the same checkpoint, so a failure matters only to the next one, which tries again.
         try? syncDirectoryIfNeeded()
         return CompactionReport(formerByteCount: compaction.formerByteCount, byteCount: file.usedByteCount)
@@ -147,11 +147,9 @@ final class StoreWriter: @unchecked Sendable {
         plan.releaseTime = retired.isEmpty ? nil : retired.allSatisfy(\.isInUse) ? now + 100_000_000 : now
     }
 
-    /// LMDB joins pages only when they are three quarters empty, so the number of pages overstates the rows' size.
+    /// LMDB merges pages only when they are three quarters empty, so the number of pages overstates the rows' size.
     private func sampleFill() {
-        guard file.usedByteCount > file.tuning.toleratedByteCount, let transaction = try? file.beginReading() else {
-            return
-        }
+        guard let transaction = try? file.beginReading() else { return }
         fill.current = transaction.leafFill(
             ofDatabaseNamed: StoreDatabases.nodesName, sampleCount: Self.fillSampleCount)
     }
@@ -162,7 +160,7 @@ final class StoreWriter: @unchecked Sendable {
         let target = compaction.flatMap { try? StoreShape($0.target) }
         plan.runCount = own.runCount
         plan.liveByteCount = own.liveByteCount
-        plan.sparseByteCount = Int(Double(own.mainByteCount) * max(1 - fill.current / fill.packed, 0))
+        plan.sparseByteCount = Int(Double(own.leafByteCount) * max(1 - fill.current / fill.packed, 0))
         plan.usedByteCount = file.usedByteCount
         plan.isCompacting = compaction != nil
         plan.isTargetLater = target.map { $0.lateness > max(own.lateness, 0) } ?? false
@@ -175,20 +173,24 @@ private struct StoreShape {
     var runCount = 0
     /// The size of the pages that hold rows.
     var liveByteCount = 0
-    var mainByteCount = 0
+    /// The size of the leaf pages of `nodes`.
+    var leafByteCount = 0
     var lateness = -Double.infinity
 
     init(_ file: StoreFile) throws(StoreError) {
         let view = try StoreView(file)
-        func byteCount(_ database: Database) throws(StoreError) -> Int {
+        func byteCount(_ database: Database, _ pages: (DatabaseStatistics) -> Int = { $0.pageCount }) throws(StoreError)
+            -> Int
+        {
             do throws(LMDBError) {
-                return min(try view.transaction.statistics(database).pageCount, 1 << 32)
+                return min(pages(try view.transaction.statistics(database)), 1 << 32)
                     * file.environment.pageByteCount
             } catch {
                 throw StoreError(error)
             }
         }
-        mainByteCount = try byteCount(file.databases.nodes)
+        let mainByteCount = try byteCount(file.databases.nodes)
+        leafByteCount = try byteCount(file.databases.nodes) { $0.leafPageCount }
         liveByteCount = try mainByteCount + byteCount(file.databases.chunks) + byteCount(file.databases.system)
         guard let table = view.runs?.table else { return }
         runCount = table.runs.count

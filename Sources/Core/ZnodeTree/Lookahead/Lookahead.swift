@@ -3,8 +3,8 @@ package import ZooKeeperWire
 
 /// Works out which store rows some requests will read, and which of those are not in the page cache.
 ///
-/// It never waits for the disk and has no observable effect, so it may skip any request. It ignores malformed requests
-/// and read faults, which are reported when the request executes.
+/// Only `load` waits for the disk. A lookahead has no observable effect, so it may skip any request. It ignores malformed
+/// requests and read faults, which are reported when the request executes.
 ///
 /// Each stage handles all paths of a round, and prefetches what the next stage reads, so that CPU cache misses overlap.
 package struct Lookahead {
@@ -26,7 +26,7 @@ package struct Lookahead {
 
     /// Limit the time and memory of one round.
     private static let pathCountMax = 1_024
-    private static let byteCountMax = 1 << 18
+    private static let byteCountMax = 1 << 19
 
     package init() {}
 

@@ -10,19 +10,14 @@ package final class BackgroundReads {
     private let scanner: ReadPool
     /// Whether requests should pass through a `Lookahead`. A small store is assumed to be in the page cache.
     @safe @exclusivity(unchecked) package private(set) var looksAhead = false
-    /// Whether a lookup has recently missed the page cache.
-    @safe @exclusivity(unchecked) package private(set) var isCold = true
+    @safe @exclusivity(unchecked) private var warmth = StoreWarmth()
     /// Set by a server. It looks ahead at its own writes or reports them to `noteUnexamined`, and calls `loadPending`
     /// after it has sent its replies.
     @safe @exclusivity(unchecked) package var isDrivenByServer = false
-    private var lastMiss: Tick?
-    /// The number of the server's writes that still need a lookahead.
-    private var unexaminedCount = 0
     /// The last pending slot whose pages were requested.
     private var requestedSlot = Slot.none
 
     private static let loaderCount = 16
-    private static let coldMilliseconds: UInt64 = 10_000
     /// With this many jobs in progress, the pages of pending slots are no longer requested in advance.
     private static let loadCountMax = 1_024
     /// Each scan holds a reader of the store and a copy of the active delta's names.
@@ -35,21 +30,22 @@ package final class BackgroundReads {
 
     /// Whether no thread uses the store.
     var isIdle: Bool { loaders.count == 0 && scanner.count == 0 }
+    package var isWarm: Bool { warmth.isWarm }
     package var isScanning: Bool { scanner.count > 0 }
     package var hasScanCapacity: Bool { scanner.count < Self.scanCountMax }
 
     func noteStoreSize(_ engine: ReplicaEngine) {
         looksAhead = engine.options.runsMaintenanceThreads && engine.store.byteCount > Limits.auditedAtOpenByteCountMax
         engine.shared.setLooksAhead(looksAhead)
-        isCold = engine.now < (lastMiss ?? engine.openTick).adding(milliseconds: Self.coldMilliseconds)
+        warmth.tick(now: engine.now, commandCount: engine.counters.commands)
     }
 
-    /// Leaves the lookahead of upcoming writes to `loadPending`.
-    package func noteUnexamined(writeCount: Int) { unexaminedCount += writeCount }
+    /// Leaves the lookahead of the write that was just submitted to `loadPending`.
+    package func noteUnexamined(_ engine: ReplicaEngine) { engine.proposals.current.needsLookahead = true }
 
     /// Reads the pages of `lookups` on another thread, and then calls `completion` on the driver.
     package func load(_ lookups: LookupList, _ engine: ReplicaEngine, completion: @escaping () -> Void) {
-        (isCold, lastMiss) = (true, engine.now)
+        warmth.noteMiss(now: engine.now)
         engine.counters.coldLookups += UInt64(lookups.lookups.count)
         let job: @Sendable () -> Void = { [store = engine.store] in
             if let reader = try? store.makeReader() { lookups.load(with: reader) }
@@ -76,10 +72,8 @@ package final class BackgroundReads {
         while requestedSlot < last, loaders.count < Self.loadCountMax {
             guard let value = engine.pending[requestedSlot.next] else { return }
             requestedSlot = requestedSlot.next
-            guard let batch = value.batch else { continue }
-            if batch.number != 0, isDrivenByServer {
-                guard unexaminedCount > 0 else { continue }
-                unexaminedCount = max(unexaminedCount - batch.commandCount, 0)
+            guard let batch = value.batch, batch.number == 0 || batch.needsLookahead || !isDrivenByServer else {
+                continue
             }
             let bytes = batch.bytes
             if let cold = engine.shared.lookAhead({ $0.add(proposal: bytes.bytes, &$1) }) { load(cold, engine) {} }

@@ -349,6 +349,7 @@ extension ClientConnection {
         server.noteInput()
         switch result {
         case .accepted:
+            if cold.hasSkippedWrites { engine.reads.noteUnexamined(engine) }
             server.outstandingCount += 1
             server.takenByteCount += body.byteCount
             submittedCount += 1

@@ -11,20 +11,18 @@ struct ColdRequests {
     /// The number of leading bytes of the input that have been examined. A request is examined once, so it proceeds
     /// even if its pages are evicted again.
     var examinedByteCount = 0
+    /// Whether the last examination left the lookahead of some writes to the engine.
+    private(set) var hasSkippedWrites = false
 
-    /// With fewer writes in flight and a warm store, a write's lookahead can overlap with its sync. If the store turns out
-    /// to be cold, the event loop waits once for at most this many parallel reads.
+    /// With fewer writes in flight and a warm store, a write's lookahead can overlap with its sync. The limit keeps the
+    /// event loop's wait short if the store turns out to be cold.
     private static let unexaminedCountMax = 256
 
     /// Examines the complete frames from `offset` on, and returns their lookups that would wait for the disk.
     mutating func examine(_ bytes: RawSpan, from offset: Int, for server: ZooKeeperServer) -> LookupList? {
-        let reads = server.engine.reads
-        let skippedCountMax = reads.isCold ? 0 : Self.unexaminedCountMax - server.outstandingCount
+        let skippedCountMax = server.engine.reads.isWarm ? Self.unexaminedCountMax - server.outstandingCount : 0
         var (offset, skippedCount) = (offset, 0)
-        defer {
-            examinedByteCount = offset
-            if skippedCount > 0 { reads.noteUnexamined(writeCount: skippedCount) }
-        }
+        defer { (examinedByteCount, hasSkippedWrites) = (offset, skippedCount > 0) }
         return server.engine.shared.lookAhead { lookahead, tree in
             while !lookahead.isFull, bytes.byteCount - offset >= FrameLength.byteCount {
                 let start = offset + FrameLength.byteCount

@@ -41,10 +41,13 @@ struct NodeWriter: ~Copyable, ~Escapable {
         self.pageByteCount = pageByteCount
     }
 
+    /// The space that a row takes in its page.
+    static func byteCount(_ key: RawSpan, _ value: RawSpan) -> Int { key.byteCount + value.byteCount + 10 }
+
     /// The bytes to leave free in a page of rows like this one. Without them, the first change of each znode would
     /// split every page, and double the size of the store.
     static func room(after key: RawSpan, _ value: RawSpan, pageByteCount: Int) -> Int {
-        let (growth, byteCount) = (ZnodeRow.growthByteCount(value: value), key.byteCount + value.byteCount + 10)
+        let (growth, byteCount) = (ZnodeRow.growthByteCount(value: value), Self.byteCount(key, value))
         // A longer row would move to an overflow page while the room is reserved.
         return byteCount > pageByteCount / 3 ? 0 : pageByteCount / (byteCount + growth) * growth
     }

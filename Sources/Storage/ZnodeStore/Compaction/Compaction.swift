@@ -35,6 +35,14 @@ final class Compaction {
     let formerByteCount: Int
     /// The error of the last write to the new file. It says nothing about the store.
     private(set) var failure: StoreError?
+    /// The size of the copied znode rows, and of the leaf pages that they took.
+    private var copied = (rowByteCount: 0, pageByteCount: 0)
+
+    /// The used share of the leaf pages as they were written; nil if there were too few to tell.
+    var fill: Double? {
+        copied.pageByteCount < 16 * target.environment.pageByteCount
+            ? nil : Double(copied.rowByteCount) / Double(copied.pageByteCount)
+    }
 
     init(of source: StoreFile, in directory: FilePath, _ options: ZnodeStoreOptions) throws(StoreError) {
         let location = StoreFiles.compacted(in: directory)
@@ -71,12 +79,22 @@ final class Compaction {
         }
         write { () throws(StoreError) in
             try StoreError.ofLMDB { () throws(LMDBError) in
+                let formerByteCount = try leafByteCount()
                 let transaction = try target.environment.beginWriting()
                 try put(rows, section, transaction)
                 try transaction.commit()
+                guard section == .nodes else { return }
+                copied.pageByteCount += try leafByteCount() - formerByteCount
+                rows.forEach { key, value in copied.rowByteCount += NodeWriter.byteCount(key, value) }
             }
         }
         position = next
+    }
+
+    private func leafByteCount() throws(LMDBError) -> Int {
+        let environment = target.environment
+        return try environment.beginReading().statistics(target.databases.nodes).leafPageCount
+            * environment.pageByteCount
     }
 
     /// - Returns: the position after the rows.

@@ -57,7 +57,9 @@ final class FilterBanks: Sendable {
             for bank in banks.compactMap(\.bank) where bank.blockCount == blockCount {
                 if let column = bank.takeColumn() { return (bank, column) }
             }
-            let bank = FilterBank(blockCount: blockCount, columnCount: Self.columnCount)
+            // A large filter of another size is unlikely to share its bank.
+            let isShared = blockCount.nonzeroBitCount == 1 || blockCount < 64
+            let bank = FilterBank(blockCount: blockCount, columnCount: isShared ? Self.columnCount : 1)
             banks.append(Reference(bank: bank))
             return (bank, bank.takeColumn() ?? 0)
         }

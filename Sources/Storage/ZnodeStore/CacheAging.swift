@@ -1,0 +1,36 @@
+/// Decides how long the probe trusts that a page is in the page cache. Times are monotonic nanoseconds.
+///
+/// The kernel is unlikely to evict a page that was used recently. A page that was only seen next to a used one is likely
+/// to stay only while the kernel evicts nothing of the store.
+struct CacheAging {
+    /// The lookups that have missed the page cache in this period.
+    var missCount = 0
+    /// False if the last period ended because of misses or page faults.
+    private var wasWarm = true
+    private var expiry: UInt64 = 0
+    private var faultCheckTime: UInt64 = 0
+    private var faultCount: Int?
+
+    /// A period ends after this time, or after this many misses.
+    private static let periodNanoseconds: UInt64 = 30_000_000_000
+    private static let missCountMax = 8_192
+    private static let warmMissCountMax = 256
+    private static let faultCheckNanoseconds: UInt64 = 10_000_000
+
+    /// Whether pages that were only seen may count as cached.
+    var trustsNeighbors: Bool { wasWarm && missCount < Self.warmMissCountMax }
+
+    /// Returns whether a new period begins, so that all pages must be checked again.
+    mutating func advance(to now: UInt64, majorFaultCount: () -> Int) -> Bool {
+        var isEvicting = missCount >= Self.missCountMax
+        if wasWarm, now >= faultCheckTime {
+            let count = majorFaultCount()
+            if count != faultCount ?? count { isEvicting = true }
+            (faultCount, faultCheckTime) = (count, now + Self.faultCheckNanoseconds)
+        }
+        guard isEvicting || now >= expiry else { return false }
+        if isEvicting { faultCount = nil }
+        (wasWarm, expiry, missCount) = (!isEvicting, now + Self.periodNanoseconds, 0)
+        return true
+    }
+}
