@@ -9,21 +9,22 @@ from support.server import wait_until
 COUNT = 20_000
 
 
-def in_batches(client, numbers, add):
-    for start in range(0, len(numbers), 500):
+def in_batches(client, numbers, add, size=500):
+    for start in range(0, len(numbers), size):
         transaction = client.transaction()
-        for number in numbers[start : start + 500]:
+        for number in numbers[start : start + size]:
             add(transaction, f"/n{number}")
         assert not any(isinstance(result, Exception) for result in transaction.commit())
 
 
 def test_runs_survive_a_kill_and_compaction_returns_the_space(server):
     server.settings["snapCount"] = 2
-    changed = random.Random(1).sample(range(COUNT), 500)
+    changed = random.Random(1).sample(range(COUNT), 1500)
     with kazoo(server.start()) as client:
         in_batches(client, range(COUNT), lambda batch, path: batch.create(path, bytes(300)))
         aviaryctl("compact", server.data)
-        in_batches(client, changed, lambda batch, path: batch.set_data(path, b"changed"))
+        # The run spans more pages than one merge step, so it stays until the store has been idle for five seconds.
+        in_batches(client, changed, lambda batch, path: batch.set_data(path, b"changed"), size=len(changed))
         wait_until(lambda: client.set("/", b"") and server.figure("store_runs") > 0, 20, "a run is written")
     server.kill()
     store = server.data / "store/znodes.mdb"
