@@ -8,6 +8,23 @@ import ZnodeTree
 
 @Suite("Starts on a full disk")
 struct FullDiskStartTests {
+    @Test(
+        "the identity is overwritten in place, unless that would risk its only intact file", arguments: [true, false])
+    func identityInPlace(isOriginalIntact: Bool) throws {
+        let disk = MemoryFileSystem()
+        let engine = try EngineDriver(fileSystem: disk).engine
+        var identity = engine.identity
+        identity.commandVersion = 2
+        try engine.directory.write(identity)
+        let garbage = Array("torn".utf8)
+        if !isOriginalIntact { try disk.overwriteFile("/data/identity", with: garbage.span.bytes) }
+        disk.limit(toByteCount: 1)
+        identity.commandVersion = 3
+        #expect(((try? engine.directory.write(identity)) != nil) == isOriginalIntact)
+        #expect(try engine.directory.readIdentity()?.commandVersion == (isOriginalIntact ? 3 : 2))
+        engine.abandon()
+    }
+
     @Test("a standalone server that has used up the log's reserve refuses to start, until there is free space")
     func reserveIsUsedUp() throws {
         let base = ModelZnodeBase()

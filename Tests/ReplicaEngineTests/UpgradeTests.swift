@@ -28,7 +28,7 @@ struct UpgradeTests {
         }
 
         /// Restarts a replica with another maximum command version. The others serve meanwhile.
-        func exchange(_ number: UInt8, for version: UInt16) throws {
+        func exchange(_ number: UInt8, for version: UInt16, beforeStart: () -> Void = {}) throws {
             let replica = cluster[number]
             for other in cluster.replicas where other !== replica {
                 other.engine?.peerDisconnected(replica.identity.replica)
@@ -36,6 +36,7 @@ struct UpgradeTests {
             try replica.close()
             cluster.wait("a leader of the others") { cluster.leader != nil }
             write("without-\(number)-\(version)")
+            beforeStart()
             replica.adjust = { $0.commandVersionMax = version }
             try replica.start(now: cluster.now)
             versions[Int(number) - 1] = version
@@ -86,6 +87,21 @@ struct UpgradeTests {
     /// The contents of the identity file, which a binary reads first.
     private func identity(of replica: TestReplica) throws -> String {
         String(decoding: try replica.disk.readFile("/data/identity", byteCountMax: 4_096), as: UTF8.self)
+    }
+
+    @Test("a server whose disk is full when a version becomes active keeps running, and records it once there is space")
+    func fullDisk() throws {
+        let programs = try Programs([released, released, released])
+        for number in [1, 2] as [UInt8] { try programs.exchange(number, for: next) }
+        let full = try #require(programs.cluster.replicas.prefix(2).first { $0 !== programs.cluster.leader })
+        try programs.exchange(3, for: next) { full.limitDisk(toByteCount: 1) }
+        #expect(full.stopReason == nil)
+        #expect(try identity(of: full).hasPrefix("aviary-directory 2\n"))
+        full.limitDisk(toByteCount: .max)
+        programs.cluster.pass(milliseconds: 2_000)
+        programs.write("freed")
+        programs.check(inForce: next)
+        #expect(try identity(of: full).hasPrefix("aviary-directory 4\n"))
     }
 
     @Test("a new version becomes active only when the last server supports it, and rollback works until then")

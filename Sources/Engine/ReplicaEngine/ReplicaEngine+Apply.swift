@@ -262,7 +262,7 @@ extension ReplicaEngine {
             return (MembershipSchedule.memberships(of: tree, founding: identity.firstMembership), tree.commandVersion)
         }
         guard let memberships else { return stop(MembershipSchedule.unreadable(in: "\(directory.path)")) }
-        requireCommandVersion(version)
+        if let error = recordCommandVersion(version) { stop("cannot activate a new command version: \(error)") }
         followCommandVersion(version, since: slot)
         (appliedSlot, chosenSlot) = (slot, max(chosenSlot, slot))
         membership.readList(self)

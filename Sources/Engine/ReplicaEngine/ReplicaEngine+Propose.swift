@@ -83,12 +83,12 @@ extension ReplicaEngine {
         if !effects.persist.isEmpty {
             for record in effects.persist {
                 guard let held = hold(record) else { return stop("an accepted value cannot be read from the log") }
-                if let batch = held.batch { requireCommandVersion(batch.commandVersion) }
                 guard stopReason == nil else { return }
                 records.append(held)
             }
             records.append(effects.persistThrough)
             appendRecords()
+            guard stopReason == nil else { return }
         }
         if inPlace(&effects, { $0.hasMessages }) { sender.sendEffects(self) }
         if let chosen = effects.chosenThrough { chosenSlot = max(chosenSlot, chosen) }
@@ -138,7 +138,7 @@ extension ReplicaEngine {
     /// Appends the queued records to the log until it refuses one.
     func appendRecords() {
         do throws(LogRefusal) {
-            while let held = records.next {
+            while let held = records.next, held.batch.map(mayLog) ?? true {
                 if records.taken(at: try append(held)) { noteBacklog() }
             }
         } catch {

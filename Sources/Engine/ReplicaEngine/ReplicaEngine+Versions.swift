@@ -64,16 +64,30 @@ extension ReplicaEngine {
             "command version activated; older binaries are now refused version=\(version) slot=\(slot.rawValue)")
     }
 
-    /// Records in the identity file the command version needed to open the directory. Durable on return. Stops the
-    /// engine if the write fails.
-    func requireCommandVersion(_ version: UInt16) {
-        guard version > identity.commandVersion else { return }
-        identity.commandVersion = version
+    /// Records in the identity file the command version needed to open the directory. Durable on return.
+    ///
+    /// - Returns: the reason if the file cannot be written.
+    func recordCommandVersion(_ version: UInt16) -> EngineError? {
+        guard version > identity.commandVersion else { return nil }
+        var raised = identity
+        raised.commandVersion = version
         do throws(EngineError) {
-            try directory.write(identity)
+            try directory.write(raised)
         } catch {
-            stop("cannot activate a new command version: \(error)")
+            return error
         }
+        identity = raised
+        return nil
+    }
+
+    /// Whether the log may take a batch. If the disk is full, the batch waits like any record that the log refuses. Any
+    /// other failure stops the engine.
+    func mayLog(_ batch: ProposalBatch) -> Bool {
+        guard identity.commandVersion < options.commandVersionMax,
+            let error = recordCommandVersion(batch.commandVersion)
+        else { return true }
+        if error.kind != .diskFull { stop("cannot activate a new command version: \(error)") }
+        return false
     }
 }
 

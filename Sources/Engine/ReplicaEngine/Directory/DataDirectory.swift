@@ -185,10 +185,19 @@ package final class DataDirectory: Sendable {
         try replace(identityPath, with: state)
     }
 
+    /// Writes the identity file or its copy. On a full disk it overwrites the file in place, provided that the other one is
+    /// intact, because a crash can then corrupt this one.
     private func replace(_ file: FilePath, with state: DirectoryState) throws(EngineError) {
         let bytes = Array(state.text.utf8)
         do throws(FileError) {
-            try unsafe fileSystem.replaceFile(file, with: bytes.span.bytes)
+            do throws(FileError) {
+                try unsafe fileSystem.replaceFile(file, with: bytes.span.bytes)
+            } catch {
+                let other = file == identityPath ? identityCopyPath : identityPath
+                guard error.isOutOfSpace, try fileSystem.exists(file), (try? Self.state(from: other, fileSystem)) != nil
+                else { throw error }
+                try unsafe fileSystem.overwriteFile(file, with: bytes.span.bytes)
+            }
         } catch {
             throw EngineError(file: error, purpose: "cannot write the identity file")
         }
