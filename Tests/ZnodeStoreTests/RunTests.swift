@@ -338,6 +338,16 @@ struct RunTests {
         #expect(driver.store.usedByteCount < before / 2)
     }
 
+    @Test("postpone a compaction during a mass deletion, but not during churn", arguments: [10, 1_000])
+    func massDeletion(rowCount: Int) {
+        var (plan, counts) = (MaintenancePlan(), CheckpointCounts())
+        (plan.liveByteCount, plan.usedByteCount) = (100 << 20, 400 << 20)
+        (counts.rowCount, counts.removedRowCount) = (rowCount, 1_000)
+        plan.noteCheckpoint(counts, now: 1)
+        #expect(plan.isCompactionDue(now: 2) == (rowCount == 1_000))
+        #expect(plan.isCompactionDue(now: 1 + plan.tuning.idleNanoseconds))
+    }
+
     @Test("a long read hurries when half of its allowance is written, and pauses the writer when all of it is")
     func allowance() {
         let (reads, mebibyte) = (LongReads(), 1_048_576)

@@ -35,6 +35,16 @@ struct MaintenancePlan: Sendable {
         return now >= compactionTime && usedByteCount > packed + max(packed / 10 * 8, tuning.toleratedByteCount) + churn
     }
 
+    /// Postpones a compaction during a mass deletion. It would copy rows that are about to be deleted, and slow down the
+    /// checkpoints that writers wait for.
+    mutating func noteCheckpoint(_ counts: CheckpointCounts, now: UInt64) {
+        lastCheckpoint = (now, counts.writtenByteCount)
+        if counts.deferredRowCount > 0 { lastRunTime = now }
+        if counts.removedRowCount > 2 * counts.rowCount {
+            compactionTime = max(compactionTime, now + tuning.idleNanoseconds)
+        }
+    }
+
     mutating func postponeCompaction(now: UInt64) { compactionTime = now + Self.compactionRetryNanoseconds }
 
     func need(now: UInt64) -> MaintenanceNeed {

@@ -49,8 +49,7 @@ final class StoreWriter: @unchecked Sendable {
                 ) { _ in }
             }
         }
-        plan.lastCheckpoint = (MonotonicClock.nanoseconds, written.counts.writtenByteCount)
-        if written.counts.deferredRowCount > 0 { plan.lastRunTime = MonotonicClock.nanoseconds }
+        plan.noteCheckpoint(written.counts, now: MonotonicClock.nanoseconds)
         // The checkpoint is durable. If its runs cannot be read, the next reader reports that.
         sampleFill()
         try? measure()
