@@ -177,6 +177,12 @@ def test_without_the_setting_no_client_is_served(tmp_path):
         assert isro(server) == "null" and is_turned_away(server, read_only=True)
 
 
+def wait_until_logged(server, value):
+    """A quorum can acknowledge a write before this server has logged it."""
+    segments = server.data / "log"
+    wait_until(lambda: any(value in path.read_bytes() for path in segments.glob("log-*")), 30, "the value is logged")
+
+
 def corrupt(server, value):
     """Overwrites part of a value in the transaction log."""
     for path in (server.data / "log").glob("log-*"):
@@ -199,11 +205,13 @@ def corrupt(server, value):
 def test_an_untrusted_tree_is_not_served(tmp_path, fault, reason):
     with Cluster(tmp_path, 3, settings=SETTINGS) as cluster:
         one, two, victim = begin(cluster, 3)
-        value = os.urandom(64)
+        value, later = os.urandom(64), os.urandom(64)
         with kazoo(victim) as client:
+            # A later group must record that the value is chosen. In the last group, its corruption looks like a tear.
             client.create("/conf", value)
-            for _ in range(5):
-                client.set("/conf", b"later")
+            wait_until_logged(victim, value)
+            client.set("/conf", later)
+            wait_until_logged(victim, later)
         if fault == "removed":
             change(one, "remove", victim.number)
             wait_until(lambda: metrics(victim)["not_ready_reason"] == "not_member", 30, "it learns of its removal")
