@@ -103,6 +103,13 @@ def test_one_server(oracle, tmp_path, seeds):
             comparison.check(seed)
 
 
+def test_cluster_of_one(oracle, tmp_path, seeds):
+    with Cluster(tmp_path, 1, settings=SETTINGS) as cluster:
+        comparison = Comparison(oracle, [cluster[1].start(["--initialize"])])
+        for seed in seeds:
+            comparison.check(seed)
+
+
 def test_three_servers(oracle, tmp_path, seeds):
     """Each client has another server of the cluster."""
     with Cluster(tmp_path, 3, settings=SETTINGS) as cluster:

@@ -36,7 +36,7 @@ struct InstallationTests {
         return (cluster, away)
     }
 
-    private static func write(_ count: Int, by replica: TestReplica, in cluster: TestCluster) {
+    static func write(_ count: Int, by replica: TestReplica, in cluster: TestCluster) {
         for number in 0..<count {
             var random = SplitMix64(seed: UInt64(number))
             replica.create("/n\(number)", data: (0..<300).map { _ in UInt8.random(in: 0...255, using: &random) })

@@ -39,6 +39,7 @@ final class ScrubbedStore: EngineStore {
     func maintain(compacts: Bool) throws(MaintenanceFailure) -> CompactionReport? {
         try store.maintain(compacts: compacts)
     }
+    func requireRebuild() { store.requireRebuild() }
     var byteCount: Int { store.byteCount }
     var figures: [(key: String, value: String)] { store.figures }
     func close() { store.close() }

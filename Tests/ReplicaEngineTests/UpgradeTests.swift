@@ -3,6 +3,7 @@ import CoreTypes
 import PeerWire
 import PosixIO
 import SystemPackage
+import TestDoubles
 import Testing
 import ZnodeTree
 
@@ -19,9 +20,10 @@ struct UpgradeTests {
         let cluster: TestCluster
         private(set) var versions: [UInt16]
 
-        init(_ versions: [UInt16]) throws {
+        init(_ versions: [UInt16], adjust: @escaping (inout EngineOptions) -> Void = { _ in }) throws {
             self.versions = versions
             cluster = try TestCluster.serving { options in
+                adjust(&options)
                 options.commandVersionMax = versions[Int(options.replica.rawValue) - 1]
             }
             for replica in cluster.replicas { connect(replica) }
@@ -102,6 +104,28 @@ struct UpgradeTests {
         programs.write("freed")
         programs.check(inForce: next)
         #expect(try identity(of: full).hasPrefix("aviary-directory 4\n"))
+    }
+
+    @Test("a server that cannot record a snapshot's version for lack of space keeps running, and records it later")
+    func fullDiskAfterInstallation() throws {
+        let programs = try Programs([next, next, next], adjust: InstallationTests.shortLogs)
+        let cluster = programs.cluster
+        let leader = try #require(cluster.leader)
+        let away = try #require(cluster.replicas.first { $0 !== leader })
+        cluster.isolated = [away.identity.replica]
+        InstallationTests.write(500, by: leader, in: cluster)
+        // This replica has missed the activation.
+        let engine = try #require(away.engine)
+        engine.identity.commandVersion = released
+        away.disk.inject(FaultInjection(.write, errno: .noSpace, isPersistent: true, pathPart: "/data/identity"))
+        cluster.isolated = []
+        cluster.wait("the snapshot", milliseconds: 20_000) { engine.counters.installations == 1 }
+        #expect(away.stopReason == nil && engine.identity.commandVersion == released)
+        #expect(engine.writeRefusal.message.contains("cannot write the identity file"))
+        away.disk.inject()
+        programs.write("freed")
+        programs.check(inForce: next)
+        #expect(engine.identity.commandVersion == next)
     }
 
     @Test("a new version becomes active only when the last server supports it, and rollback works until then")

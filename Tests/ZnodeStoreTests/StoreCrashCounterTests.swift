@@ -70,9 +70,9 @@ extension StoreCrashCounterTests {
     func ioError() {
         let life = next()
         life.runBegins()
-        life.recordIOError()
+        life.requireRebuild()
         life.corruptionWasFound()
-        #expect(next().takeIOError())
-        #expect(!next().takeIOError() && next().needsFullPageCheck)
+        #expect(next().takeRebuildRequirement())
+        #expect(!next().takeRebuildRequirement() && next().needsFullPageCheck)
     }
 }

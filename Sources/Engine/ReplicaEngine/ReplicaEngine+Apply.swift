@@ -13,7 +13,7 @@ extension ReplicaEngine {
         if !records.isTaken { appendRecords() }
         membership.record(self)
         takeDurable()
-        if isClustered { links.flush() }
+        links.flush()
         receiver.switchIfRecorded(self)
         deferred.step(self)
         applyChosen()
@@ -63,9 +63,7 @@ extension ReplicaEngine {
     }
 
     /// Applies all slots known to be chosen before a read, because another client may already have seen their results.
-    package func catchUpForReads() {
-        if isClustered { applyChosen() }
-    }
+    package func catchUpForReads() { applyChosen() }
 
     /// Applies chosen slots in order, and delivers their results.
     func applyChosen() {
@@ -262,7 +260,7 @@ extension ReplicaEngine {
             return (MembershipSchedule.memberships(of: tree, founding: identity.firstMembership), tree.commandVersion)
         }
         guard let memberships else { return stop(MembershipSchedule.unreadable(in: "\(directory.path)")) }
-        if let error = recordCommandVersion(version) { stop("cannot activate a new command version: \(error)") }
+        recordCommandVersion(version)
         followCommandVersion(version, since: slot)
         (appliedSlot, chosenSlot) = (slot, max(chosenSlot, slot))
         membership.readList(self)

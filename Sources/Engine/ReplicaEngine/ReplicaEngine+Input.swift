@@ -19,13 +19,19 @@ package enum SubmitResult: Equatable, Sendable {
 extension ReplicaEngine {
     /// The cause and the remedy, after a command was rejected with `SubmitResult.diskFull`.
     package var writeRefusal: MaintenanceFailure {
-        if let error = log.status.shortage { return MaintenanceFailure("\(error)", isOutOfSpace: error.isOutOfSpace) }
+        if let shortage { return shortage }
         guard checkpointer.schedule.isStuck(options), let failure = checkpointer.lastFailure else {
             return MaintenanceFailure("the transaction log's disk is full; free some space", isOutOfSpace: true)
         }
         return MaintenanceFailure(
             "checkpoints keep failing: \(failure.message); writes resume when a checkpoint succeeds",
             isOutOfSpace: failure.isOutOfSpace)
+    }
+
+    /// The lack of space or of another resource that keeps records out of the log.
+    var shortage: MaintenanceFailure? {
+        if let error = log.status.shortage { return MaintenanceFailure("\(error)", isOutOfSpace: error.isOutOfSpace) }
+        return identityFailure.map { MaintenanceFailure("\($0)", isOutOfSpace: true) }
     }
 
     /// Registers a gateway, which submits commands and receives results. An engine supports at most four gateways.

@@ -72,6 +72,15 @@ extension ReplicaEngine {
     /// - Parameter reason: for the operator.
     package func storeFailed(_ reason: String) { if stopReason == nil { receiver.repair(reason, self) } }
 
+    /// Handles corruption that a read or a scrub found. Writes do not depend on those rows yet, so a replica that cannot
+    /// get a peer's snapshot keeps serving its intact rows, and rebuilds the store at its next start.
+    package func corruptionFound(_ reason: String) {
+        guard stopReason == nil else { return }
+        if hasOtherVoters { return storeFailed(reason) }
+        store.requireRebuild()
+        counters.lastMaintenanceError = "\(reason); restart this server to rebuild the store"
+    }
+
     /// Stops the engine permanently. It then proposes, applies and delivers nothing.
     func stop(_ reason: String) {
         guard stopReason == nil else { return }
@@ -104,7 +113,7 @@ extension ReplicaEngine {
         var failure = stopReason
         if failure == nil { failure = lastCheckpoint() }
         // A restore from the log or its archive ends at the last slot that is recorded as chosen.
-        if failure == nil, isClustered, isAppliedDurable { _ = try? log.append(chosenThrough: appliedSlot) }
+        if failure == nil, isAppliedDurable { _ = try? log.append(chosenThrough: appliedSlot) }
         if !options.log.runsOwnThreads { log.stepMark(isCleanStop: failure == nil) }
         log.close()
         if failure == nil { failure = log.failure?.description }
@@ -139,11 +148,11 @@ extension ReplicaEngine {
         }
     }
 
-    /// Whether shutdown still has work to wait for. A standalone server waits for its proposals to be applied. A
-    /// cluster member waits only until its own log is synced, because choosing a slot depends on its peers.
+    /// Whether shutdown still has work to wait for. Shutdown never waits for a peer: a replica syncs its own log,
+    /// and also completes its proposals if it needs no other voter to choose them.
     private var isWorkInFlight: Bool {
-        if isClustered { return !records.isDurable && log.failure == nil }
-        return !pending.isEmpty || !proposals.waiting.isEmpty
+        if !records.isDurable, log.failure == nil { return true }
+        return isProposing && !hasOtherVoters && !(pending.isEmpty && proposals.waiting.isEmpty)
     }
 
     /// Writes the in-memory deltas to the store on this thread. Returns the error message if that fails.

@@ -20,6 +20,10 @@ extension ReplicaEngine {
         }
     }
 
+    /// False for a standalone server and a sole voter. Neither may depend on a peer: observers can be down, or can need a
+    /// snapshot from this replica.
+    var hasOtherVoters: Bool { voters != [options.replica] }
+
     /// The mode that ZooKeeper's four-letter words report for this replica.
     package var mode: ReplicaMode {
         guard isClustered else { return .standalone }

@@ -70,11 +70,8 @@ extension ReplicaEngine {
     var hasRoomForValues: Bool { records.isTaken && !records.isDiskBehind && log.hasRoom(forByteCount: 16_384) }
 
     /// Updates whether this replica's unsynced log bytes are over the limit, which happens when a quorum of faster
-    /// disks chooses slots without it. A standalone server needs no check, because its limit on proposals in flight
-    /// bounds the unsynced bytes.
-    func noteBacklog() {
-        if isClustered { records.note(waitingByteCount: log.waitingByteCount, max: options.undurableByteCountMax) }
-    }
+    /// disks chooses slots without it.
+    func noteBacklog() { records.note(waitingByteCount: log.waitingByteCount, max: options.undurableByteCountMax) }
 
     /// Carries out the effects that consensus returned, in their prescribed order.
     ///

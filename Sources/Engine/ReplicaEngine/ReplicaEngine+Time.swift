@@ -22,7 +22,7 @@ extension ReplicaEngine {
         self.now = max(last, now)
         guard stopReason == nil else { return }
         let elapsed = self.now.rawValue - last.rawValue
-        if isClustered { prepareElections(elapsed: elapsed) }
+        prepareElections(elapsed: elapsed)
         step { [now = self.now] in $0.tick(now, into: &$1) }
         // Retry the records that the log refused for lack of space. Nothing notifies the engine when space is freed.
         appendRecords()

@@ -64,30 +64,28 @@ extension ReplicaEngine {
             "command version activated; older binaries are now refused version=\(version) slot=\(slot.rawValue)")
     }
 
-    /// Records in the identity file the command version needed to open the directory. Durable on return.
+    /// Records in the identity file the command version needed to open the directory. Durable on success.
     ///
-    /// - Returns: the reason if the file cannot be written.
-    func recordCommandVersion(_ version: UInt16) -> EngineError? {
-        guard version > identity.commandVersion else { return nil }
+    /// If the disk is full, `mayLog` tries again before the next batch is logged. Any other failure stops the engine.
+    @discardableResult
+    func recordCommandVersion(_ version: UInt16) -> Bool {
+        guard version > identity.commandVersion else { return true }
         var raised = identity
         raised.commandVersion = version
         do throws(EngineError) {
             try directory.write(raised)
         } catch {
-            return error
+            identityFailure = error
+            if error.kind != .diskFull { stop("cannot activate a new command version: \(error)") }
+            return false
         }
-        identity = raised
-        return nil
+        (identity, identityFailure) = (raised, nil)
+        return true
     }
 
-    /// Whether the log may take a batch. If the disk is full, the batch waits like any record that the log refuses. Any
-    /// other failure stops the engine.
+    /// Whether the log may take a batch. If not, the batch waits like any record that the log refuses.
     func mayLog(_ batch: ProposalBatch) -> Bool {
-        guard identity.commandVersion < options.commandVersionMax,
-            let error = recordCommandVersion(batch.commandVersion)
-        else { return true }
-        if error.kind != .diskFull { stop("cannot activate a new command version: \(error)") }
-        return false
+        identity.commandVersion >= options.commandVersionMax || recordCommandVersion(batch.commandVersion)
     }
 }
 

@@ -26,6 +26,8 @@ package final class ReplicaEngine {
 
     package let options: EngineOptions
     package internal(set) var identity: DirectoryIdentity
+    /// Why the last write of the identity file failed; nil if it succeeded.
+    var identityFailure: EngineError?
     /// The report of recovery and replay at startup.
     package let replay: ReplayReport
     /// The tree, for readers on other threads.
@@ -94,7 +96,7 @@ package final class ReplicaEngine {
     /// The active command version; see `ReplicaEngine+Versions.swift`.
     @safe @exclusivity(unchecked) package internal(set) var commandVersion: UInt16
     /// The highest command version that a request has needed. A standalone server activates a version only on such
-    /// demand, and a cluster does the same for version 5.
+    /// demand.
     var wantedCommandVersion: UInt16 = 1
     /// The most recently assigned zxid.
     @safe @exclusivity(unchecked) package internal(set) var appliedZxid: Zxid

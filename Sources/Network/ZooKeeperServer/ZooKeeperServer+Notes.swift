@@ -38,11 +38,8 @@ extension ZooKeeperServer {
                 logger.error(
                     "read failed", metadata: ["reason": "\(fault)", "suppressed": "\(suppressed)"])
             }
-            if engine.isClustered {
-                // Report the store fault to the engine in a later task, because the caller is a connection in the
-                // middle of a read.
-                eventLoop.assumeIsolated().execute { self.asOneTurn { self.engine.storeFailed("\(fault)") } }
-            }
+            // Report the fault in a later task, because the caller is a connection in the middle of a read.
+            eventLoop.assumeIsolated().execute { self.asOneTurn { self.engine.corruptionFound("\(fault)") } }
             return .systemError
         }
     }

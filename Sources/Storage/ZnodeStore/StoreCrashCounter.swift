@@ -34,9 +34,9 @@ package final class StoreCrashCounter: Sendable {
     private static let weightBeforeCheckpoint = 4
     private static let weight = 1
     private static let weightMax = 8
-    /// A special count that records an I/O error on the data file instead of crashes. Aviary 0.1 and 0.2 clamp it to
+    /// A special count that requires a rebuild, and stands for no crashes. Aviary 0.1 and 0.2 clamp it to
     /// `weightMax`, so they just check all pages.
-    private static let weightOfIOError = 100
+    private static let weightOfRebuild = 100
 
     /// Reads the count from a store's directory. An unreadable file counts as 0.
     package init(in directory: FilePath, fileSystem: any FileSystem) {
@@ -45,8 +45,8 @@ package final class StoreCrashCounter: Sendable {
         let bytes = (try? fileSystem.readFile(path, byteCountMax: Self.byteCountMax)) ?? []
         let digits = String(decoding: bytes.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
         let number = max(Int(digits) ?? 0, 0)
-        let hadIOError = (Self.weightOfIOError...Self.weightOfIOError + Self.weightBeforeCheckpoint).contains(number)
-        state = Mutex(State(earlier: hadIOError ? Self.weightOfIOError : min(number, Self.weightMax)))
+        let needsRebuild = (Self.weightOfRebuild...Self.weightOfRebuild + Self.weightBeforeCheckpoint).contains(number)
+        state = Mutex(State(earlier: needsRebuild ? Self.weightOfRebuild : min(number, Self.weightMax)))
     }
 
     /// Whether all pages must be checked before they are mapped.
@@ -69,14 +69,14 @@ package final class StoreCrashCounter: Sendable {
     /// Call this when corruption is found. The next start then checks all pages, however this run ends.
     package func corruptionWasFound() { change { $0.earlier = max($0.earlier, Self.weightMax) } }
 
-    /// Call this when checkpoints repeatedly fail with an I/O error. The next start then rebuilds the store, even if
-    /// all its pages can be read.
-    package func recordIOError() { change { $0.earlier = Self.weightOfIOError } }
+    /// Call this when a row is corrupt, or checkpoints repeatedly fail with an I/O error. The next start then rebuilds
+    /// the store, even if all its pages can be read.
+    package func requireRebuild() { change { $0.earlier = Self.weightOfRebuild } }
 
-    /// Returns whether `recordIOError` was called, and clears that record. If the rebuild then fails, the following
+    /// Returns whether `requireRebuild` was called, and clears that record. If the rebuild then fails, the following
     /// start checks and uses the old data file instead of rebuilding again.
-    package func takeIOError() -> Bool {
-        guard state.withLock({ $0.earlier == Self.weightOfIOError }) else { return false }
+    package func takeRebuildRequirement() -> Bool {
+        guard state.withLock({ $0.earlier == Self.weightOfRebuild }) else { return false }
         change { $0.earlier = Self.weightMax }
         return true
     }

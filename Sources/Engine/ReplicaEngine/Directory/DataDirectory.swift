@@ -197,6 +197,8 @@ package final class DataDirectory: Sendable {
                 guard error.isOutOfSpace, try fileSystem.exists(file), (try? Self.state(from: other, fileSystem)) != nil
                 else { throw error }
                 try unsafe fileSystem.overwriteFile(file, with: bytes.span.bytes)
+                // The replacement may have failed after its rename.
+                try fileSystem.syncDirectory(file.removingLastComponent())
             }
         } catch {
             throw EngineError(file: error, purpose: "cannot write the identity file")

@@ -62,14 +62,11 @@ final class SnapshotReceiver {
         begin(from: follower ?? reported.peer, repairReason: nil, engine)
     }
 
-    /// Whether a peer could replace a failed store. A sole voter must not depend on its observers, which may be down or may need a snapshot from it.
-    func canRepair(_ engine: ReplicaEngine) -> Bool { engine.voters != [engine.options.replica] }
-
     /// Starts replacing a failed store with a peer's snapshot, or stops the engine if no peer can supply one. See
     /// `ReplicaEngine.storeFailed`.
     func repair(_ reason: String, _ engine: ReplicaEngine) {
         let leader = engine.forwarder.leader
-        guard canRepair(engine), let other = nextPeer(after: leader, engine) else { return engine.stop(reason) }
+        guard engine.hasOtherVoters, let other = nextPeer(after: leader, engine) else { return engine.stop(reason) }
         guard !isRepairing else { return }
         engine.counters.lastMaintenanceError = "\(reason); replacing the store with a peer's snapshot"
         engine.counters.storeRepairs += 1

@@ -142,8 +142,8 @@ final class Checkpointer {
         upkeep.poll(engine)
         startDueWork(engine)
         guard !requests.isEmpty else { return }
-        if !engine.isAppliedDurable, !engine.hasRoomForValues, let shortage = engine.log.status.shortage {
-            failWaitingCallers("\(shortage)", engine)
+        if !engine.isAppliedDurable, !engine.hasRoomForValues, let shortage = engine.shortage {
+            failWaitingCallers(shortage.message, engine)
         } else if schedule.heldStepCount != nil, !engine.counters.lastMaintenanceError.isEmpty {
             failWaitingCallers(engine.counters.lastMaintenanceError, engine)
         }
@@ -309,8 +309,7 @@ final class Checkpointer {
         }
     }
 
-    /// Records the findings of a scrub. If the store is corrupt and a peer can supply a snapshot, the store is
-    /// replaced. Otherwise the replica keeps serving the store's intact rows.
+    /// Records the findings of a scrub.
     ///
     /// - Parameter findings: nil if the scrub was cancelled.
     func scrubEnded(_ findings: ScrubFindings?, _ engine: ReplicaEngine) {
@@ -322,7 +321,7 @@ final class Checkpointer {
             engine.counters.lastMaintenanceError = obstacle
             scrubbing.tick = min(scrubbing.tick, engine.now.adding(milliseconds: Self.scrubRetryMilliseconds))
         }
-        if let finding = findings.ofStore.first, engine.receiver.canRepair(engine) { engine.storeFailed(finding) }
+        if let finding = findings.ofStore.first { engine.corruptionFound(finding) }
     }
 
     /// Releases obsolete segments, and tells consensus the first slot that peers can still fetch.

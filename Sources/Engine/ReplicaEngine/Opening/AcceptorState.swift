@@ -9,26 +9,20 @@ struct AcceptorState {
     private let memberships: [ScheduledMembership]
     private let appliedSlot: Slot
     private let log: DurableLog
-    private let isClustered: Bool
 
-    init(
-        _ recovered: RecoveredLog, _ memberships: [ScheduledMembership], _ appliedSlot: Slot, _ log: DurableLog,
-        isClustered: Bool
-    ) {
+    init(_ recovered: RecoveredLog, _ memberships: [ScheduledMembership], _ appliedSlot: Slot, _ log: DurableLog) {
         self.recovered = recovered
         self.memberships = memberships
         self.appliedSlot = appliedSlot
         self.log = log
-        self.isClustered = isClustered
     }
 
     func state() throws(EngineError) -> RecoveredState {
         var state = RecoveredState(memberships: memberships)
         state.promised = recovered.promised
         state.appliedThrough = appliedSlot
-        state.chosenThrough = isClustered ? chosenThrough : appliedSlot
-        state.firstRetainedSlot = isClustered ? log.firstRetainedSlot : appliedSlot.next
-        guard isClustered else { return state }
+        state.chosenThrough = chosenThrough
+        state.firstRetainedSlot = log.firstRetainedSlot
         for entry in recovered.accepted where entry.slot > state.chosenThrough {
             state.accepted.append(try describe(entry))
         }

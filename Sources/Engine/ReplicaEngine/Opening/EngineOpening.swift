@@ -387,9 +387,7 @@ struct EngineOpening {
         _ log: DurableLog, _ recovered: RecoveredLog, _ report: ReplayReport, _ runNumber: UInt64, _ journal: Journal?
     ) throws(EngineError) -> ReplicaEngine {
         let now = options.clock()
-        let state = try AcceptorState(
-            recovered, try memberships(of: tree, identity), tree.appliedSlot, log, isClustered: options.cluster != nil
-        ).state()
+        let state = try AcceptorState(recovered, try memberships(of: tree, identity), tree.appliedSlot, log).state()
         let own = ReplicaIdentity(replica: identity.replica, incarnation: identity.incarnation)
         let consensus = ConsensusReplica(configuration: consensusConfiguration(own), recovered: state)
         let (progress, wake) = (progress, wake)
@@ -406,7 +404,7 @@ struct EngineOpening {
             log: log, maintenance: maintenance, reads: BackgroundReads(onProgress: onOutcome),
             deferred: DeferredWork(wake: onOutcome), consensus: consensus, progress: progress, wallClock: wallClock,
             now: now, runNumber: runNumber, appliedSlot: appliedSlot, chosenSlot: state.chosenThrough,
-            appliedZxid: appliedZxid, lastStamp: options.cluster == nil ? time : treeTime,
+            appliedZxid: appliedZxid, lastStamp: treeTime,
             snapshotSlot: newestSnapshot(directory, through: appliedSlot),
             nextSessionNumber: nextSessionNumber, replay: report, journal: journal)
         parts.replay.openNanoseconds = MonotonicClock.nanoseconds - startNanoseconds

@@ -34,13 +34,17 @@ struct ClosedDiskStore: ClosedStore {
 
     func replace(in directory: DataDirectory, with snapshot: SnapshotReader?) throws(MaintenanceFailure) -> FilePath? {
         do throws(StoreError) {
+            let aside: FilePath?
             if let snapshot {
-                return try ZnodeStore.restore(
+                aside = try ZnodeStore.restore(
                     in: directory.storePath, from: snapshot, keepsOld: true, afterStep: WorkProgress.loading(snapshot)
                 ).aside
+            } else {
+                aside = try ZnodeStore.setAside(in: directory.storePath)
+                _ = try ZnodeStore.open(directory.storePath)
             }
-            let aside = try ZnodeStore.setAside(in: directory.storePath)
-            _ = try ZnodeStore.open(directory.storePath)
+            // The recorded crashes and corruption concern the old file.
+            StoreCrashCounter(in: directory.storePath, fileSystem: directory.fileSystem).pagesWereVerified()
             return aside
         } catch {
             var failure = MaintenanceFailure(error)

@@ -38,7 +38,9 @@ package final class DiskStore: EngineStore {
         path = directory.storePath
         self.options = options
         deaths = StoreCrashCounter(in: path, fileSystem: fileSystem)
-        if deaths.takeIOError() { throw EngineError(.damagedStore, "\(path): a checkpoint failed with an I/O error") }
+        if deaths.takeRebuildRequirement() {
+            throw EngineError(.damagedStore, "\(path): the previous run found corruption or failed with an I/O error")
+        }
         let isSuspect = deaths.needsFullPageCheck
         if isSuspect { options.pagesCheckedByteCountMax = .max }
         deaths.runBegins()
@@ -83,7 +85,7 @@ package final class DiskStore: EngineStore {
             let isRepeated = count >= Self.ioErrorCountMax
             var failure = MaintenanceFailure(error)
             failure.isPermanent = error.provesCorruption || error.kind == .fenced || isRepeated
-            if isRepeated { deaths.recordIOError() } else if failure.isPermanent { deaths.corruptionWasFound() }
+            if isRepeated { requireRebuild() } else if failure.isPermanent { deaths.corruptionWasFound() }
             throw failure
         }
     }
@@ -187,6 +189,8 @@ package final class DiskStore: EngineStore {
             throw MaintenanceFailure("the store could not be checked: \(error)")
         }
     }
+
+    package func requireRebuild() { deaths.requireRebuild() }
 
     package var byteCount: Int { opened.withLock { $0 }?.usedByteCount ?? 0 }
 

@@ -58,6 +58,9 @@ package protocol EngineStore: ZnodeBase {
     /// - Throws: if the store could not be checked, which does not imply corruption.
     func scrub(afterBytes: @escaping @Sendable (Int) -> Bool) throws(MaintenanceFailure) -> [String]
 
+    /// Records that the store is corrupt, so that the next start rebuilds it.
+    func requireRebuild()
+
     /// Bytes on disk.
     var byteCount: Int { get }
 

@@ -81,6 +81,9 @@ package final class SimulatedStore: EngineStore {
         }
     }
 
+    /// The simulator decides itself when a store must be rebuilt.
+    package func requireRebuild() {}
+
     package func switchToPrepared() throws(MaintenanceFailure) {
         guard !prepared.systemRows.isEmpty else { throw MaintenanceFailure("nothing is prepared") }
         base.replace(with: prepared)
