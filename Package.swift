@@ -149,7 +149,7 @@ let network: [Target] = [
         dependencies: [
             "CoreTypes", "ZooKeeperWire", "Consensus", "PeerWire", "ZnodeTree", "PosixIO", "ReplicaEngine",
             "PeerTransport", "Clustering", "ControlSocket", "HTTPPort", "TLS", "Login", "Cryptography", nioCore,
-            nioPosix, logging, system,
+            nioPosix, logging, system, deque,
         ],
         path: "Sources/Network/ZooKeeperServer", swiftSettings: standard),
 ]

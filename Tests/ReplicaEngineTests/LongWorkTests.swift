@@ -13,9 +13,10 @@ struct LongWorkTests {
     private let period: UInt64 = 5
 
     /// Opens an engine that takes no time-based checkpoint during the test.
-    private func open(after former: EngineDriver? = nil) throws(EngineError) -> EngineDriver {
+    private func open(after former: EngineDriver? = nil, stepSize: Int = 1_024) throws(EngineError) -> EngineDriver {
         var options = EngineDriver.options()
         options.checkpointIntervalMilliseconds = 24 * 3_600_000
+        options.znodeCountPerStep = stepSize
         guard let former else { return try EngineDriver(options: options) }
         return try EngineDriver(fileSystem: former.fileSystem, base: former.base, options: options)
     }
@@ -89,12 +90,12 @@ struct LongWorkTests {
             owner.submit(.create) { $0.append(createRequest: "/e/\(number)", data: nil, mode: .ephemeral) }
             if number % 100 == 99 { cluster.settle() }
         }
-        cluster.pass(milliseconds: 100)
+        func ephemeralCounts() -> [Int?] { cluster.replicas.map { $0.engine?.read { $0.ephemeralCount } } }
+        cluster.wait("the ephemerals") { ephemeralCounts() == [600, 600, 600] }
         owner.submit(.closeSession) { _ in }
         cluster.settle()
-        func ephemeralCounts() -> [Int?] { cluster.replicas.map { $0.engine?.read { $0.ephemeralCount } } }
         #expect(ephemeralCounts() == [600, 600, 600])
-        #expect(cluster.replicas.allSatisfy { $0.engine?.deferred.isPreparing == true })
+        #expect(cluster.replicas.allSatisfy { $0.engine?.deferred.isWithinSlot == true })
         // Later writes wait for the close.
         cluster[2].create("/behind")
         var seen: Set<Int?> = []
@@ -114,36 +115,68 @@ struct LongWorkTests {
         cluster.expectAgreement()
     }
 
-    @Test("a leader keeps sending heartbeats while it deletes many ephemerals, and stays the leader")
-    func keepsInTouch() throws {
-        let clock = TestReplica.Clock()
-        let cluster = try TestCluster.serving { options in
-            options.znodeCountPerStep = .max
-            options.clock = { Tick(rawValue: UInt64(clock.time.rawValue)) }
+    /// Calls `processCompletions` until no work is left, and returns how much `count` has grown in each call.
+    private func growth(of count: () -> Int, _ driver: EngineDriver) -> [Int] {
+        driver.engine.endOfInput()
+        var steps: [Int] = []
+        repeat {
+            let before = count()
+            while driver.engine.stepLogWriter() {}
+            driver.engine.processCompletions()
+            steps.append(count() - before)
+        } while driver.engine.hasDeferredWork
+        return steps
+    }
+
+    @Test("an iteration applies a fixed number of commands, however they are spread over slots", arguments: [7, 1_000])
+    func boundsCommands(slotSize: Int) throws {
+        let driver = try open(stepSize: 10)
+        driver.open(timeoutMilliseconds: 600_000)
+        for number in 1...200 {
+            driver.submit(.create) { $0.append(createRequest: "/\(number)", data: nil) }
+            if number.isMultiple(of: slotSize) { driver.engine.endBatch() }
         }
-        let leader = try #require(cluster.leader)
-        leader.create("/e")
-        for number in 0..<9_000 {
-            leader.submit(.create) { $0.append(createRequest: "/e/\(number)", data: nil, mode: .ephemeral) }
-            if number % 100 == 99 { cluster.settle() }
-        }
+        let steps = growth(of: { driver.replies.count }, driver)
+        #expect(steps.count >= 5 && steps.allSatisfy { $0 <= 42 })
+        #expect(driver.replies == Array(repeating: "executed 0", count: 200))
+        try driver.engine.close()
+    }
+
+    @Test("a close in the middle of a slot completes it, and takes a checkpoint")
+    func closesWithinSlot() throws {
+        let cluster = try TestCluster.serving { $0.znodeCountPerStep = 1 }
+        let owner = cluster[1]
+        for number in 0..<400 { owner.create("/\(number)") }
         cluster.settle()
-        leader.submit(.closeSession) { _ in }
-        // Advance the clock by more than the heartbeat interval.
-        clock.time = WallClockTime(rawValue: Int64(cluster.now.rawValue) + 60_000)
-        var heartbeats = 0
-        cluster.loses = { sender, _, body in
-            if sender == leader.identity.replica, body.first == 19 { heartbeats += 1 }
-            return false
+        try #require(owner.engine?.deferred.isWithinSlot == true)
+        try owner.close()
+        try owner.start(now: cluster.now)
+        #expect(owner.engine?.replay.slotCount == 0 && owner.has("/399"))
+    }
+
+    @Test("an iteration fires a fixed number of watches, and watchers wait until all have fired")
+    func boundsEvents() throws {
+        let driver = try open(stepSize: 10)
+        driver.open(timeoutMilliseconds: 600_000)
+        let (watcher, other) = (driver.engine.makeAttachment(for: driver), driver.engine.makeAttachment(for: driver))
+        for number in 0..<1_000 {
+            let path = Array("/\(number)".utf8)
+            driver.submit(.create) { $0.append(createRequest: "/\(number)", data: nil, mode: .ephemeral) }
+            driver.settle()
+            driver.engine.watches.add(watcher, .data, path: path.span.bytes)
         }
-        cluster.settle()
-        #expect(leader.engine?.read { $0.ephemeralCount } == 0)
-        #expect(heartbeats >= 2)
-        // Simulate that the deletion took a second on every replica.
-        cluster.skip(milliseconds: 1_000)
-        cluster.pass(milliseconds: 50)
-        #expect(leader.isServing)
-        #expect(cluster.replicas.allSatisfy { $0.engine?.counters.leaderChanges == 1 })
+        driver.submit(.closeSession) { _ in }
+        let engine = driver.engine
+        func firedCount() -> Int {
+            let (left, isClosed) = (engine.watches.count(of: watcher), engine.read { $0.ephemeralCount } == 0)
+            #expect(engine.awaitsDelivery(watcher, maySetWatch: false) == (isClosed && left > 0))
+            #expect(!engine.awaitsDelivery(other, maySetWatch: false))
+            #expect(left == 0 || driver.sessionEvents.last != .closed)
+            return 1_000 - left
+        }
+        let steps = growth(of: firedCount, driver)
+        #expect(steps.reduce(0, +) == 1_000 && steps.allSatisfy { $0 <= 160 })
+        try driver.engine.close()
     }
 
     @Test("containers that become empty are deleted promptly, a few at a time")

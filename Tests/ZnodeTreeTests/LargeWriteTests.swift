@@ -15,17 +15,32 @@ private final class TreePair {
 
         init() throws { tree = try ZnodeTree.open(base) }
 
-        /// Returns the results and the notifications.
-        func apply(_ proposal: ByteBuilder) throws -> [String] {
-            let output = ApplyOutput()
-            try tree.apply(slot: tree.appliedSlot.next, proposal: proposal.bytes, into: output)
-            var lines = output.results.map { "\($0.zxid) \($0.error) \([UInt8](copying: output.body(of: $0)))" }
+        let output = ApplyOutput()
+        private var firedCount = 0
+        private var notifications: [String] = []
+
+        /// Fires the events of the commands before `end`.
+        func fire(before end: Int32) {
+            let output = output
             var fired = FiredWatches()
-            for event in output.events {
+            for event in output.events[firedCount...] where event.commandIndex < end {
                 watches.fire(event.type, path: output.path(of: event), into: &fired)
-                if !fired.isEmpty { lines.append("\(event.type) \([UInt8](copying: output.path(of: event)))") }
+                if !fired.isEmpty { notifications.append("\(event.type) \([UInt8](copying: output.path(of: event)))") }
+                firedCount += 1
             }
-            return lines + ["\(tree.nodeCount) \(tree.ephemeralCount)"]
+        }
+
+        /// Returns the slot's results, notifications and changes.
+        func endSlot() -> [String] {
+            fire(before: .max)
+            let output = output
+            let results = output.results.map { "\($0.zxid) \($0.error) \([UInt8](copying: output.body(of: $0)))" }
+            defer {
+                output.removeAll()
+                (firedCount, notifications) = (0, [])
+            }
+            let changes = (output.changes?.bytes).map { [UInt8](copying: $0.bytes) }
+            return results + notifications + ["\(tree.nodeCount) \(tree.ephemeralCount) \(changes ?? [])"]
         }
 
         func openView() {
@@ -68,10 +83,13 @@ private final class TreePair {
     private var lastSession: UInt64 = 1 << 56
     private(set) var hiddenSlotCount = 0
     private(set) var countingSlotCount = 0
+    private(set) var splitSlotCount = 0
+    private(set) var precountCount = 0
 
     init(seed: UInt64) throws {
         (whole, stepwise, random) = (try Side(), try Side(), SplitMix64(seed: seed))
         stepwise.tree.spreadLargeWrites(stepSize: 1)
+        if seed.isMultiple(of: 3) { for side in [whole, stepwise] { side.output.changes = ChangeRecorder() } }
     }
 
     private func draw(_ count: Int) -> Int { Int.random(in: 0..<count, using: &random) }
@@ -107,6 +125,21 @@ private final class TreePair {
         }
     }
 
+    /// A multi that creates quotas again, between other operations.
+    private func drawNewQuotas(into body: ByteBuilder) {
+        for _ in 0...draw(3) {
+            let (part, path) = (ByteBuilder(), "/zookeeper/quota" + ["/a", "/a/b"][draw(2)] + "/zookeeper_stats")
+            MultiHeader(operation: .tryRemove, error: .ok).encode(into: body)
+            body.append(deleteRequest: path, version: -1)
+            MultiHeader(operation: .create, error: .ok).encode(into: body)
+            body.append(createRequest: path, data: nil, mode: draw(8) == 0 ? .ephemeral : .persistent)
+            guard draw(2) == 0 else { continue }
+            MultiHeader(operation: drawOperation(into: part), error: .ok).encode(into: body)
+            body.append(part.bytes)
+        }
+        MultiHeader.end.encode(into: body)
+    }
+
     private func drawCommand(into proposal: ByteBuilder) {
         let body = ByteBuilder()
         var kind = OpCode.multi.rawValue
@@ -118,6 +151,8 @@ private final class TreePair {
             OpenSessionBody(replica: .none, timeoutMilliseconds: 9, password: .zero, isHidden: false).append(to: body)
         } else if draw(50) == 0 {
             kind = OpCode.closeSession.rawValue
+        } else if draw(25) == 0 {
+            drawNewQuotas(into: body)
         } else if draw(4) > 0 {
             kind = drawOperation(into: body).rawValue
         } else {
@@ -145,20 +180,39 @@ private final class TreePair {
         }
     }
 
-    func step() throws {
-        let (proposal, count) = (ByteBuilder(), 1 + draw(2))
-        ProposalHeader(commandCount: UInt32(count), time: .zero, version: 2, enforcesQuotas: true).append(to: proposal)
+    /// Applies a slot in steps, with reads and background work in between.
+    private func applyStepwise(_ proposal: ByteBuilder) throws {
+        let (slot, output) = (stepwise.tree.appliedSlot.next, stepwise.output)
+        while true {
+            let done = try stepwise.tree.advance(
+                slot: slot, proposal: proposal.bytes, watches: &stepwise.watches, keepsAllEvents: output.changes != nil,
+                into: output)
+            stepwise.fire(before: done.commands.upperBound)
+            if done.isLast { return }
+            if !done.commands.isEmpty { splitSlotCount += 1 }
+            if !stepwise.tree.large.precount.isEmpty { precountCount += 1 }
+            try stepwise.tree.continueDeferredWork()
+            // The trees are equal until the first command has run.
+            guard done.commands.upperBound == 0 else { continue }
+            changeWatch()
+            let path = Array(drawPath().utf8)
+            try #require(try stepwise.read(path) == whole.read(path))
+        }
+    }
+
+    /// - Parameter version: the quotas that exist when it rises to 2 are counted at once.
+    func step(version: UInt16) throws {
+        let (proposal, count) = (ByteBuilder(), 1 + draw(draw(8) == 0 ? 8 : 2))
+        ProposalHeader(commandCount: UInt32(count), time: .zero, version: version, enforcesQuotas: true)
+            .append(to: proposal)
         for _ in 0..<count { drawCommand(into: proposal) }
         changeWatch()
-        // Applying a proposal without its preparation must be correct too.
-        while !stepwise.tree.prepare(proposal.bytes, watches: &stepwise.watches, keepsAllEvents: false), draw(12) > 0 {
-            try stepwise.tree.continueDeferredWork()
-            changeWatch()
-        }
         if draw(2) == 0 { stepwise.tree.prefetch(proposal.bytes) }
         if !stepwise.tree.large.cleanup.isEmpty { hiddenSlotCount += 1 }
         if stepwise.tree.large.count != nil { countingSlotCount += 1 }
-        try #require(try stepwise.apply(proposal) == whole.apply(proposal))
+        try applyStepwise(proposal)
+        try whole.tree.apply(slot: whole.tree.appliedSlot.next, proposal: proposal.bytes, into: whole.output)
+        try #require(stepwise.endSlot() == whole.endSlot())
         if draw(3) == 0 { try stepwise.tree.continueDeferredWork() }
         let path = Array((draw(40) == 0 ? drawQuotaPath() : drawPath()).utf8)
         try #require(try stepwise.read(path) == whole.read(path))
@@ -185,8 +239,9 @@ struct LargeWriteTests {
     @Test("results, notifications, reads, views and checkpoints do not depend on the steps", arguments: 1...6)
     func equivalence(seed: Int) throws {
         let pair = try TreePair(seed: UInt64(seed))
-        for _ in 0..<3_000 { try pair.step() }
+        for number in 0..<3_000 { try pair.step(version: number < 300 ? 1 : 2) }
         #expect(pair.hiddenSlotCount > 50 && pair.countingSlotCount > 50)
+        #expect(pair.splitSlotCount > 50 && pair.precountCount > 10)
     }
 
     /// A tree with a step size of 10, and a checkpoint with 1,000 ephemerals under `/a`.
@@ -202,16 +257,65 @@ struct LargeWriteTests {
         return driver
     }
 
+    /// Applies a slot of commands of the driver's session, and returns the cost of each step.
+    @discardableResult
+    private func advance(_ driver: TreeDriver, _ commands: [(CommandHeader, ByteBuilder)]) throws -> [Int] {
+        let (proposal, output, slot) = (ByteBuilder(), ApplyOutput(), driver.tree.appliedSlot.next)
+        ProposalHeader(commandCount: UInt32(commands.count), time: .zero, version: 2).append(to: proposal)
+        for (header, body) in commands {
+            CommandWriter.append(header, identities: RawSpan(), body: body.bytes, to: proposal)
+        }
+        var (watches, costs) = (WatchTable(), [Int]())
+        while driver.tree.appliedSlot < slot {
+            costs.append(
+                try driver.tree.advance(
+                    slot: slot, proposal: proposal.bytes, watches: &watches, keepsAllEvents: false, into: output
+                ).cost)
+        }
+        #expect(output.results.allSatisfy { $0.error == .ok })
+        return costs
+    }
+
+    @discardableResult
+    private func expire(_ driver: TreeDriver) throws -> [Int] {
+        let header = CommandHeader(.expireSession, session: driver.session, attachment: driver.attachment)
+        return try advance(
+            driver, [(CommandHeader(.noOp, session: .none, attachment: .none), ByteBuilder()), (header, ByteBuilder())])
+    }
+
+    /// Applies one multi for each list of paths to create.
+    private func create(_ driver: TreeDriver, _ lists: [[String]]) throws -> [Int] {
+        var sequence = driver.tree.session(driver.session)?.nextSequence ?? 0
+        let commands = lists.map { paths in
+            let body = ByteBuilder()
+            for path in paths {
+                MultiHeader(operation: .create, error: .ok).encode(into: body)
+                body.append(createRequest: path, data: nil)
+            }
+            MultiHeader.end.encode(into: body)
+            defer { sequence += 1 }
+            let (kind, session) = (OpCode.multi.rawValue, driver.session)
+            return (
+                CommandHeader(kind: kind, session: session, attachment: driver.attachment, sequence: sequence), body
+            )
+        }
+        return try advance(driver, commands)
+    }
+
+    private func quota(_ path: String) -> [String] {
+        ["", "/zookeeper_limits", "/zookeeper_stats"].map { "/zookeeper/quota\(path)\($0)" }
+    }
+
+    @Test("a slot of many commands runs in steps of a fixed cost")
+    func slotSteps() throws {
+        let costs = try create(try makeDriver(), (0..<100).map { ["/b\($0)", "/c\($0)", "/d\($0)"] })
+        #expect(costs == Array(repeating: 40, count: 10))
+    }
+
     @Test("ending a session changes one row, and each step of the clean-up changes a fixed number")
     func sessionSteps() throws {
-        let (driver, proposal) = (try makeDriver(), ByteBuilder())
-        let header = CommandHeader(.expireSession, session: driver.session, attachment: driver.attachment)
-        ProposalHeader(commandCount: 1, time: .zero).append(to: proposal)
-        CommandWriter.append(header, identities: RawSpan(), body: RawSpan(), to: proposal)
-        var (watches, stepCount) = (WatchTable(), 1)
-        while !driver.tree.prepare(proposal.bytes, watches: &watches, keepsAllEvents: false) { stepCount += 1 }
-        #expect(stepCount == 7)
-        try driver.apply(header, body: ByteBuilder())
+        let driver = try makeDriver()
+        #expect(try expire(driver) == [1, 0, 0, 0, 0, 0, 1])
         #expect(try driver.stat("/a").numChildren == 0)
         #expect(throws: TreeFailure.refused(.noNode)) { try driver.stat("/a/999") }
         var rowCounts: [Int] = []
@@ -222,17 +326,21 @@ struct LargeWriteTests {
         #expect(rowCounts == Array(stride(from: 1, to: 1_000, by: 10)))
     }
 
+    @Test("a session that owns a quota's znode ends in steps too")
+    func sessionWithQuota() throws {
+        let driver = try makeDriver()
+        for path in quota("/a") { _ = try driver.create(path, path.hasSuffix("stats") ? .ephemeral : .persistent) }
+        let costs = try expire(driver)
+        #expect(costs.count > 100 && costs.allSatisfy { $0 <= 1 })
+        #expect(try driver.stat("/zookeeper/quota/a").numChildren == 1)
+    }
+
     @Test("a view lists an ended session's ephemerals after another reader has skipped them")
     func viewAfterListing() throws {
-        let (driver, proposal, path) = (try makeDriver(), ByteBuilder(), Array("/a".utf8))
+        let (driver, path) = (try makeDriver(), Array("/a".utf8))
         _ = try driver.create("/a/z")
         let view = driver.tree.openView(until: Tick(rawValue: 1), byteCountMax: .max)
-        let header = CommandHeader(.expireSession, session: driver.session, attachment: driver.attachment)
-        ProposalHeader(commandCount: 1, time: .zero).append(to: proposal)
-        CommandWriter.append(header, identities: RawSpan(), body: RawSpan(), to: proposal)
-        var watches = WatchTable()
-        while !driver.tree.prepare(proposal.bytes, watches: &watches, keepsAllEvents: true) {}
-        try driver.apply(header, body: ByteBuilder())
+        try expire(driver)
         let parent = try driver.tree.znode(at: path.span.bytes)
         try driver.tree.forEachChild(of: #require(parent), after: []) { _ in true }
         let page = try driver.tree.children(of: path.span.bytes, ChildRange(), in: view, identities: RawSpan())
@@ -242,7 +350,7 @@ struct LargeWriteTests {
     @Test("each step of a quota count visits a fixed number of znodes")
     func quotaSteps() throws {
         let driver = try makeDriver()
-        for name in ["", "/zookeeper_limits", "/zookeeper_stats"] { _ = try driver.create("/zookeeper/quota/a\(name)") }
+        #expect(try create(driver, [quota("/a")]).count == 1)
         var stepCount = 0
         while driver.tree.hasDeferredWork {
             stepCount += 1
@@ -250,5 +358,14 @@ struct LargeWriteTests {
         }
         #expect(stepCount == 101)
         #expect(try driver.data("/zookeeper/quota/a/zookeeper_stats") == Array("count=1001,bytes=1001".utf8))
+    }
+
+    @Test("a multi that needs the usage of its own quota waits for a count in steps")
+    func precountSteps() throws {
+        let driver = try makeDriver()
+        let costs = try create(driver, [["/a/new"] + quota("/a") + quota("/b")])
+        #expect(costs.count > 100 && costs.allSatisfy { $0 < 40 })
+        #expect(driver.tree.hasDeferredWork == false)
+        #expect(try driver.data("/zookeeper/quota/a/zookeeper_stats") == Array("count=1002,bytes=1001".utf8))
     }
 }

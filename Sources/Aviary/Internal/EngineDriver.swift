@@ -251,6 +251,7 @@ final class EngineDriver: @unchecked Sendable {
     }
 
     private func closeEngine() {
+        while engine.isDeliveryPaused, engine.stopReason == nil { runIteration(writesLog: false) }
         runIteration(writesLog: false)
         if let replica {
             leaveCluster(replica.member)
@@ -332,8 +333,9 @@ final class EngineDriver: @unchecked Sendable {
         seenEvents.store(wake.eventCount, ordering: .relaxed)
         replica?.takeMessages()
         (isFirstSlot, openCommandCount) = (true, 0)
-        var writeCount = drainMailbox(awaiting: 0)
-        if gathers, releasedCount > 0 { writeCount += gather(releasedCount - writeCount) }
+        // A job may set a watch.
+        var writeCount = engine.isDeliveryPaused ? 0 : drainMailbox(awaiting: 0)
+        if gathers, releasedCount > 0, !engine.hasDeferredWork { writeCount += gather(releasedCount - writeCount) }
         engine.endOfInput(writesLog: writesLog && isDiskFast)
         engine.processCompletions()
         if gateway.resubmitPending(with: engine) { engine.endOfInput() }

@@ -157,13 +157,6 @@ extension ConsensusReplica {
 
     // MARK: Heartbeats
 
-    /// Sends the heartbeats that are due while the leader is too busy to reach its next tick.
-    package mutating func sendDueHeartbeats(at tick: Tick, into effects: inout Effects) {
-        guard role == .leader, peers.count > 1, tick >= leadership.heartbeatDeadline else { return }
-        sendHeartbeats(into: &effects)
-        leadership.heartbeatDeadline = tick.adding(milliseconds: configuration.heartbeatMilliseconds)
-    }
-
     /// Starts a new round by sending a heartbeat to every peer.
     mutating func sendHeartbeats(into effects: inout Effects) {
         leadership.round += 1

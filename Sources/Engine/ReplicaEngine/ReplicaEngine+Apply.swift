@@ -65,28 +65,35 @@ extension ReplicaEngine {
     /// Applies all slots known to be chosen before a read, because another client may already have seen their results.
     package func catchUpForReads() { applyChosen() }
 
-    /// Applies chosen slots in order, and delivers their results.
-    func applyChosen() {
-        guard appliedSlot < chosenSlot, stopReason == nil else { return }
+    /// Applies chosen slots in order, and delivers their results. After a fixed amount of work, it leaves the rest to the
+    /// next wake-up.
+    func applyChosen(through last: Slot = Slot(rawValue: .max)) {
+        guard appliedSlot < chosenSlot || delivery.isPaused, !deferred.hasYielded, stopReason == nil else { return }
         let before = appliedSlot
         notifyPeersFirst()
         reads.loadPending(through: chosenSlot, self)
-        while appliedSlot < chosenSlot, stopReason == nil, mayApply {
+        delivery.renewBudget(stepCost: deferred.costMax)
+        var hasWorked = delivery.isPaused
+        if hasWorked { deliver(observer) }
+        var cost = 0
+        while appliedSlot < min(chosenSlot, last), !deferred.hasYielded, stopReason == nil, mayApply {
+            guard cost < deferred.costMax, deferred.isWithinSlot || !isReadAwaitingQuota else {
+                deferred.yield(self)
+                break
+            }
             let slot = appliedSlot.next
             if let held = pending[slot], held.batch != nil || held.value.kind == .noOp {
-                guard isReady(held.batch) else { break }
-                apply(slot, held.batch, held.sequence)
+                cost += apply(slot, held.batch, held.sequence)
             } else if !consensus.isDamaged(slot), let (entry, batch) = readChosen(slot) {
-                guard isReady(batch) else { break }
-                apply(slot, entry.byteCount == 0 ? nil : batch, log.lastSequence)
+                cost += apply(slot, entry.byteCount == 0 ? nil : batch, log.lastSequence)
             } else {
                 reportDamage(of: slot)
                 break
             }
+            hasWorked = true
         }
-        guard appliedSlot > before else { return }
-        step { $0.applied(through: appliedSlot, into: &$1) }
-        for gateway in gateways.all { gateway.batchEnded() }
+        if appliedSlot > before { step { $0.applied(through: appliedSlot, into: &$1) } }
+        if hasWorked { for gateway in gateways.all { gateway.batchEnded() } }
     }
 
     /// On the leader, tells the peers which slots are chosen before the leader responds to its own clients, if any peer
@@ -109,137 +116,96 @@ extension ReplicaEngine {
         step { $0.damaged(SlotRange(first: slot, last: slot), into: &$1) }
     }
 
-    /// A follower stops applying when its delta reaches the limit. A leader keeps applying, but stops proposing
+    /// A follower begins no slot while its delta is at the limit. A leader keeps applying, but stops proposing
     /// (`hasRoom`). No replica applies to a store that is about to be replaced.
     private var mayApply: Bool {
         if receiver.blocksApply { return false }
-        return isLeading || !checkpointer.schedule.mustWait(options) && !checkpointer.schedule.isStuck(options)
+        if isLeading || deferred.isWithinSlot { return true }
+        return !checkpointer.schedule.mustWait(options) && !checkpointer.schedule.isStuck(options)
     }
 
-    /// Whether the next slot can be applied now. The reads that must precede it run first, because they can set watches
-    /// that its preparation must know.
-    private func isReady(_ batch: ProposalBatch?) -> Bool {
-        if let batch { barriers.release(before: batch, self) }
-        return deferred.isReady(batch, self)
-    }
-
-    private func apply(_ slot: Slot, _ batch: ProposalBatch?, _ sequence: LogSequence) {
+    /// Does the next step of a slot, which for most slots is the only one.
+    ///
+    /// - Returns: the cost of the step.
+    private func apply(_ slot: Slot, _ batch: ProposalBatch?, _ sequence: LogSequence) -> Int {
         invariant(slot <= chosenSlot && slot == pending.base.next, "a slot is applied out of order or unchosen")
+        let (bytes, isContinued) = (batch?.bytes ?? noBytes, deferred.isWithinSlot)
+        guard isContinued || begin(slot, batch), let done = execute(slot, bytes) else { return 0 }
+        let observer = observer
+        observer?.executed(done.commands, of: bytes.bytes, output: output)
+        if done.isLast { end(slot, batch, sequence, observer) }
+        delivery.lastCommandIndex = done.commands.upperBound - 1
+        deliver(observer)
+        if !done.isLast, !deferred.hasYielded { deferred.yield(self) }
+        // A checkpoint that has waited starts before the next slot can be split too.
+        if done.isLast, isContinued { checkpointer.startDueWork(self) }
+        return 1 + done.cost
+    }
+
+    private func begin(_ slot: Slot, _ batch: ProposalBatch?) -> Bool {
         let bytes = batch?.bytes ?? noBytes
-        if let refusal = options.refusal(of: bytes.bytes, in: slot) { return stop(refusal) }
-        let output = output
+        if let refusal = options.refusal(of: bytes.bytes, in: slot) {
+            stop(refusal)
+            return false
+        }
+        if let batch { barriers.release(before: batch, self) }
         output.removeAll()
-        output.keepsEvents = !inPlace(&watches) { $0.isEmpty } || keepsAllEvents
+        delivery.reset()
         let isTimed = batch?.hidesReplayTime != true && checkpointer.schedule.isWorthTiming(bytes: bytes.count)
-        let start = isTimed ? options.applyClock() : 0
-        let (newestFirstSlot, version): (Slot, UInt16)
-        var serverChangeCount = 0
+        deferred.slotNanoseconds = isTimed ? 0 : nil
+        return true
+    }
+
+    /// Returns nil if the store has failed.
+    private func execute(_ slot: Slot, _ bytes: ByteBuilder) -> ApplyStep? {
+        let (output, keepsAllEvents) = (output, keepsAllEvents)
+        output.keepsEvents = !inPlace(&watches) { $0.isEmpty } || keepsAllEvents
+        let start = deferred.slotNanoseconds == nil ? 0 : options.applyClock()
+        defer { deferred.slotNanoseconds? += options.applyClock() - start }
         do throws(StorageFault) {
-            let (deltaByteCount, firstSlot, commandVersion) = try shared.withLock { tree throws(StorageFault) in
-                try tree.apply(slot: slot, proposal: bytes.bytes, into: output)
+            return try shared.withLock { tree throws(StorageFault) in
+                let done = try tree.advance(
+                    slot: slot, proposal: bytes.bytes, watches: &watches,
+                    keepsAllEvents: keepsAllEvents || output.changes != nil, into: output)
                 appliedZxid = tree.lastZxid
-                serverChangeCount = tree.serverChangeCount
                 deferred.note(tree)
-                return (tree.limitedByteCount, tree.membershipFirstSlot, tree.commandVersion)
+                return done
             }
-            (newestFirstSlot, version) = (firstSlot, commandVersion)
-            checkpointer.schedule.noteApplied(
-                commands: batch?.commandCount ?? 1, bytes: bytes.count, deltaByteCount: deltaByteCount,
-                nanoseconds: isTimed ? options.applyClock() - start : nil)
         } catch {
             storeFailed("reading the store failed while applying slot \(slot.rawValue): \(error)")
-            return
+            return nil
         }
+    }
+
+    /// Records that all commands of a slot are executed.
+    private func end(_ slot: Slot, _ batch: ProposalBatch?, _ sequence: LogSequence, _ observer: (any ApplyObserver)?) {
+        let (bytes, output) = (batch?.bytes ?? noBytes, output)
+        let (deltaByteCount, firstSlot, listChangeCount, version) = shared.withLock {
+            ($0.limitedByteCount, $0.membershipFirstSlot, $0.serverChangeCount, $0.commandVersion)
+        }
+        checkpointer.schedule.noteApplied(
+            commands: batch?.commandCount ?? 1, bytes: bytes.count, deltaByteCount: deltaByteCount,
+            nanoseconds: deferred.slotNanoseconds)
         pending.removeFirst()
         appliedSlot = slot
         appliedSequence = max(appliedSequence, sequence)
-        membership.applied(slot, firstSlot: newestFirstSlot, listChangeCount: serverChangeCount, self)
+        membership.applied(slot, firstSlot: firstSlot, listChangeCount: listChangeCount, self)
         followCommandVersion(version, since: slot)
         if let excess = output.exceededQuota, isProposing { notices.append(excess, now: now) }
         counters.commands += UInt64(output.executedCount)
         journal?.record(slot, lastZxid: appliedZxid, output)
         observer?.applied(slot, proposal: bytes.bytes, lastZxid: appliedZxid, output: output)
-        deliver()
         if let batch { recycle(batch) }
+    }
+
+    private func deliver(_ observer: (any ApplyObserver)?) {
+        guard delivery.run(after: observer, self) else { return deferred.yield(self) }
+        guard !deferred.isWithinSlot else { return }
         if isClustered {
             forwarder.releaseCompleted(self)
-            digests.applied(slot, self)
+            digests.applied(appliedSlot, self)
         }
         barriers.release(self)
-    }
-
-    /// Delivers each command's watch events, result and session events. Afterwards, the gateways may execute reads.
-    ///
-    /// This order gives two guarantees:
-    /// - A connection receives messages in zxid order. Commands are processed in that order, so a watch event follows
-    ///   the replies to all earlier commands, and precedes the reply to the command that caused it.
-    /// - No event follows a reply that shows its change. A command's reply shows only that command, whose events were
-    ///   already sent. A read sees the whole applied slot, so no read runs and no watch is set until `slotEnded`, when
-    ///   all events of the slot have been sent. For the same reason, a watch never fires for a change that its own read
-    ///   saw.
-    private func deliver() {
-        let output = output
-        // There are no events if no watches are set.
-        let eventCount = output.events.count
-        let sessionCount = output.sessionEvents.count
-        var event = 0
-        var session = 0
-        // Cache the gateway: results of one attachment are usually consecutive, and each lookup costs a retain.
-        var (attachment, gateway) = (AttachmentID.none, gateways[.none])
-        for result in output.results {
-            while session < sessionCount, output.sessionEvents[session].commandIndex < result.commandIndex {
-                if event < eventCount { fire(from: &event, through: output.sessionEvents[session].commandIndex) }
-                sessions.follow(output.sessionEvents[session], self)
-                session += 1
-            }
-            if event < eventCount { fire(from: &event, through: result.commandIndex) }
-            count(result.outcome)
-            if result.attachment != attachment {
-                (attachment, gateway) = (result.attachment, gateways[result.attachment])
-            }
-            guard gateway != nil, !isClustered || forwarder.completes(result) else { continue }
-            gateway?.commandApplied(result, body: output.body(of: result))
-        }
-        for rest in output.sessionEvents[session...] {
-            if event < eventCount { fire(from: &event, through: rest.commandIndex) }
-            sessions.follow(rest, self)
-        }
-        if event < eventCount { fire(from: &event, through: .max) }
-        guard isSlotEndAwaited else { return }
-        isSlotEndAwaited = false
-        for gateway in gateways.all { gateway.slotEnded() }
-    }
-
-    /// Fires the events from index `next` on, up to and including those of the command at `commandIndex`.
-    private func fire(from next: inout Int, through commandIndex: Int32) {
-        let output = output
-        while next < output.events.count, output.events[next].commandIndex <= commandIndex {
-            fire(output.events[next])
-            next += 1
-            if next % 4_096 == 0 { sender.sendDueHeartbeats(self) }
-        }
-    }
-
-    private func count(_ outcome: CommandOutcome) {
-        if case .repeated = outcome { counters.repeatedCommands += 1 }
-        if case .gap = outcome { counters.refusedGaps += 1 }
-    }
-
-    private func fire(_ event: TreeEvent) {
-        let output = output
-        let path = output.path(of: event)
-        watches.fire(event.type, path: path, into: &fired)
-        guard !fired.isEmpty else { return }
-        // The gateways use the ACL to decide which watchers may see the event. If ACL checks are skipped, they get an
-        // empty ACL, which lets every watcher see it.
-        let acl = output.acl(of: event)
-        let checkedByteCount = acl.byteCount > 0 && skipsACLs ? 0 : acl.byteCount
-        for index in gateways.all.indices {
-            let watchers = fired.watchers.filter { Int($0.rawValue & 3) == index }
-            guard !watchers.isEmpty else { continue }
-            gateways.all[index].watchFired(
-                event, path: path, acl: acl.extracting(first: checkedByteCount), watchers: watchers)
-        }
     }
 
     /// Keeps a batch for reuse, unless the forwarder or a record that waits for the log still holds it.
@@ -265,6 +231,7 @@ extension ReplicaEngine {
         (appliedSlot, chosenSlot) = (slot, max(chosenSlot, slot))
         membership.readList(self)
         reportedDamage = nil
+        delivery.reset()
         pending.skip(through: slot)
         journal?.skip(to: JournalPosition(slot: slot, zxid: appliedZxid))
         barriers.removeAll()

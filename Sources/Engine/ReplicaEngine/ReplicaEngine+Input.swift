@@ -130,7 +130,7 @@ extension ReplicaEngine {
         if isClustered {
             let batchNumber = followsCommands ? proposals.lastNumber : 0
             barriers.add(attachment, token: token, afterBatch: batchNumber, mayUseLease: mayUseLease)
-        } else if proposals.isEmpty && pending.isEmpty {
+        } else if proposals.isEmpty && pending.isEmpty && !delivery.isPaused {
             gateways[attachment]?.barrierReached(attachment, token: token)
         } else {
             // The barrier must wait for the last command accepted so far. Batches get consecutive slots in order, so
@@ -269,10 +269,6 @@ extension ReplicaEngine {
     }
 
     private func take(_ header: CommandHeader, identities: RawSpan, body: RawSpan) {
-        // Only the first command of a slot can be prepared in steps.
-        if header.endsSession, shared.withLock({ $0.ephemeralCount(of: header.session) }) > options.znodeCountPerStep {
-            closeCurrent()
-        }
         if isClustered, header.isDecision {
             let byteCount = CommandHeader.encodedByteCount + body.byteCount
             if !decisions.hasRoom(commandByteCount: byteCount) { closeDecisions() }

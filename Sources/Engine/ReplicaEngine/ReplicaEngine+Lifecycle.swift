@@ -100,6 +100,7 @@ extension ReplicaEngine {
     /// - Throws: the reason why the shutdown was not clean. No acknowledged write is lost in that case.
     package func close() throws(EngineError) {
         finishInFlight()
+        finishBegunSlot()
         prefetcher.stop()
         reads.stop()
         shared.endLoads()
@@ -148,6 +149,15 @@ extension ReplicaEngine {
         }
     }
 
+    /// Completes a slot that is partly applied or delivered, so that the final checkpoint can hold it.
+    private func finishBegunSlot() {
+        let slot = begunSlot
+        while deferred.hasYielded, stopReason == nil, !isInstalling {
+            deferred.step(self)
+            applyChosen(through: slot)
+        }
+    }
+
     /// Whether shutdown still has work to wait for. Shutdown never waits for a peer: a replica syncs its own log,
     /// and also completes its proposals if it needs no other voter to choose them.
     private var isWorkInFlight: Bool {
@@ -159,6 +169,7 @@ extension ReplicaEngine {
     private func lastCheckpoint() -> String? {
         do throws(MaintenanceFailure) {
             guard appliedSlot > checkpointer.schedule.checkpointSlot else { return nil }
+            guard !deferred.isWithinSlot else { return "a slot is partly applied; the next start will replay it" }
             guard isAppliedDurable else {
                 return "cannot write the transaction log; the next start will fetch the missing slots"
             }

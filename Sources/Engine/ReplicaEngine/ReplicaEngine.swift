@@ -62,7 +62,6 @@ package final class ReplicaEngine {
     /// Do not add a `didSet` observer: the gateways are in other modules, and would then copy the whole table for each
     /// watch.
     @safe @exclusivity(unchecked) package var watches = WatchTable()
-    var fired = FiredWatches()
     /// Set by a gateway that has a read queued after a delivered result, and so needs the `slotEnded` call.
     @safe @exclusivity(unchecked) package var isSlotEndAwaited = false
 
@@ -120,6 +119,7 @@ package final class ReplicaEngine {
     let barriers: Barriers
     let checkpointer: Checkpointer
     let deferred: DeferredWork
+    let delivery = Delivery()
     let membership: MembershipRecord
     let admission = Admission()
     let reports = ProgressReports()
@@ -183,7 +183,6 @@ package final class ReplicaEngine {
         openTick = parts.now
         lastStamp = parts.lastStamp
         shared.withLock { deferred.adopt(&$0, stepSize: options.znodeCountPerStep) }
-        output.onLongWork = { [unowned self] in sender.sendDueHeartbeats(self) }
     }
 
     /// Gives consensus one input, and carries out the effects.

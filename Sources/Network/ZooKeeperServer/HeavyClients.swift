@@ -1,5 +1,7 @@
+import CoreTypes
 import NIOCore
 import ReplicaEngine
+import ZooKeeperWire
 
 /// Resumes the connections with expensive requests one at a time, and lets the event loop serve all other sockets in between.
 ///
@@ -11,6 +13,8 @@ final class HeavyClients {
     private var awaitingScan: [ClientConnection] = []
     /// The connection that may start the next large read.
     private var admitted: ClientConnection?
+    /// The connection whose large linearizable read is next.
+    private var awaitingBarrier: ClientConnection?
     private var isScheduled = false
     @exclusivity(unchecked) var share = FairShare()
 
@@ -24,13 +28,29 @@ final class HeavyClients {
         schedule(server)
     }
 
-    func awaitScan(_ connection: ClientConnection) {
-        if !exchange(&connection.isQueued, with: true) { awaitingScan.append(connection) }
+    /// Whether a read is large and must wait, so that only one view of the tree exists at a time. If so, this arranges
+    /// for the connection to resume.
+    func postponesLargeRead(_ operation: OpCode, _ body: RawSpan, of connection: ClientConnection) -> Bool {
+        let isQueued = isBusy(connection.server) || !awaitingScan.isEmpty && admitted !== connection
+        // A read that has waited for an earlier request must take its view at once, and so cannot queue any more.
+        let followsRequest = inPlace(&connection.machine) { $0.outstandingCount } > 0 && operation != .changePage
+        let needsBarrier = inPlace(&connection.machine) { $0.readsAreLinearizable }
+        guard isQueued || followsRequest || needsBarrier, LargeRead.isLarge(operation, body: body, on: connection)
+        else { return false }
+        if followsRequest {
+            add(connection, connection.server)
+        } else if isQueued {
+            if !exchange(&connection.isQueued, with: true) { awaitingScan.append(connection) }
+        } else {
+            awaitingBarrier = connection
+        }
+        return followsRequest || isQueued
     }
 
-    /// Whether a new large read must wait for others.
-    func isScanQueued(before connection: ClientConnection) -> Bool {
-        connection.engine.reads.isScanning || !awaitingScan.isEmpty && admitted !== connection
+    /// Whether a large read is running, or waits only for its barrier.
+    private func isBusy(_ server: ZooKeeperServer) -> Bool {
+        if awaitingBarrier?.kept.count == 0 || awaitingBarrier?.machine.phase != .served { awaitingBarrier = nil }
+        return server.engine.reads.isScanning || awaitingBarrier != nil
     }
 
     func schedule(_ server: ZooKeeperServer) {
@@ -39,9 +59,7 @@ final class HeavyClients {
         server.eventLoop.assumeIsolated().scheduleTask(in: Self.pause) { self.resumeNext(server) }
     }
 
-    private func isScanDue(_ server: ZooKeeperServer) -> Bool {
-        !awaitingScan.isEmpty && !server.engine.reads.isScanning
-    }
+    private func isScanDue(_ server: ZooKeeperServer) -> Bool { !awaitingScan.isEmpty && !isBusy(server) }
 
     private func resumeNext(_ server: ZooKeeperServer) {
         guard server.engine.stopReason == nil else { return (ready, awaitingScan) = ([], []) }

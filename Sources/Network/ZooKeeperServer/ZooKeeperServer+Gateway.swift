@@ -35,6 +35,10 @@ extension ZooKeeperServer: ClientGateway {
         resuming.removeAll(keepingCapacity: true)
     }
 
+    package var hasReadAwaitingQuota: Bool {
+        connections.all.contains { $0.kept.count > 0 && $0.kept.withBytes(engine.shouldPostpone) }
+    }
+
     package func barrierReached(_ attachment: AttachmentID, token: UInt64) {
         connection(of: attachment)?.reached(token: token)
     }

@@ -280,6 +280,7 @@ package final class ZooKeeperServer {
         asOneTurn {
             engine.tick(now: Tick(rawValue: UInt64(now / 1_000_000)))
             readOnlyMode?.update(self)
+            heavyClients.schedule(self)
             guard now >= connectionCheckAt else { return }
             connectionCheckAt = now + Self.connectionCheckNanoseconds
             activity.note(statistics, at: now)

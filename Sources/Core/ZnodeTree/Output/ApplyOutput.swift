@@ -24,9 +24,6 @@ package final class ApplyOutput {
     /// The reply bodies, and the paths and ACLs of the events.
     package let bytes = ByteBuilder(capacity: 64 * 1_024)
 
-    /// Called periodically during a long operation, such as ending a session with very many ephemerals.
-    package var onLongWork: () -> Void = {}
-
     /// The offset at which the current command's reply body starts.
     @safe @exclusivity(unchecked) var bodyOffset = 0
 

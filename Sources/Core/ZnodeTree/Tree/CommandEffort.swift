@@ -3,28 +3,20 @@
 /// so all replicas reject the same commands.
 struct CommandEffort {
     /// The number of znodes counted for new quotas.
-    private var countedCount: UInt64 = 0
-    /// The number of znodes visited since the last call of `ApplyOutput.onLongWork`.
-    private var steppedCount = 0
+    private(set) var countedCount: UInt64 = 0
     /// The number of znodes removed by recursive deletes, and the total size of their paths.
     var removedCount = 0
     var removedByteCount = 0
 
-    private static let stepCount = 4_096
-
     var hasCounted: Bool { countedCount > 0 }
 
+    /// The number of znodes that one command may count in a tree of `treeCount` znodes.
+    static func countMax(of treeCount: UInt64) -> UInt64 { max(3 * treeCount, 100_000) }
+
     /// Records that `znodeCount` more znodes were counted for a new quota. Returns false once the command has exceeded
-    /// its budget: three times the number of znodes in the tree, but at least 100,000.
+    /// `countMax`.
     mutating func count(_ znodeCount: UInt64, of treeCount: UInt64) -> Bool {
         countedCount += znodeCount
-        return countedCount <= max(3 * treeCount, 100_000)
-    }
-
-    mutating func step(_ znodeCount: Int, _ output: ApplyOutput) {
-        steppedCount += znodeCount
-        guard steppedCount >= Self.stepCount else { return }
-        steppedCount = 0
-        output.onLongWork()
+        return countedCount <= Self.countMax(of: treeCount)
     }
 }

@@ -15,14 +15,33 @@ struct OwnedPathTable {
         fileprivate var index: Int
     }
 
-    private struct Entry {
+    fileprivate struct Entry {
         var node: NodeID
         var path: [UInt8]
         var next: Int
         var previous: Int
     }
 
-    private var entries: [Entry] = []
+    /// An array in blocks, so that neither growth nor a change after a copy has to copy all entries.
+    fileprivate struct Entries {
+        private var blocks: [[Entry]] = []
+        private(set) var count = 0
+
+        private static let blockSize = 1_024
+
+        subscript(index: Int) -> Entry {
+            get { blocks[index / Self.blockSize][index % Self.blockSize] }
+            _modify { yield &blocks[index / Self.blockSize][index % Self.blockSize] }
+        }
+
+        mutating func append(_ entry: Entry) {
+            if count.isMultiple(of: Self.blockSize) { blocks.append([]) }
+            blocks[blocks.count - 1].append(entry)
+            count += 1
+        }
+    }
+
+    private var entries = Entries()
     private var free: [Int] = []
     private var indexes = NumberTable()
 
@@ -64,7 +83,7 @@ struct OwnedPathTable {
     func forEach(from place: Int, placeCount: Int, _ body: (_ node: NodeID, _ path: [UInt8]) -> Void) -> Int? {
         let end = min(place + placeCount, entries.count)
         guard place < end else { return nil }
-        for entry in entries[place..<end] where !entry.path.isEmpty { body(entry.node, entry.path) }
+        for index in place..<end where !entries[index].path.isEmpty { body(entries[index].node, entries[index].path) }
         return end < entries.count ? end : nil
     }
 
@@ -77,6 +96,8 @@ struct OwnedPathTable {
         return index < 0 ? nil : (Place(index: index), entries[index].path)
     }
 
+    func paths(in list: List) -> OwnedPaths { OwnedPaths(entries: entries, index: list.first) }
+
     /// Calls `body` with the znodes of a list in order.
     func forEach(_ list: List, _ body: (_ node: NodeID, _ path: [UInt8]) -> Void) {
         var index = list.first
@@ -84,5 +105,18 @@ struct OwnedPathTable {
             body(entries[index].node, entries[index].path)
             index = entries[index].next
         }
+    }
+}
+
+/// The paths that one owner had at one time, in creation order.
+package struct OwnedPaths: Sequence, IteratorProtocol, Sendable {
+    fileprivate let entries: OwnedPathTable.Entries
+    fileprivate var index: Int
+
+    package mutating func next() -> [UInt8]? {
+        guard index >= 0 else { return nil }
+        let entry = entries[index]
+        index = entry.next
+        return entry.path
     }
 }

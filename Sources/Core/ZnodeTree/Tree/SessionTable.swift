@@ -88,6 +88,10 @@ struct SessionTable {
         return list
     }
 
+    func paths(of session: SessionID) -> OwnedPaths {
+        ephemerals.paths(in: index(of: session).map { records[$0].ephemerals } ?? OwnedPathTable.List())
+    }
+
     /// Returns the session's ephemeral after `place`, or its first ephemeral if `place` is nil. Returns nil at the end.
     func ephemeral(
         of session: SessionID, behind place: OwnedPathTable.Place?

@@ -14,41 +14,75 @@ extension ZnodeTree {
     /// - Throws: if the store could not be read. The slot then counts as not applied, but its earlier commands have
     ///   taken effect, so the tree must not be used again.
     package mutating func apply(slot: Slot, proposal: RawSpan, into output: ApplyOutput) throws(StorageFault) {
-        invariant(slot == meta.appliedSlot.next, "slot \(slot.rawValue) after \(meta.appliedSlot.rawValue)")
-        try applyCommands(proposal, output)
-        meta.appliedSlot = slot
-        if isPreparing { large.plan = nil }
-        if staleEntries.count >= Self.staleEntryCountMax {
-            refreshEntries(countMax: large.cleanup.isEmpty ? .max : 4 * Self.staleEntryCountMax)
+        invariant(!isWithinSlot, "a slot is partly applied")
+        _ = try applyCommands(slot, proposal, output, isStepwise: false) { _, _, _ throws(StorageFault) in true }
+    }
+
+    /// Does the next step of a slot, with the same overall effect as `apply`. Between two steps, the tree holds the
+    /// effects of whole commands, and may be read.
+    ///
+    /// - Parameters:
+    ///   - watches: decides which events a large write must produce, unless it `keepsAllEvents`.
+    ///   - output: the same for all steps of the slot, and unchanged between them.
+    package mutating func advance(
+        slot: Slot, proposal: RawSpan, watches: inout WatchTable, keepsAllEvents: Bool, into output: ApplyOutput
+    ) throws(StorageFault) -> ApplyStep {
+        try applyCommands(slot, proposal, output, isStepwise: true) { tree, command, index throws(StorageFault) in
+            guard tree.large.cost < tree.large.costMax else { return false }
+            return try tree.prepare(
+                command.header, proposal.extracting(command.body), index, &watches, keepsAllEvents: keepsAllEvents,
+                output)
         }
-        if dirtySessions.count >= Self.dirtySessionCountMax { refreshSessions() }
     }
 
     /// Once this many changed znodes have an out-of-date row checksum, the checksums are recomputed at the end of the
-    /// slot. This bounds the time needed to freeze the delta or compute the digest.
+    /// step. This bounds the time needed to freeze the delta or compute the digest.
     private static let staleEntryCountMax = 1_024
-    /// Once this many sessions have an out-of-date row, the rows are encoded again at the end of the slot. The limit is
+    /// Once this many sessions have an out-of-date row, the rows are encoded again at the end of the step. The limit is
     /// higher than that for znodes, because every write makes its session's row out of date again. Fewer sessions than
     /// this can keep writing between two checkpoints without any recomputation.
     private static let dirtySessionCountMax = 16_384
 
-    private mutating func applyCommands(_ proposal: RawSpan, _ output: ApplyOutput) throws(StorageFault) {
-        // A no-op that filled a gap in the log is an empty proposal.
-        guard proposal.byteCount > 0 else { return }
-        guard var reader = try? CommandReader(proposal) else { return }
-        meta.lastTime = max(meta.lastTime, reader.header.time)
-        isApplying = true
+    /// - Parameter isReady: whether a command may be executed in this step.
+    @inline(__always)
+    private mutating func applyCommands(
+        _ slot: Slot, _ proposal: RawSpan, _ output: ApplyOutput, isStepwise: Bool,
+        isReady: (inout ZnodeTree, CommandReader.Command, _ index: Int32) throws(StorageFault) -> Bool
+    ) throws(StorageFault) -> ApplyStep {
+        invariant(slot == meta.appliedSlot.next, "slot \(slot.rawValue) after \(meta.appliedSlot.rawValue)")
+        var position = large.position ?? CommandPosition()
+        let firstIndex = position.index
+        var isLast = true
+        (large.cost, large.isStepwise, isApplying) = (0, isStepwise, true)
         defer { isApplying = false }
-        adoptACLSetting(of: reader.header)
-        try enter(version: reader.header.version, output)
-        let enforcesQuotas = reader.header.enforcesQuotas
-        var commandIndex: Int32 = 0
-        while let command = try? reader.next() {
-            try apply(
-                command.header, identities: proposal.extracting(command.identities),
-                body: proposal.extracting(command.body), commandIndex, enforcesQuotas, output)
-            commandIndex &+= 1
+        // A no-op that filled a gap in the log is an empty proposal.
+        if proposal.byteCount > 0, let header = try? ProposalHeader(proposal),
+            var reader = try? CommandReader(
+                proposal, from: position.offset, count: header.commandCount - UInt32(position.index))
+        {
+            meta.lastTime = max(meta.lastTime, header.time)
+            if !isWithinSlot { adoptACLSetting(of: header) }
+            isLast = try enter(version: header.version)
+            while isLast, let command = try? reader.next() {
+                isLast = try isReady(&self, command, position.index)
+                guard isLast else { break }
+                try apply(
+                    command.header, identities: proposal.extracting(command.identities),
+                    body: proposal.extracting(command.body), position.index, header.enforcesQuotas, output)
+                large.cost += 1 + command.body.count / 1_024
+                isLast = !large.precount.isNeeded
+                guard isLast else { break }
+                if !large.precount.isEmpty { large.precount = QuotaPrecount() }
+                position = CommandPosition(offset: reader.offset, index: position.index + 1)
+            }
         }
+        large.position = isLast ? nil : position
+        if isLast { meta.appliedSlot = slot }
+        if staleEntries.count >= Self.staleEntryCountMax {
+            refreshEntries(countMax: large.cleanup.isEmpty ? .max : 4 * Self.staleEntryCountMax)
+        }
+        if dirtySessions.count >= Self.dirtySessionCountMax { refreshSessions() }
+        return ApplyStep(commands: firstIndex..<position.index, isLast: isLast, cost: large.cost)
     }
 
     private mutating func apply(
@@ -102,6 +136,8 @@ extension ZnodeTree {
             enforcesQuotas: enforcesQuotas)
         var error = ErrorCode.ok
         effort = CommandEffort()
+        large.precount.isTrial = large.isStepwise
+        defer { large.precount.isTrial = false }
         do throws(TreeFailure) {
             try execute(OpCode(rawValue: header.kind), body, context: context, output: output)
         } catch {
@@ -109,9 +145,11 @@ extension ZnodeTree {
             case .fault(let fault): throw fault
             case .refused(let code):
                 ownerChanges.removeAll(keepingCapacity: true)
+                if large.precount.isNeeded { return }
                 return finish(header, index, commandIndex, error: code, output)
             }
         }
+        invariant(!large.precount.isNeeded, "a command took effect without the quota count that it needs")
         settleOwners()
         error = .ok
         finish(header, index, commandIndex, error: error, output)

@@ -75,9 +75,7 @@ extension ZnodeTree {
     mutating func delete(_ index: DeltaIndex, from parent: DeltaIndex, path: RawSpan, zxid: Zxid, _ quotas: [Quota]) {
         willChange(parent)
         let entry = active[index]
-        if !quotas.isEmpty {
-            count(QuotaUsage(nodeCount: -1, byteCount: -Int64(max(entry.node.dataByteCount, 0))), for: quotas)
-        }
+        count(QuotaUsage(nodeCount: -1, byteCount: -Int64(max(entry.node.dataByteCount, 0))), at: path, for: quotas)
         active[parent].node.pzxid = zxid
         active[parent].node.childCount &-= 1
         active[parent].node.childNamesDigest &-= unsafe hash64(RawSpan(entry.fullName))

@@ -47,12 +47,12 @@ extension ZnodeTree {
         let change = QuotaUsage(nodeCount: 1, byteCount: Int64(data.byteCount))
         let quotas = try quotas(over: path)
         try check(quotas, path, adding: change, context: context, output)
-        let newQuota = try quota(completedBy: path, in: parent, output)
+        let newQuota = try quota(completedBy: path, in: parent)
         // Build the key only now. The key of a name that is too long to be stored as is lives in a shared buffer, which
         // each of the lookups above may overwrite.
         let name = nameKey(path.extracting(nameOffset..<path.byteCount))
         let index = unsafe add(node, name, to: parent, acl: acl.span.bytes, data: data, path: path)
-        count(change, for: quotas)
+        count(change, at: path, for: quotas)
         if let newQuota { begin(newQuota, with: index) }
         meta.nextNodeID = NodeID(rawValue: meta.nextNodeID.rawValue + 1)
         addEvent(.nodeCreated, at: index, path, context.zxid, context.commandIndex, output)

@@ -67,12 +67,12 @@ extension ZnodeTree {
         var doomed: [DoomedZnode] = []
         if parts.isReachable, let parent = try existing(parts.parent), let top = try existing(path) {
             try check(.delete, parent, context)
-            try reserveRemoval(of: active[top].node, pathByteCount: path.byteCount, request.number, output)
+            try reserveRemoval(of: active[top].node, pathByteCount: path.byteCount, request.number)
             doomed.append(
                 DoomedZnode(
                     path: [UInt8](copying: path), parentByteCount: parts.parent.byteCount, index: top, parent: parent,
                     quotas: try quotas(over: path)))
-            try findAllBelow(&doomed, context, output)
+            try findAllBelow(&doomed, context)
         }
         // Delete descendants first, so that each znode has no children when it is deleted.
         doomed.reverse()
@@ -82,9 +82,7 @@ extension ZnodeTree {
 
     /// Counts the znodes of a recursive delete without copying them into the delta, and rejects the delete if it is too
     /// large.
-    private mutating func reserveRemoval(
-        of top: Znode, pathByteCount: Int, _ countMax: Int32, _ output: ApplyOutput
-    ) throws(TreeFailure) {
+    private mutating func reserveRemoval(of top: Znode, pathByteCount: Int, _ countMax: Int32) throws(TreeFailure) {
         var (count, byteCount, waiting) = (1, pathByteCount, [(node: top, pathByteCount: pathByteCount)])
         while let next = waiting.popLast() {
             guard next.node.childCount > 0 else { continue }
@@ -99,7 +97,7 @@ extension ZnodeTree {
                 if child.node.childCount > 0 { waiting.append((child.node, childByteCount)) }
             }
             guard effort.removedByteCount + byteCount <= Limits.removalByteCountMax else { throw .refused(.notEmpty) }
-            effort.step(Int(next.node.childCount), output)
+            large.cost += Int(next.node.childCount)
         }
         effort.removedCount += count
         effort.removedByteCount += byteCount
@@ -108,7 +106,7 @@ extension ZnodeTree {
     /// Copies all descendants of the single znode in `found` into the active delta, and appends them to `found`,
     /// parents first.
     private mutating func findAllBelow(
-        _ found: inout [DoomedZnode], _ context: borrowing CommandContext, _ output: ApplyOutput
+        _ found: inout [DoomedZnode], _ context: borrowing CommandContext
     ) throws(TreeFailure) {
         var next = 0
         while next < found.count {
@@ -126,7 +124,6 @@ extension ZnodeTree {
                         path: childPath, parentByteCount: path.count, index: index, parent: parent,
                         quotas: unsafe try quotas(over: childPath.span.bytes)))
             }
-            effort.step(Int(node.childCount), output)
         }
     }
 

@@ -23,6 +23,11 @@ extension ZnodeTree {
                 break
             }
         }
+        large.cost += count
+        if large.precount.isNeeded {
+            rollBack(output)
+            throw .refused(.systemError)
+        }
         if let failed {
             rollBack(output)
             output.beginBody()

@@ -36,7 +36,7 @@ extension ZnodeTree {
         let quotas = try quotas(over: request.path)
         try check(quotas, request.path, adding: change, context: context, output)
         try checkVersion(request.version, active[index].node.version)
-        count(change, for: quotas)
+        count(change, at: request.path, for: quotas)
         willChange(index)
         meta.approximateByteCount &-= UInt64(max(active[index].node.dataByteCount, 0))
         meta.approximateByteCount &+= UInt64(data.byteCount)

@@ -28,6 +28,15 @@ extension ZnodeTree {
     struct QuotaUsage: Equatable {
         var nodeCount: Int64 = 0
         var byteCount: Int64 = 0
+
+        static func + (left: Self, right: Self) -> Self {
+            Self(nodeCount: left.nodeCount &+ right.nodeCount, byteCount: left.byteCount &+ right.byteCount)
+        }
+
+        static func += (left: inout Self, right: Self) { left = left + right }
+
+        /// A client can store a negative usage, which counts as 0.
+        var clamped: Self { Self(nodeCount: max(nodeCount, 0), byteCount: max(byteCount, 0)) }
     }
 
     /// The quotas that cover a change at `path`, outermost first.
@@ -46,7 +55,7 @@ extension ZnodeTree {
             if index.isNone { break }
             parent = active[index].node.id
             if var quota = try quota(in: parent, pathByteCount: end) {
-                if let count = large.count, count.stats == quota.stats { quota.isPassed = count.hasPassed(path) }
+                if let count = large.count, count.stats == quota.stats { quota.isPassed = count.walk.hasPassed(path) }
                 found.append(quota)
             }
             start = end + 1
@@ -115,22 +124,19 @@ extension ZnodeTree {
 
     func usage(of quota: Quota) -> QuotaUsage {
         let values = QuotaValues(bytes(quota.stats))
-        return QuotaUsage(nodeCount: max(values.nodeCount, 0), byteCount: max(values.byteCount, 0))
+        return QuotaUsage(nodeCount: values.nodeCount, byteCount: values.byteCount).clamped
     }
 
     /// Adds a completed change to each quota's usage. Skips a quota whose `zookeeper_stats` znode has been deleted
     /// since the lookup. That happens if the znode was an ephemeral of a session whose ephemerals are being deleted.
-    mutating func count(_ change: QuotaUsage, for quotas: [Quota]) {
+    mutating func count(_ change: QuotaUsage, at path: RawSpan, for quotas: [Quota]) {
+        if !large.precount.isEmpty { large.precount.add(change, at: path) }
         for quota in quotas where !active[quota.stats].isRemoved {
             guard large.count?.stats != quota.stats else {
                 large.count?.add(change, isPassed: quota.isPassed)
                 continue
             }
-            let values = QuotaValues(bytes(quota.stats))
-            setUsage(
-                QuotaUsage(
-                    nodeCount: max(values.nodeCount, 0) &+ change.nodeCount,
-                    byteCount: max(values.byteCount, 0) &+ change.byteCount), in: quota.stats)
+            setUsage(usage(of: quota) + change, in: quota.stats)
         }
     }
 
@@ -161,17 +167,15 @@ extension ZnodeTree {
         var sibling: DeltaIndex
         var createsStats: Bool
         var usage = QuotaUsage()
-        /// The quota's path, if `usage` is only that of the znode there and a `QuotaCount` must add its descendants.
-        var uncountedPath: [UInt8]?
+        /// Set instead of `usage` if a `QuotaCount` must find it.
+        var walk: SubtreeWalk?
     }
 
     /// If the znode being created at `path` is the second of a quota's two znodes, `zookeeper_limits` and
     /// `zookeeper_stats`, counts the current usage and returns the new quota. Otherwise returns nil.
     ///
     /// - Complexity: O(znodes in the quota's subtree). A multi that would count too many znodes is rejected.
-    mutating func quota(
-        completedBy path: RawSpan, in parent: DeltaIndex, _ output: ApplyOutput
-    ) throws(TreeFailure) -> NewQuota? {
+    mutating func quota(completedBy path: RawSpan, in parent: DeltaIndex) throws(TreeFailure) -> NewQuota? {
         guard meta.commandVersion >= CommandVersion.second, path.begins(with: QuotaName.root.bytes),
             let parts = PathParts(path), parts.parent.byteCount > QuotaName.root.bytes.byteCount
         else { return nil }
@@ -182,13 +186,14 @@ extension ZnodeTree {
         guard !sibling.isNone, !subject.isSystemPath else { return nil }
         try completeQuotaCount()
         var quota = NewQuota(sibling: sibling, createsStats: isStats)
-        if large.stepSize < .max, !effort.hasCounted, let top = try find(subject)?.node,
-            try countBelow(top, limit: large.stepSize) > large.stepSize
+        // A command's first count cannot exceed its limit, so the command does not depend on the result.
+        if large.precount.isTrial, !effort.hasCounted, large.precount.usage(at: subject) == nil,
+            let top = try find(subject)?.node, try countBelow(top, limit: large.stepSize) > large.stepSize
         {
-            quota.usage = QuotaUsage(nodeCount: 1, byteCount: Int64(max(top.dataByteCount, 0)))
-            quota.uncountedPath = [UInt8](copying: subject)
+            quota.walk = try SubtreeWalk([UInt8](copying: subject), in: &self)
+            large.cost += large.stepSize
         } else {
-            quota.usage = try usage(at: subject, output)
+            quota.usage = try usage(at: subject)
         }
         return quota
     }
@@ -196,8 +201,8 @@ extension ZnodeTree {
     /// Writes the initial usage of a new quota, or starts counting it.
     mutating func begin(_ quota: NewQuota, with index: DeltaIndex) {
         let (limits, stats) = quota.createsStats ? (quota.sibling, index) : (index, quota.sibling)
-        guard let path = quota.uncountedPath else { return setUsage(quota.usage, in: stats) }
-        large.count = QuotaCount(path: path, limits: limits, stats: stats, usage: quota.usage, zxid: meta.lastZxid.next)
+        guard let walk = quota.walk else { return setUsage(quota.usage, in: stats) }
+        large.count = QuotaCount(walk, limits: limits, stats: stats, zxid: meta.lastZxid.next)
     }
 
     @inline(__always)
@@ -206,9 +211,24 @@ extension ZnodeTree {
         if large.count?.isReached(through: path) == true { try completeQuotaCount() }
     }
 
-    mutating func completeQuotaCount() throws(TreeFailure) { try QuotaCount.advance(in: &self, stepSize: .max) }
+    /// Completes the count in progress. A command's trial only notes that it needs the result; see `QuotaPrecount`.
+    mutating func completeQuotaCount() throws(TreeFailure) {
+        guard let count = large.count else { return }
+        guard large.precount.isTrial else { return try QuotaCount.advance(in: &self, stepSize: .max) }
+        large.precount.isNeeded = true
+        guard count.zxid > meta.lastZxid else { throw .refused(.systemError) }
+        // This multi began the count. It continues with a wrong usage, to find the other subtrees that it needs.
+        large.precount.request(count.path)
+        large.count = nil
+        _ = effort.count(1, of: meta.nodeCount)
+    }
 
-    private mutating func usage(at path: RawSpan, _ output: ApplyOutput) throws(TreeFailure) -> QuotaUsage {
+    private mutating func usage(at path: RawSpan) throws(TreeFailure) -> QuotaUsage {
+        if let usage = large.precount.usage(at: path) {
+            let count = UInt64(clamping: usage.nodeCount - 1)
+            guard effort.count(count, of: meta.nodeCount) else { throw .refused(.badArguments) }
+            return usage
+        }
         guard let top = try find(path)?.node else { return QuotaUsage() }
         var usage = QuotaUsage(nodeCount: 1, byteCount: Int64(max(top.dataByteCount, 0)))
         var waiting = [top]
@@ -216,38 +236,55 @@ extension ZnodeTree {
             // Reject the command if it counts too many znodes. Whether it does depends only on the total number of
             // znodes, not on the order in which they are visited, because that order may differ between replicas.
             guard effort.count(UInt64(next.childCount), of: meta.nodeCount) else { throw .refused(.badArguments) }
+            if large.precount.isTrial, effort.countedCount > large.costMax {
+                large.precount.request([UInt8](copying: path))
+                break
+            }
             try forEveryChild(of: next) { child in
                 usage.nodeCount += 1
                 usage.byteCount += Int64(max(child.node.dataByteCount, 0))
                 if child.node.childCount > 0 { waiting.append(child.node) }
             }
-            effort.step(Int(next.childCount), output)
+            large.cost += Int(next.childCount)
         }
         return usage
     }
 
     /// Raises the active command version to that of a proposal. On reaching version 2, counts the usage of all quotas
     /// that clients created earlier.
-    mutating func enter(version: UInt16, _ output: ApplyOutput) throws(StorageFault) {
-        guard version > meta.commandVersion else { return }
-        let hadQuotas = meta.commandVersion >= CommandVersion.second
-        meta.commandVersion = version
-        guard !hadQuotas, version >= CommandVersion.second else { return }
-        do throws(TreeFailure) {
-            try countAll(output)
-        } catch {
-            if case .fault(let fault) = error { throw fault }
+    ///
+    /// - Returns: false if the call must be repeated, because it has done only one step of that count.
+    mutating func enter(version: UInt16) throws(StorageFault) -> Bool {
+        guard version > meta.commandVersion else { return true }
+        if meta.commandVersion < CommandVersion.second, version >= CommandVersion.second {
+            if large.precount.isNeeded { try QuotaPrecount.advance(in: &self) }
+            do throws(TreeFailure) {
+                if !large.precount.isNeeded { try countAll() }
+            } catch {
+                if case .fault(let fault) = error { throw fault }
+            }
+            if large.precount.isNeeded { return false }
+            large.precount = QuotaPrecount()
         }
+        meta.commandVersion = version
+        return true
     }
 
-    private mutating func countAll(_ output: ApplyOutput) throws(TreeFailure) {
+    private mutating func countAll() throws(TreeFailure) {
+        var quotas: [(path: [UInt8], stats: DeltaIndex)] = []
         for place in try quotaPlaces(countMax: .max) {
             guard unsafe !place.path.span.bytes.isSystemPath, let quota = try quota(in: place.node, pathByteCount: 0)
             else {
                 continue
             }
+            quotas.append((place.path, quota.stats))
+            if large.isStepwise, unsafe large.precount.usage(at: place.path.span.bytes) == nil {
+                large.precount.request(place.path)
+            }
+        }
+        for (path, stats) in quotas where !large.precount.isNeeded {
             effort = CommandEffort()
-            setUsage(unsafe try usage(at: place.path.span.bytes, output), in: quota.stats)
+            setUsage(unsafe try usage(at: path.span.bytes), in: stats)
         }
     }
 

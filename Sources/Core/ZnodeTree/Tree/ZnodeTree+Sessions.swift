@@ -67,12 +67,13 @@ extension ZnodeTree {
         result header: CommandHeader?
     ) throws(StorageFault) {
         let zxid: Zxid
-        if commandIndex == 0, let plan = large.plan.take(), plan.isValid(for: session.id, in: self) {
+        if let plan = large.plan.take() {
+            invariant(plan.session == session.id, "the end of another session was prepared")
             zxid = takeZxid(output)
-            plan.commit(to: &self, zxid: zxid, output)
+            plan.commit(to: &self, zxid: zxid)
         } else {
             // Find all ephemerals before deleting any, so that a storage fault leaves the tree unchanged.
-            let owned = try findEphemerals(of: session.id, output)
+            let owned = try findEphemerals(of: session.id)
             zxid = takeZxid(output)
             delete(owned, zxid: zxid, commandIndex, output)
             settleOwners()
@@ -106,6 +107,7 @@ extension ZnodeTree {
     ) -> (found: [(node: NodeID, path: [UInt8])], next: Int?) {
         var found: [(node: NodeID, path: [UInt8])] = []
         let next = reapables.forEach(from: place, placeCount: placeCount) { node, path in
+            if unsafe large.count?.isReached(through: path.span.bytes) == true { return }
             // Ignore storage faults in this scan. The next read or write of the znode reports them.
             if let there = unsafe try? find(path.span.bytes), there.node.id == node,
                 ZnodeTree.isReapable(there.node, now: now)
@@ -136,14 +138,10 @@ extension ZnodeTree {
         var quotas: [Quota]
     }
 
-    /// The number of znodes to process between two calls of `ApplyOutput.onLongWork`. That many take a few
-    /// milliseconds.
-    private static let stepCount = 4_096
-
     /// Deletes znodes in the given order. Children must precede their parents.
     mutating func delete(_ doomed: [DoomedZnode], zxid: Zxid, _ commandIndex: Int32, _ output: ApplyOutput) {
-        for (index, znode) in doomed.enumerated() {
-            if index % Self.stepCount == Self.stepCount - 1 { output.onLongWork() }
+        large.cost += doomed.count
+        for znode in doomed {
             let path = unsafe znode.path.span.bytes
             addDeletion(
                 of: znode.index, path, from: znode.parent, path.extracting(0..<znode.parentByteCount), zxid,
@@ -154,9 +152,7 @@ extension ZnodeTree {
 
     /// Copies a session's ephemerals and their parents into the active delta. The indexes stay valid until the next
     /// change.
-    private mutating func findEphemerals(
-        of session: SessionID, _ output: ApplyOutput
-    ) throws(StorageFault) -> [DoomedZnode] {
+    private mutating func findEphemerals(of session: SessionID) throws(StorageFault) -> [DoomedZnode] {
         let owned = sessions.ephemerals(of: session)
         var found: [DoomedZnode] = []
         found.reserveCapacity(owned.count)
@@ -173,7 +169,6 @@ extension ZnodeTree {
                     DoomedZnode(
                         path: ephemeral.path, parentByteCount: parts.parent.byteCount, index: index, parent: parent,
                         quotas: unsafe try quotas(over: ephemeral.path.span.bytes)))
-                if found.count % Self.stepCount == 0 { output.onLongWork() }
             }
         } catch {
             if case .fault(let fault) = error { throw fault }

@@ -142,7 +142,10 @@ package struct ZnodeTree: ~Copyable {
     package func ephemeralCount(of session: SessionID) -> Int { sessions.ephemeralCount(of: session) }
 
     /// The paths of a session's ephemerals, in the order of their creation.
-    package func ephemeralPaths(of session: SessionID) -> [[UInt8]] { sessions.ephemerals(of: session).map(\.path) }
+    package func ephemeralPaths(of session: SessionID) -> [[UInt8]] { Array(ephemerals(of: session)) }
+
+    /// The same paths, in a form that another thread can read while the tree changes. They are not copied.
+    package func ephemerals(of session: SessionID) -> OwnedPaths { sessions.paths(of: session) }
 
     // MARK: Checkpoints
 
@@ -157,11 +160,11 @@ package struct ZnodeTree: ~Copyable {
 
     /// Freezes the active delta for a checkpoint and starts a new, empty one.
     ///
-    /// There must be no frozen delta and no deferred work. The time is proportional to the changes since the digest was last computed.
+    /// There must be no frozen delta, deferred work or partly applied slot. The time is proportional to the changes since
+    /// the digest was last computed.
     package mutating func freeze() -> Delta {
         invariant(frozen == nil, "a delta is frozen already")
-        invariant(!hasDeferredWork, "a checkpoint would hold part of a large write")
-        large.plan = nil
+        invariant(!hasDeferredWork && !isWithinSlot, "a checkpoint would hold part of a write or a slot")
         refreshDigest()
         putMeta()
         // The next delta will probably reach the same size, and allocating that size now is cheaper than growing to it.

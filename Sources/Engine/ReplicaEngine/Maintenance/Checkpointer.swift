@@ -76,7 +76,7 @@ final class Checkpointer {
     }
 
     func requestSnapshot(to path: FilePath?, done: @escaping Completion, _ engine: ReplicaEngine) {
-        add(SnapshotRequest(path: path, slot: engine.appliedSlot, isAwaited: true, done: done), engine)
+        add(SnapshotRequest(path: path, slot: engine.begunSlot, isAwaited: true, done: done), engine)
     }
 
     /// Requests a snapshot for a lagging peer, unless one is already running or queued.
@@ -186,7 +186,7 @@ final class Checkpointer {
         invariant(frozen == nil && !schedule.isRunning, "two checkpoints at a time")
         let due: (Delta, Bool)? = engine.shared.withLock { tree in
             if let frozen = tree.frozenDelta { return (frozen, false) }
-            return tree.hasDeferredWork || tree.isPreparing ? nil : (tree.freeze(), true)
+            return tree.hasDeferredWork || tree.isWithinSlot ? nil : (tree.freeze(), true)
         }
         guard let (delta, isNew) = due else { return }
         schedule.checkpointBegan(now: engine.now, isNew: isNew)

@@ -47,16 +47,6 @@ final class ConsensusSender {
         }
     }
 
-    /// Sends the heartbeats that are due, during work that cannot be split, such as closing a session with a million ephemerals.
-    func sendDueHeartbeats(_ engine: ReplicaEngine) {
-        guard engine.isLeading else { return }
-        var effects = Effects()
-        engine.consensus.sendDueHeartbeats(at: engine.options.clock(), into: &effects)
-        guard !effects.send.isEmpty else { return }
-        for envelope in effects.send { send(envelope, engine) }
-        engine.links.flush()
-    }
-
     /// Records that a replica's clients wait for a slot.
     func note(_ replica: ReplicaID, awaits slot: Slot) {
         awaited[Int(replica.rawValue)] = max(awaited[Int(replica.rawValue)], slot)

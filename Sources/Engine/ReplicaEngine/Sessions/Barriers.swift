@@ -136,7 +136,7 @@ final class Barriers {
 
     /// Releases the barriers whose slot and preceding local commands have been applied, and notifies their gateways.
     func release(_ engine: ReplicaEngine) {
-        guard !waiting.isEmpty else { return }
+        guard !waiting.isEmpty, !engine.isDeliveryPaused, !engine.isReadAwaitingQuota else { return }
         // With no batch outstanding, use the number that the current batch will get. It holds this iteration's
         // commands, which are not applied yet either.
         let firstOutstanding = engine.forwarder.outstanding.firstAwaitedNumber ?? engine.proposals.batchNumber + 1

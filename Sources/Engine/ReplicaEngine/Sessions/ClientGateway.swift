@@ -5,7 +5,7 @@ package import ZnodeTree
 ///
 /// The engine calls a gateway only on the driver's thread. It never does so from within a gateway's call into the
 /// engine, unless that engine method says otherwise. For each attachment, the calls arrive in the order in which its
-/// replies must be sent. Within a slot, that is the order of the commands. The whole slot is already visible at the
+/// replies must be sent. Within a slot, that is the order of the commands. Later commands are already visible at the
 /// first call, so reads, and the watches that they set, must wait for `slotEnded`.
 package protocol ClientGateway: AnyObject {
     /// A command that this gateway submitted was executed, skipped or refused at apply.
@@ -28,10 +28,14 @@ package protocol ClientGateway: AnyObject {
     ///   - watchers: this gateway's attachments that watch the path, without duplicates.
     func watchFired(_ event: TreeEvent, path: RawSpan, acl: RawSpan, watchers: [AttachmentID])
 
-    /// All events and results of a slot have been delivered, and the next slot is not applied yet. The gateway may now
-    /// execute the reads queued after those results, and set watches. Called only if `ReplicaEngine.isSlotEndAwaited`
-    /// was set.
+    /// The events and results of all executed commands have been delivered: those of a slot, or of one step of a large
+    /// slot. The gateway may now execute the reads queued after those results, and set watches. Called only if
+    /// `ReplicaEngine.isSlotEndAwaited` was set.
     func slotEnded()
+
+    /// Whether a read that waits for `slotEnded` or a barrier satisfies `ReplicaEngine.shouldPostpone`. The engine then
+    /// delays those calls until the quota is counted.
+    var hasReadAwaitingQuota: Bool { get }
 
     /// A barrier from `ReplicaEngine.barrier` was reached: all commands accepted before it have been applied here.
     func barrierReached(_ attachment: AttachmentID, token: UInt64)
@@ -58,6 +62,9 @@ package protocol ClientGateway: AnyObject {
 extension ClientGateway {
     /// The default for gateways that execute no reads for clients.
     package func slotEnded() {}
+
+    /// The default for gateways that execute no reads for clients.
+    package var hasReadAwaitingQuota: Bool { false }
 
     /// The default for gateways that do not log sessions.
     package func sessionExpired(_ event: SessionEvent) {}

@@ -82,6 +82,8 @@ package enum Mutant: String, CaseIterable, Sendable {
     case readBeforeWrites
     /// Injected bug: some watch events arrive late.
     case eventLate
+    /// Injected bug: a read runs although watch events of earlier writes are not yet delivered.
+    case readBeforeEvents
     /// Injected bug: some watch events are lost.
     case eventLost
     /// Injected bug: some watch events arrive twice.
@@ -151,7 +153,7 @@ package enum Mutant: String, CaseIterable, Sendable {
             .servedUnchecked, .holeAsNoOp, .readIndexReused:
             40
         case .snapshotUnverified, .faultyAsNone, .promiseForgotten, .promiseWithoutEntries, .learnerVotes,
-            .leaseUnnoted:
+            .leaseUnnoted, .readBeforeEvents:
             200
         default: 10
         }

@@ -146,8 +146,8 @@ final class ProcessStart {
         options.applyClock = { 0 }
         options.scrub = nil
         options.journal = world.feed?.journalOptions
-        // In a third of the seeds, two ephemerals make a session's end a large write, except on the first replica.
-        if world.options.seed % 3 == 0, replica.place > 0 || world.replicas.count == 1 { options.znodeCountPerStep = 1 }
+        // The first replica keeps whole slots, so that the others are compared with it.
+        if world.options.hasSmallSteps, replica.place > 0 || world.replicas.count == 1 { options.znodeCountPerStep = 1 }
         options.enforcesQuotas = world.origin.hasTenant
         options.commandsPerCheckpointMax = plan.commandsPerCheckpoint
         // The next three options depend on time measured on the real machine, which must not influence a run. Set them

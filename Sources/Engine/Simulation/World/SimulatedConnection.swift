@@ -22,6 +22,8 @@ final class SimulatedConnection {
     /// The number of the engine's batch that contains this connection's most recent command or barrier (a request to be
     /// notified once the replica has caught up).
     var lastBatchNumber: UInt64 = 0
+    /// The messages that have arrived but wait for a later event-loop iteration.
+    var postponed: [ClientMessage] = []
     /// The arrival times of the last message to the replica and of the last message to the client.
     var lastArrivalAtReplica = SimulatedTime.zero
     var lastArrivalAtClient = SimulatedTime.zero

@@ -165,9 +165,10 @@ extension World {
         replica.setClocks(now)
         for attachment in replica.detaching { engine.detach(attachment) }
         replica.detaching.removeAll()
+        for connection in replica.connections { takeInput(of: connection, at: replica, engine) }
         engine.endOfInput()
         // A step of a large write takes time, in which other slots are chosen.
-        if engine.hasDeferredWork, generator.oneIn(2) { scheduleCompletions(replica) }
+        if engine.hasYielded || engine.hasDeferredWork && generator.oneIn(2) { scheduleCompletions(replica) }
         scheduleLogWrite(replica)
     }
 
@@ -182,6 +183,9 @@ extension World {
         noteReadmission(of: replica)
         noteStoreRecovery(of: replica, engine)
         engine.endOfInput()
+        if engine.hasYielded || replica.connections.contains(where: { !$0.postponed.isEmpty }) {
+            scheduleIterationEnd(replica)
+        }
         expectHealthyWrites()
         noteRole(of: replica)
         scheduleLogWrite(replica)

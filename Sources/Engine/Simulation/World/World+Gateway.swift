@@ -26,6 +26,34 @@ extension World {
         }
         replica.setClocks(now)
         if connection.session != .none { engine.touch(connection.session) }
+        connection.postponed.append(message)
+        takeInput(of: connection, at: replica, engine)
+        scheduleIterationEnd(replica)
+    }
+
+    /// Takes a connection's messages until it has used its share of the iteration, or must wait for watch events.
+    func takeInput(of connection: SimulatedConnection, at replica: SimulatedReplica, _ engine: ReplicaEngine) {
+        while let message = connection.postponed.first, connection.phase != .closed {
+            let awaitsDelivery = engine.awaitsDelivery(connection.attachment, maySetWatch: maySetWatch(message))
+            if awaitsDelivery, options.mutant != .readBeforeEvents { return counters.awaitedDeliveries += 1 }
+            if options.hasSmallSteps, generator.oneIn(8) { return scheduleIterationEnd(replica) }
+            take(connection.postponed.removeFirst(), on: connection, at: replica, engine)
+        }
+    }
+
+    private func maySetWatch(_ message: ClientMessage) -> Bool {
+        switch message {
+        case .operation(let operation):
+            history.actions[history.operations[operation].actions].contains(where: \.setsWatch)
+        case .watches: true
+        case .connect, .ping, .close, .end: false
+        }
+    }
+
+    private func take(
+        _ message: ClientMessage, on connection: SimulatedConnection, at replica: SimulatedReplica,
+        _ engine: ReplicaEngine
+    ) {
         switch message {
         case .connect(let session, let password, let timeout):
             connect(connection, session, password, timeout, at: replica, engine)
@@ -35,7 +63,6 @@ extension World {
         case .close: submitClose(on: connection, engine)
         case .end: close(connection)
         }
-        scheduleIterationEnd(replica)
     }
 
     /// Closes the replica's side of the connection. The client notices after it has received all earlier messages.

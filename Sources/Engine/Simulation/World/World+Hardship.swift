@@ -70,18 +70,12 @@ extension World {
 
     // MARK: Strain
 
-    /// Simulates a slot that takes long to apply. Meanwhile the replica receives nothing, and sends only the messages
-    /// that an engine sends during long work.
-    func applyLong(_ slot: Slot, _ output: ApplyOutput, at replica: SimulatedReplica) {
+    /// Simulates a slot that takes long to apply. Meanwhile the replica neither receives nor sends anything.
+    func applyLong(_ slot: Slot, at replica: SimulatedReplica) {
         guard phase == .safety, hardship.strain == .longWork, !replica.isPaused,
             slot.rawValue % Hardship.slotsPerLongStep == 0
         else { return }
         counters.longSteps += 1
-        let (period, tick) = (100, replica.face.tick)
-        for milliseconds in stride(from: period, to: Hardship.longStepMilliseconds, by: period) {
-            replica.face.tick = tick.adding(milliseconds: UInt64(milliseconds))
-            output.onLongWork()
-        }
         replica.isPaused = true
         replica.pause += 1
         schedule(.resume(replica.place, pause: replica.pause), after: UInt64(Hardship.longStepMilliseconds) * 1_000)

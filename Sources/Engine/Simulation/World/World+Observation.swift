@@ -16,7 +16,7 @@ extension World {
         note(applied, at: replica)
         noteDigest(of: engine, at: replica, slot)
         expectTime(of: proposal, slot)
-        applyLong(slot, output, at: replica)
+        applyLong(slot, at: replica)
     }
 
     /// Passes a slot that a replica replayed from its log at startup to the checkers. This may be the first time that
@@ -45,7 +45,7 @@ extension World {
 
     func noteDigest(of engine: ReplicaEngine, at replica: SimulatedReplica, _ slot: Slot? = nil) {
         // Computing the digest would complete the deferred work. The digests of later slots cover its result.
-        guard !engine.read({ $0.hasDeferredWork }) else { return counters.deferredSlots += 1 }
+        guard !engine.read({ $0.hasDeferredWork || $0.isWithinSlot }) else { return counters.deferredSlots += 1 }
         let digest = engine.read { $0.digest() }
         let number = mixedBits(digest.znodes) ^ digest.sessions
         trace.add(number)

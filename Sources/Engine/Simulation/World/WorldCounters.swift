@@ -38,6 +38,7 @@ package struct WorldCounters: Hashable, Sendable {
     package var ailingReplicas = 0
     package var longSteps = 0
     package var deferredSlots = 0
+    package var awaitedDeliveries = 0
     package var directoriesReturned = 0
     package var damageDenied = 0
     package var tearsDenied = 0
@@ -144,6 +145,7 @@ package struct WorldCounters: Hashable, Sendable {
             (\.refusedStarts, "starts refused for a block"), (\.diskFailures, "failing disks"),
             (\.stops, "engines stopped"), (\.ailingReplicas, "replicas bad for a whole run"),
             (\.longSteps, "slots that took long"), (\.deferredSlots, "slots applied during a large write"),
+            (\.awaitedDeliveries, "requests that waited for watch events"),
             (\.directoriesReturned, "lost directories that came back"),
             (\.segmentHeadersDamaged, "damaged segment headers"),
             (\.damageDenied, "damage denied"), (\.tearsDenied, "tears denied"),

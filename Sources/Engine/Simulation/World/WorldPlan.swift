@@ -135,6 +135,10 @@ package struct WorldOptions: Hashable, Sendable {
 
     package var replicaCount: Int { voterCount + observerCount + (isChanging ? 2 : 0) }
 
+    /// In a third of the seeds, steps are so small that ordinary slots and deliveries are split, and connections often
+    /// yield.
+    var hasSmallSteps: Bool { seed % 3 == 0 }
+
     /// Whether there may be fewer than three voters, in which case every voter is indispensable.
     var mayHaveSoleVoter: Bool { isGrowing || isChanging && (voterCount < 3 || seed % 4 < 2) }
 }

@@ -1,4 +1,5 @@
 import CoreTypes
+import DequeModule
 import Logging
 import NIOCore
 import ReplicaEngine
@@ -13,6 +14,17 @@ import ZooKeeperWire
 final class AuditLog: ApplyObserver {
     private let replica: ReplicaID
     private var logger: Logger
+    /// The lines of the executed commands that are not written yet. One command can have millions.
+    private var pending: Deque<Lines> = []
+
+    private enum Lines {
+        case one(Logger.Metadata)
+        case forPaths(Logger.Metadata, ArraySlice<String>)
+        /// One line for each deletion in a range of the output's events.
+        case forDeletions(Logger.Metadata, events: Range<Int>)
+    }
+
+    private static let lineCountPerStep = 512
 
     init(replica: ReplicaID, logger: Logger) {
         self.replica = replica
@@ -42,36 +54,56 @@ final class AuditLog: ApplyObserver {
         ])
     }
 
-    func applied(_ slot: Slot, proposal: RawSpan, lastZxid: Zxid, output: ApplyOutput) {
-        guard var reader = try? CommandReader(proposal) else { return }
-        var (commandIndex, result, event): (Int32, Int, Int) = (0, 0, 0)
-        while let command = try? reader.next() {
-            defer { commandIndex += 1 }
+    func executed(_ commands: Range<Int32>, of proposal: RawSpan, output: ApplyOutput) {
+        // Lines are left over only if a snapshot installation has interrupted their slot.
+        pending.removeAll(keepingCapacity: true)
+        guard !commands.isEmpty, var reader = try? CommandReader(proposal) else { return }
+        var (result, event) = (0, 0)
+        for commandIndex in 0..<commands.upperBound {
+            guard let command = try? reader.next() else { return }
+            let header = command.header
+            guard commands.contains(commandIndex), header.attachment.replica == replica else { continue }
             while result < output.results.count, output.results[result].commandIndex < commandIndex { result += 1 }
             while event < output.events.count, output.events[event].commandIndex < commandIndex { event += 1 }
-            let header = command.header
-            guard header.attachment.replica == replica else { continue }
-            var happened = Happened()
-            while event < output.events.count, output.events[event].commandIndex == commandIndex {
-                happened.note(output.events[event], output)
-                event += 1
-            }
+            let firstEvent = event
+            while event < output.events.count, output.events[event].commandIndex == commandIndex { event += 1 }
             if header.kind == InternalCommand.expireSession.rawValue || header.kind == OpCode.closeSession.rawValue {
-                for path in happened.deleted {
-                    write([
-                        "session": "\(hexadecimal(header.session))", "user": "server",
-                        "operation": "ephemeralZNodeDeletionOnSessionCloseOrExpire", "znode": "\(path)",
-                        "result": "success",
-                    ])
-                }
+                let fields: Logger.Metadata = [
+                    "session": "\(hexadecimal(header.session))", "user": "server",
+                    "operation": "ephemeralZNodeDeletionOnSessionCloseOrExpire", "result": "success",
+                ]
+                pending.append(.forDeletions(fields, events: firstEvent..<event))
             } else if result < output.results.count, output.results[result].commandIndex == commandIndex,
                 output.results[result].outcome == .executed
             {
+                var happened = Happened()
+                for index in firstEvent..<event { happened.note(output.events[index], output) }
                 var who = Self.users(proposal.extracting(command.identities))
                 who["session"] = "\(hexadecimal(header.session))"
                 note(output.results[result], output, proposal.extracting(command.body), happened, by: who)
             }
         }
+    }
+
+    func continueWork(_ output: ApplyOutput) -> Bool {
+        for _ in 0..<Self.lineCountPerStep {
+            switch pending.popFirst() {
+            case nil: return true
+            case .one(let fields): write(fields)
+            case .forPaths(let fields, var paths):
+                guard let path = paths.popFirst() else { continue }
+                write(fields.merging(["znode": "\(path)"]) { $1 })
+                if !paths.isEmpty { pending.prepend(.forPaths(fields, paths)) }
+            case .forDeletions(let fields, var events):
+                guard let index = events.popFirst() else { continue }
+                let event = output.events[index]
+                if event.type == .nodeDeleted {
+                    write(fields.merging(["znode": "\(Self.text(output.path(of: event)))"]) { $1 })
+                }
+                pending.prepend(.forDeletions(fields, events: events))
+            }
+        }
+        return pending.isEmpty
     }
 
     /// The paths that a command created and deleted, in the order of its operations.
@@ -115,7 +147,7 @@ final class AuditLog: ApplyObserver {
             guard var change = try? Self.change(operation, &request) else { return }
             guard result.error == .ok else {
                 change["result"] = "failure"
-                return write(who.merging(change) { $1 })
+                return pending.append(.one(who.merging(change) { $1 }))
             }
             if operation.isCreate, let path = try? answer.string() { change["znode"] = "\(Self.text(path))" }
             return write([change], of: [operation], happened, by: who)
@@ -123,7 +155,7 @@ final class AuditLog: ApplyObserver {
         var (changes, operations): ([Logger.Metadata], [OpCode]) = ([], [])
         while let asked = try? MultiHeader(from: &request), !asked.isDone, let told = try? MultiHeader(from: &answer) {
             if told.operation == .error {
-                return write(who.merging(["operation": "multiOperation", "result": "failure"]) { $1 })
+                return pending.append(.one(who.merging(["operation": "multiOperation", "result": "failure"]) { $1 }))
             }
             guard var change = try? Self.change(asked.operation, &request) else { return }
             if told.operation.isCreate, let path = try? answer.string() { change["znode"] = "\(Self.text(path))" }
@@ -141,9 +173,8 @@ final class AuditLog: ApplyObserver {
     ) {
         var happened = happened
         for (change, operation) in zip(changes, operations) where !change.isEmpty {
-            for path in happened.take(operation, change["znode"]?.description ?? "") {
-                write(who.merging(change) { $1 }.merging(["result": "success", "znode": "\(path)"]) { $1 })
-            }
+            let paths = happened.take(operation, change["znode"]?.description ?? "")
+            pending.append(.forPaths(who.merging(change) { $1 }.merging(["result": "success"]) { $1 }, paths))
         }
     }
 

@@ -104,8 +104,7 @@ extension ClientConnection {
         // While this replica holds a lease, its local reads are linearizable without a barrier. One check of the lease
         // covers all requests in the buffer, because they all arrived before the check.
         if readsAreLinearizable { machine.readsAreLinearizable = !engine.isFreshByLease() }
-        let mayBeSlow =
-            engine.reads.looksAhead || engine.hasDeferredWork || server.heavyClients.isScanQueued(before: self)
+        let mayBeSlow = engine.reads.looksAhead || engine.hasDeferredWork
         while bytes.byteCount - offset >= FrameLength.byteCount {
             switch machine.phase {
             case .awaitingConnect: break
@@ -135,13 +134,12 @@ extension ClientConnection {
                 break
             }
             takenCount += 1
-            if yields(after: takenCount - 1, byteCount: offset)
-                || mayBeSlow && postpones(frameAt: offset..<start + count, in: bytes)
-            {
+            let frame = offset..<start + count
+            if yields(after: takenCount - 1, byteCount: offset) || postpones(frame, in: bytes, mayBeSlow: mayBeSlow) {
                 lifecycle.handle(.inputPaused)
                 break
             }
-            guard let next = take(frameAt: offset..<start + count, in: bytes) else { break }
+            guard let next = take(frameAt: frame, in: bytes) else { break }
             offset = next
         }
         if takenCount > 0, waitedByteCount == 0 || offset > waitedByteCount {
@@ -173,33 +171,38 @@ extension ClientConnection {
         return true
     }
 
-    /// Whether a request must wait, for its pages to be read, a quota count, or the large reads of other clients. If so, this
-    /// arranges for the connection to resume.
-    private func postpones(frameAt frame: Range<Int>, in bytes: RawSpan) -> Bool {
+    /// Whether a request must wait for the server's own work. If so, this arranges for the connection to resume.
+    @inline(__always)
+    private func postpones(_ frame: Range<Int>, in bytes: RawSpan, mayBeSlow: Bool) -> Bool {
         let bodyStart = frame.lowerBound + FrameLength.byteCount + RequestHeader.byteCount
-        guard machine.phase == .served, !login.isRequired, lifecycle.state != .closed, bodyStart <= frame.upperBound
-        else { return false }
-        if engine.shouldPostpone(bytes.extracting(frame)) {
-            server.heavyClients.add(self, server)
-            return true
-        }
-        if frame.lowerBound >= cold.examinedByteCount, engine.reads.looksAhead,
-            let lookups = cold.examine(bytes, from: frame.lowerBound, for: server)
-        {
-            cold.isLoading = true
-            engine.reads.load(lookups, engine) { [self] in
-                cold.isLoading = false
-                server.noteInput(of: self)
-            }
-            return true
-        }
+        guard bodyStart <= frame.upperBound else { return false }
         let operation = OpCode(rawValue: bytes.integer(bigEndianAt: bodyStart - 4, Int32.self))
-        // Reads that wait for a write all take their views at once, and a clean-up makes each view large.
-        let awaitsWrite = engine.hasDeferredWork && submittedCount > 0
-        guard LargeRead.mayBeLarge(operation), awaitsWrite || server.heavyClients.isScanQueued(before: self),
-            LargeRead.isLarge(operation, body: bytes.extracting(bodyStart..<frame.upperBound), in: tree)
+        let mayBeLarge = LargeRead.mayBeLarge(operation)
+        guard mayBeSlow || mayBeLarge, machine.phase == .served, !login.isRequired, lifecycle.state != .closed
         else { return false }
-        if awaitsWrite { server.heavyClients.add(self, server) } else { server.heavyClients.awaitScan(self) }
+        let body = bytes.extracting(bodyStart..<frame.upperBound)
+        return mayBeSlow && (awaitsLargeWrite(operation, body) || awaitsPages(from: frame.lowerBound, in: bytes))
+            || mayBeLarge && server.heavyClients.postponesLargeRead(operation, body, of: self)
+    }
+
+    private func awaitsLargeWrite(_ operation: OpCode, _ body: RawSpan) -> Bool {
+        let awaitsDelivery =
+            engine.isDeliveryPaused
+            && engine.awaitsDelivery(attachment, maySetWatch: ZnodeRead.maySetWatch(operation, body))
+        guard awaitsDelivery || engine.shouldPostpone(body) else { return false }
+        server.heavyClients.add(self, server)
+        return true
+    }
+
+    private func awaitsPages(from offset: Int, in bytes: RawSpan) -> Bool {
+        guard offset >= cold.examinedByteCount, engine.reads.looksAhead,
+            let lookups = cold.examine(bytes, from: offset, for: server)
+        else { return false }
+        cold.isLoading = true
+        engine.reads.load(lookups, engine) { [self] in
+            cold.isLoading = false
+            server.noteInput(of: self)
+        }
         return true
     }
 

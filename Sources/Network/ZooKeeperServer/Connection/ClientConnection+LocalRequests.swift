@@ -61,7 +61,9 @@ extension ClientConnection {
                 return .body
             case .getACL: return try getACL(body, into: bytes)
             case .multiRead: return try multiRead(body, into: bytes)
-            case .getEphemerals: return try getEphemerals(body, into: bytes)
+            case .getEphemerals:
+                try Self.append(tree.withLock { $0.ephemerals(of: machine.session) }, matching: body, to: bytes)
+                return .body
             case .getAllChildrenNumber: return try getAllChildrenNumber(body, into: bytes)
             case .checkNotExists: return try checkNotExists(body)
             case .checkStat: return try checkStat(body)
@@ -91,6 +93,18 @@ extension ClientConnection {
     }
 
     // MARK: Znodes
+
+    /// Answers one read of a `multiRead`, without its header.
+    func answer(_ operation: OpCode, fields: RawSpan, setsWatch: Bool, into bytes: ByteBuilder) -> LocalAnswer {
+        do {
+            var reader = JuteReader(fields)
+            var seenCount = 0
+            return try read(operation, &reader, setsWatch: setsWatch, seenCount: &seenCount, into: bytes)
+                ?? .failed(.marshallingError)
+        } catch {
+            return failure(error)
+        }
+    }
 
     /// Answers a read that can be sent on its own or inside a `multiRead`; nil for other operations.
     private func read(
@@ -247,15 +261,13 @@ extension ClientConnection {
 
     // MARK: This connection
 
-    /// The ephemeral znodes of this session whose paths begin with a prefix.
-    private func getEphemerals(_ body: RawSpan, into bytes: ByteBuilder) throws -> LocalAnswer {
-        var reader = JuteReader(body)
+    /// Appends the reply to `getEphemerals`: the paths that begin with the request's prefix.
+    static func append(_ paths: OwnedPaths, matching request: RawSpan, to bytes: ByteBuilder) throws {
+        var reader = JuteReader(request)
         let prefix = [UInt8](copying: try PathRequest(from: &reader, hasWatch: false).path)
-        let session = machine.session
-        let paths = tree.withLock { $0.ephemeralPaths(of: session) }.filter { $0.starts(with: prefix) }
-        bytes.append(juteVectorCount: paths.count)
-        for path in paths { bytes.append(juteBytes: path) }
-        return .body
+        let matching = paths.filter { $0.starts(with: prefix) }
+        bytes.append(juteVectorCount: matching.count)
+        for path in matching { bytes.append(juteBytes: path) }
     }
 
     /// Lists the connection's identities. A digest identity shows only the user name.

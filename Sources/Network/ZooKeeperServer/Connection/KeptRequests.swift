@@ -31,5 +31,10 @@ struct KeptRequests {
         return body
     }
 
+    /// Calls `body` with all requests and their lengths.
+    func withBytes<Result>(_ body: (RawSpan) -> Result) -> Result {
+        body(bytes.span.bytes.extracting(droppingFirst: offset))
+    }
+
     mutating func removeAll() { self = KeptRequests() }
 }

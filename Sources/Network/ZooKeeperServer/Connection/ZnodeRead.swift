@@ -34,16 +34,38 @@ struct ZnodeRead: ~Escapable {
 
     /// Whether the connection answers the read in a special way, instead of only reading the tree.
     var isSpecial: Bool {
-        ClientConnection.hasSyntheticReply(path) || operation == .exists && !ClientConnection.isWatchable(path)
+        if isList { return operation == .getChildren2 && path.equals("/zookeeper/config") }
+        return ClientConnection.hasSyntheticReply(path) || operation == .exists && !ClientConnection.isWatchable(path)
     }
 
-    /// Calls `body` with a single read, or with each read of a `multiRead`.
-    static func forEach(in operation: OpCode, _ bytes: RawSpan, _ body: (borrowing ZnodeRead) -> Void) throws {
+    static func isAllowedInMulti(_ operation: OpCode) -> Bool {
+        switch operation {
+        case .getData, .exists, .getChildren, .getChildren2, .filteredList, .filteredListWithData, .listRecursive: true
+        default: false
+        }
+    }
+
+    /// Whether any request may set a watch.
+    static func maySetWatch(_ operation: OpCode, _ body: RawSpan) -> Bool {
+        if operation == .setWatches || operation == .setWatches2 || operation == .addWatch { return true }
+        var wantsWatch = false
+        forEach(in: operation, body) { read, _ in wantsWatch = wantsWatch || read.wantsWatch }
+        return wantsWatch
+    }
+
+    /// Calls `body` with a single read, or with each read of a `multiRead` up to the first malformed one.
+    ///
+    /// - Parameter body: also gets the offset of the read's fields.
+    static func forEach(in operation: OpCode, _ bytes: RawSpan, _ body: (borrowing ZnodeRead, _ offset: Int) -> Void) {
         var reader = JuteReader(bytes)
-        guard operation == .multiRead else { return body(try ZnodeRead(operation, from: &reader)) }
-        while case let header = try MultiHeader(from: &reader), !header.isDone {
-            guard header.operation != .getAllChildrenNumber else { throw TreeFailure.refused(.marshallingError) }
-            body(try ZnodeRead(header.operation, from: &reader))
+        guard operation == .multiRead else {
+            if let read = try? ZnodeRead(operation, from: &reader) { body(read, 0) }
+            return
+        }
+        while let header = try? MultiHeader(from: &reader), !header.isDone, isAllowedInMulti(header.operation) {
+            let offset = reader.offset
+            guard let read = try? ZnodeRead(header.operation, from: &reader) else { return }
+            body(read, offset)
         }
     }
 

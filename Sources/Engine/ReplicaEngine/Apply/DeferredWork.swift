@@ -1,0 +1,85 @@
+internal import CoreTypes
+internal import ZnodeTree
+
+/// Bounds the work that applying slots does per wake-up of the driver, and wakes the driver for the rest (article
+/// *LargeWrites*).
+final class DeferredWork {
+    /// Whether applied writes have left a clean-up or a quota count in the tree.
+    @safe @exclusivity(unchecked) private var hasBackgroundWork = false
+    /// Whether the slot after the applied one is partly applied.
+    @safe @exclusivity(unchecked) private(set) var isWithinSlot = false
+    @safe @exclusivity(unchecked) private(set) var isCountingQuota = false
+    /// Whether nothing more is applied until the next wake-up.
+    @safe @exclusivity(unchecked) private(set) var hasYielded = false
+    /// The time that the steps of the current slot have taken; nil if it is not measured.
+    @safe @exclusivity(unchecked) var slotNanoseconds: UInt64?
+    @safe @exclusivity(unchecked) private(set) var costMax = Int.max
+    private let wake: @Sendable () -> Void
+
+    /// Checkpoints and digests wait while this is true.
+    var isPending: Bool { hasBackgroundWork || isWithinSlot }
+
+    init(wake: @escaping @Sendable () -> Void) { self.wake = wake }
+
+    /// Called for a tree that was just opened.
+    func adopt(_ tree: inout ZnodeTree, stepSize: Int) {
+        tree.spreadLargeWrites(stepSize: stepSize)
+        (hasYielded, costMax) = (false, tree.stepCostMax)
+        note(tree)
+    }
+
+    /// Called after the tree has changed.
+    @inline(__always)
+    func note(_ tree: borrowing ZnodeTree) {
+        (hasBackgroundWork, isWithinSlot) = (tree.hasDeferredWork, tree.isWithinSlot)
+        isCountingQuota = tree.isCountingQuota
+        if hasBackgroundWork { wake() }
+    }
+
+    /// Lets the driver serve its sockets before the apply continues.
+    func yield(_ engine: ReplicaEngine) {
+        hasYielded = true
+        engine.counters.largeWriteSteps += 1
+        wake()
+    }
+
+    /// Called once per wake-up.
+    func step(_ engine: ReplicaEngine) {
+        hasYielded = false
+        guard hasBackgroundWork, !engine.isInstalling else { return }
+        engine.counters.largeWriteSteps += 1
+        do throws(StorageFault) {
+            let byteCount = try engine.shared.withLock { tree throws(StorageFault) in
+                try tree.continueDeferredWork()
+                note(tree)
+                return tree.activeByteCount
+            }
+            if byteCount >= engine.options.deltaByteCountCheckpoint { engine.checkpointer.schedule.isRequested = true }
+        } catch {
+            return engine.storeFailed("reading the store failed while completing a large write: \(error)")
+        }
+        // A checkpoint that has waited starts before the next slot can defer more work.
+        if !isPending { engine.checkpointer.startDueWork(engine) }
+    }
+}
+
+extension ReplicaEngine {
+    /// Whether applying has work left that waits for no event. The driver must keep calling `processCompletions`.
+    package var hasDeferredWork: Bool { deferred.isPending || deferred.hasYielded }
+
+    /// Whether chosen commands wait for the next call of `processCompletions`.
+    package var hasYielded: Bool { deferred.hasYielded }
+
+    /// The last slot of which clients may have seen a result.
+    var begunSlot: Slot { deferred.isWithinSlot ? appliedSlot.next : appliedSlot }
+
+    /// Whether a gateway should hold back a request, because it may need a quota whose count is in progress. In the
+    /// log, the request would make all later writes wait too.
+    package func shouldPostpone(_ request: RawSpan) -> Bool {
+        deferred.isCountingQuota
+            && shared.withLock { $0.mayNeedQuotaCount(request, enforcesQuotas: options.enforcesQuotas) }
+    }
+
+    /// Whether a read that a gateway has already accepted needs the quota count in progress.
+    var isReadAwaitingQuota: Bool { deferred.isCountingQuota && gateways.all.contains { $0.hasReadAwaitingQuota } }
+}

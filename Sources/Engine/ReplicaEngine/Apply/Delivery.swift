@@ -1,0 +1,114 @@
+package import CoreTypes
+internal import ZnodeTree
+
+/// Delivers each executed command's watch events, result and session events. Afterwards, the gateways may execute reads.
+///
+/// This order gives two guarantees:
+/// - A connection receives messages in zxid order. Commands are processed in that order, so a watch event follows the
+///   replies to all earlier commands, and precedes the reply to the command that caused it.
+/// - No event follows a reply that shows its change. A command's reply shows only that command, whose events were
+///   already sent. A read sees all executed commands, so no read runs and no watch is set until `slotEnded`, when all
+///   their events have been sent. For the same reason, a watch never fires for a change that its own read saw.
+///
+/// A delivery of very many events pauses. `ReplicaEngine.isDeliveryPaused` gives the rule for that time.
+final class Delivery {
+    /// The positions of the next items in the engine's output.
+    @safe @exclusivity(unchecked) private var next = (result: 0, event: 0, sessionEvent: 0)
+    /// The last executed command of the slot.
+    @safe @exclusivity(unchecked) var lastCommandIndex: Int32 = 0
+    @safe @exclusivity(unchecked) private(set) var isPaused = false
+    /// The events and notifications that may follow before the next pause.
+    @safe @exclusivity(unchecked) private var budget = 0
+    private var fired = FiredWatches()
+
+    /// Called when the engine's output is cleared.
+    func reset() { (next, isPaused) = ((0, 0, 0), false) }
+
+    /// A notification takes a small part of the time of a command.
+    func renewBudget(stepCost: Int) { budget = min(stepCost, .max / 8) * 8 }
+
+    /// Returns false if the delivery has paused, and must be called again.
+    ///
+    /// - Parameter observer: its work on the commands comes first.
+    func run(after observer: (any ApplyObserver)?, _ engine: ReplicaEngine) -> Bool {
+        isPaused = observer?.continueWork(engine.output) == false || !send(engine) || engine.isReadAwaitingQuota
+        guard !isPaused else { return false }
+        if engine.isSlotEndAwaited {
+            engine.isSlotEndAwaited = false
+            for gateway in engine.gateways.all { gateway.slotEnded() }
+        }
+        return true
+    }
+
+    private func send(_ engine: ReplicaEngine) -> Bool {
+        let output = engine.output
+        // There are no events if no watches are set.
+        let hasEvents = next.event < output.events.count || next.sessionEvent < output.sessionEvents.count
+        // Cache the gateway: results of one attachment are usually consecutive, and each lookup costs a retain.
+        var (attachment, gateway) = (AttachmentID.none, engine.gateways[.none])
+        while next.result < output.results.count {
+            let result = output.results[next.result]
+            if hasEvents, !sendEvents(through: result.commandIndex, isBeforeResult: true, engine) { return false }
+            next.result += 1
+            if case .repeated = result.outcome { engine.counters.repeatedCommands += 1 }
+            if case .gap = result.outcome { engine.counters.refusedGaps += 1 }
+            if result.attachment != attachment {
+                (attachment, gateway) = (result.attachment, engine.gateways[result.attachment])
+            }
+            guard gateway != nil, !engine.isClustered || engine.forwarder.completes(result) else { continue }
+            gateway?.commandApplied(result, body: output.body(of: result))
+        }
+        return !hasEvents || sendEvents(through: lastCommandIndex, isBeforeResult: false, engine)
+    }
+
+    /// - Parameter isBeforeResult: leaves out the session events of the last command, which follow its result.
+    private func sendEvents(through commandIndex: Int32, isBeforeResult: Bool, _ engine: ReplicaEngine) -> Bool {
+        let output = engine.output
+        while next.sessionEvent < output.sessionEvents.count {
+            let event = output.sessionEvents[next.sessionEvent]
+            if isBeforeResult, event.commandIndex >= commandIndex { break }
+            guard fire(through: event.commandIndex, engine) else { return false }
+            next.sessionEvent += 1
+            engine.sessions.follow(event, engine)
+        }
+        return fire(through: commandIndex, engine)
+    }
+
+    private func fire(through commandIndex: Int32, _ engine: ReplicaEngine) -> Bool {
+        let output = engine.output
+        while next.event < output.events.count, output.events[next.event].commandIndex <= commandIndex {
+            guard budget > 0 else { return false }
+            fire(output.events[next.event], engine)
+            next.event += 1
+        }
+        return true
+    }
+
+    private func fire(_ event: TreeEvent, _ engine: ReplicaEngine) {
+        let output = engine.output
+        let path = output.path(of: event)
+        engine.watches.fire(event.type, path: path, into: &fired)
+        budget -= 1 + fired.watchers.count
+        guard !fired.isEmpty else { return }
+        // The gateways use the ACL to decide which watchers may see the event. If ACL checks are skipped, they get an
+        // empty ACL, which lets every watcher see it.
+        let acl = output.acl(of: event)
+        let checkedByteCount = acl.byteCount > 0 && engine.skipsACLs ? 0 : acl.byteCount
+        for (index, gateway) in engine.gateways.all.enumerated() {
+            let watchers = fired.watchers.filter { Int($0.rawValue & 3) == index }
+            guard !watchers.isEmpty else { continue }
+            gateway.watchFired(event, path: path, acl: acl.extracting(first: checkedByteCount), watchers: watchers)
+        }
+    }
+}
+
+extension ReplicaEngine {
+    /// Whether the tree shows changes whose events or results are not all delivered. Until they are, a gateway must set
+    /// no watch, and must hold back the requests of an attachment that has one.
+    package var isDeliveryPaused: Bool { delivery.isPaused }
+
+    /// Whether a request must wait for a paused delivery.
+    package func awaitsDelivery(_ attachment: AttachmentID, maySetWatch: Bool) -> Bool {
+        delivery.isPaused && (maySetWatch || watches.count(of: attachment) > 0)
+    }
+}
