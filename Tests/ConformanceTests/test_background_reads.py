@@ -1,14 +1,17 @@
 """Reads that leave the event loop: pages that are not in the page cache, and lists of many znodes."""
 
+import contextlib
 import os
 import pathlib
 import random
 import socket
 import time
 
+import pytest
+
 from support.cluster import Cluster
 from support.jute import Writer
-from support.wire import Event, Op, Wire, multi_body, multi_create, multi_get, multi_set
+from support.wire import EPHEMERAL, Event, Op, Wire, multi_body, multi_create, multi_get, multi_set
 
 # The store must exceed 64 MiB, or the server reads all of it at startup.
 COLD_COUNT = 90_000
@@ -176,6 +179,57 @@ def test_large_keeper_lists(server):
         wire.submit(*multi_create("/wide/new"))
         assert isinstance(wire.receive(), Event)
     assert server.figure("large_reads") == 2
+
+
+def test_a_large_multi_read_has_synthetic_and_invalid_parts(server):
+    with connect(server.start()) as wire:
+        make_wide(wire)
+        flags = wire.get("/keeper/feature_flags").body[0]
+        parts = multi_get("/keeper/feature_flags"), multi_get("/wide", op=Op.GET_CHILDREN), multi_get("/wide/0")
+        synthetic, listed, value, _ = wire.multi(*parts, op=Op.MULTI_READ).body
+        assert (synthetic[2][0], len(listed[2]), value[2][0]) == (flags, WIDE_COUNT, b"")
+        assert wire.multi(*parts, multi_create("/write"), op=Op.MULTI_READ).error == -5
+    assert server.figure("large_reads") == 2
+
+
+def test_a_large_list_that_fails_leaves_no_watch(server):
+    with connect(server.start()) as wire:
+        make_wide(wire)
+        wire.set_acl("/wide/0", [(30, "world", "anyone")])
+        listing = Writer().string("/wide").boolean(True).raw(bytes([0, 1, 1])).bytes
+        assert wire.call(Op.FILTERED_LIST_WITH_DATA, listing).error == -102
+        assert server.figure("watch_count") == 0
+
+
+def test_many_ephemerals_are_listed_as_of_the_request(server):
+    paths = [f"/e{number}" for number in range(WIDE_COUNT)]
+    with connect(server.start()) as wire:
+        create_all(wire, [multi_create(path, flags=EPHEMERAL) for path in paths])
+        request = Op.GET_EPHEMERALS, Writer().string("/e1").bytes
+        wire.submit_together(request, multi_create("/e1x", flags=EPHEMERAL), request)
+        before, _, after = (wire.receive().body for _ in range(3))
+        assert sorted(before) == sorted(path for path in paths if path.startswith("/e1"))
+        assert sorted(after) == sorted([*before, "/e1x"])
+    assert server.figure("large_reads") == 2
+
+
+@pytest.mark.parametrize("freshness", ["sync", "linearizable"])
+def test_fresh_large_reads_of_many_clients_all_leave_the_event_loop(tmp_path, freshness):
+    with Cluster(tmp_path, 3) as cluster, contextlib.ExitStack() as stack:
+        server = cluster.start().followers()[0]
+        wires = [stack.enter_context(connect(server)) for _ in range(50)]
+        wires += [stack.enter_context(Wire(server.port, seconds=60, source="127.0.0.2")) for _ in range(40)]
+        for wire in wires[50:]:
+            wire.connect(timeout=40_000)
+        make_wide(wires[0])
+        sync = [(Op.SYNC, Writer().string("/").bytes)] if freshness == "sync" else []
+        for wire in wires if not sync else []:
+            wire.auth("reads", b"linearizable")
+        for wire in wires:
+            wire.submit_together(*sync, LIST)
+        for wire in wires:
+            assert len([wire.receive() for _ in [*sync, LIST]][-1].body[0]) == WIDE_COUNT
+        assert server.figure("large_reads") == len(wires)
 
 
 def test_a_connection_yields_after_a_fixed_number_of_rows(server):

@@ -5,9 +5,8 @@ import re
 import pytest
 
 from support.cluster import Cluster
-from support.server import Aviary, wait_until
+from support.server import Aviary, four_letter_word, wait_until
 from support.wire import Wire
-from test_outages import metrics
 
 SYSTEM_ERROR = -1
 VALUE = b"a value that the test corrupts " * 3
@@ -36,7 +35,7 @@ def test_a_corrupt_row_fails_only_its_reads_until_a_restart_rebuilds_the_store(o
     with Wire(only.port) as wire:
         wire.connect()
         assert wire.get("/corrupt").error == SYSTEM_ERROR
-        wait_until(lambda: "restart this server" in metrics(only).get("maintenance_trouble", ""), 10, "it is reported")
+        wait_until(lambda: b"restart this server" in four_letter_word(only.port, b"mntr"), 10, "it is reported")
         assert wire.get("/intact").error == wire.create("/later").error == 0
     assert only.stop() == 0
     only.start().wait_for_output("the store was rebuilt")

@@ -2,7 +2,8 @@
 
 import pytest
 
-from support.wire import EPHEMERAL, Event, Op, Wire, multi_create, multi_get
+from support.jute import Writer
+from support.wire import EPHEMERAL, Event, Op, Wire, multi_body, multi_create, multi_get, multi_set
 
 COUNT = 30_000
 STATS = "/zookeeper/quota/d/zookeeper_stats"
@@ -29,6 +30,44 @@ def test_a_new_quota_counts_the_writes_that_overlap_its_count(server):
         wire.submit_together(multi_create("/d/!", b"xx"), multi_create("/d/z", b"xx"), multi_get(STATS))
         assert [wire.receive() for _ in range(3)][2].body[0] == f"count={COUNT + 3},bytes={COUNT + 4}".encode()
     assert server.figure("large_write_steps") > 0
+
+
+def test_a_read_of_a_new_quota_waits_for_a_count_in_steps(server):
+    with connect(server.start()) as wire:
+        fill(wire)
+        before = server.figure("large_write_steps")
+        wire.submit_together(*SET_QUOTA, multi_get(STATS), multi_create("/d/later"))
+        assert [wire.receive() for _ in range(5)][3].body[0] == f"count={COUNT + 1},bytes={COUNT}".encode()
+    assert server.figure("large_write_steps") - before >= COUNT // 1024
+
+
+def test_a_watcher_gets_every_event_of_a_large_close_before_its_next_reply(server):
+    server.settings["audit.enable"] = "true"
+    with connect(server.start()) as owner, connect(server) as wire:
+        fill(owner)
+        wire.call(Op.ADD_WATCH, Writer().string("/d").int32(1).bytes)
+        owner.submit(Op.CLOSE_SESSION)
+        events = []
+        while len(events) < COUNT:
+            wire.submit(*multi_get("/d", op=Op.EXISTS))
+            while isinstance(reply := wire.receive(), Event):
+                events.append(reply.path)
+            assert (len(events), reply.body.child_count) in [(0, COUNT), (COUNT, 0)]
+        assert events == [f"/d/{number}" for number in range(COUNT)]
+    assert server.output.count("ephemeralZNodeDeletionOnSessionCloseOrExpire") == COUNT
+
+
+def test_a_watcher_is_served_between_deliveries_that_all_pause(server):
+    """Each multi has more audit lines than one step writes."""
+    server.settings["audit.enable"] = "true"
+    with connect(server.start()) as writer, connect(server) as wire:
+        writer.create("/hot")
+        wire.exists("/elsewhere", watch=True)
+        writer.submit_together(*[(Op.MULTI, multi_body(*[multi_set("/hot", b"")] * 4_200))] * 20)
+        versions = set()
+        while 20 * 4_200 not in versions:
+            versions.add(wire.exists("/hot").body.version)
+        assert len(versions) >= 10
 
 
 @pytest.mark.parametrize("ending", ["stop", "kill"])

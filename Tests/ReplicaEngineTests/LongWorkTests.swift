@@ -171,6 +171,8 @@ struct LongWorkTests {
             let (left, isClosed) = (engine.watches.count(of: watcher), engine.read { $0.ephemeralCount } == 0)
             #expect(engine.awaitsDelivery(watcher, maySetWatch: false) == (isClosed && left > 0))
             #expect(!engine.awaitsDelivery(other, maySetWatch: false))
+            engine.tick(now: engine.now)
+            #expect(engine.hasYielded || !engine.isDeliveryPaused)
             #expect(left == 0 || driver.sessionEvents.last != .closed)
             return 1_000 - left
         }

@@ -231,7 +231,7 @@ final class EmbeddedGateway: ClientGateway {
             deliveries.append(Delivery(completion: completion, outcome: outcome))
             let isEnough = deliveries.count >= (resumedCount == 0 ? Self.firstDeliveryCount : Self.deliveryCount)
             // A writer that is resumed now could read a change whose watch events have not been queued yet. So if there
-            // are watches, writers are resumed only after the whole batch of commands has been applied.
+            // are watches, writers are resumed only when the engine ends a batch of deliveries.
             if isEnough, watches.isEmpty { deliver() }
         }
         // The result shows that the session has ended, so end it locally too. No session event reports the end if it

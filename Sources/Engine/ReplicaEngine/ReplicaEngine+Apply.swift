@@ -15,7 +15,7 @@ extension ReplicaEngine {
         takeDurable()
         links.flush()
         receiver.switchIfRecorded(self)
-        deferred.step(self)
+        deferred.resume(self)
         applyChosen()
         if let failure = log.failure { stop("the transaction log failed: \(failure)") }
         checkpointer.startDueWork(self)
@@ -62,7 +62,8 @@ extension ReplicaEngine {
         sender.releaseDeferred(self)
     }
 
-    /// Applies all slots known to be chosen before a read, because another client may already have seen their results.
+    /// Applies the slots known to be chosen before a read, because another client may already have seen their results. A
+    /// read does not wait for more than one step.
     package func catchUpForReads() { applyChosen() }
 
     /// Applies chosen slots in order, and delivers their results. After a fixed amount of work, it leaves the rest to the
@@ -74,7 +75,11 @@ extension ReplicaEngine {
         reads.loadPending(through: chosenSlot, self)
         delivery.renewBudget(stepCost: deferred.costMax)
         var hasWorked = delivery.isPaused
-        if hasWorked { deliver(observer) }
+        if hasWorked {
+            deliver(observer)
+            // The requests that waited for this delivery go first.
+            deferred.yield(self)
+        }
         var cost = 0
         while appliedSlot < min(chosenSlot, last), !deferred.hasYielded, stopReason == nil, mayApply {
             guard cost < deferred.costMax, deferred.isWithinSlot || !isReadAwaitingQuota else {
@@ -133,10 +138,14 @@ extension ReplicaEngine {
         guard isContinued || begin(slot, batch), let done = execute(slot, bytes) else { return 0 }
         let observer = observer
         observer?.executed(done.commands, of: bytes.bytes, output: output)
-        if done.isLast { end(slot, batch, sequence, observer) }
+        if done.isLast {
+            end(slot, batch, sequence, observer)
+        } else {
+            membership.followList(changeCount: shared.withLock { $0.serverChangeCount }, self)
+        }
         delivery.lastCommandIndex = done.commands.upperBound - 1
         deliver(observer)
-        if !done.isLast, !deferred.hasYielded { deferred.yield(self) }
+        if !done.isLast { deferred.yield(self) }
         // A checkpoint that has waited starts before the next slot can be split too.
         if done.isLast, isContinued { checkpointer.startDueWork(self) }
         return 1 + done.cost

@@ -153,7 +153,7 @@ extension ReplicaEngine {
     private func finishBegunSlot() {
         let slot = begunSlot
         while deferred.hasYielded, stopReason == nil, !isInstalling {
-            deferred.step(self)
+            deferred.resume(self)
             applyChosen(through: slot)
         }
     }

@@ -3,10 +3,11 @@ import NIOCore
 import ReplicaEngine
 import ZooKeeperWire
 
-/// Resumes the connections with expensive requests one at a time, and lets the event loop serve all other sockets in between.
+/// Continues long work one step at a time, and lets the event loop serve all sockets in between. A step is a share of
+/// one connection's requests, and one step of the engine.
 ///
-/// The event loop polls only when it has no task left. A connection that resumed in a task of its own could therefore
-/// keep it from polling for as long as the client reads its replies quickly.
+/// The event loop polls only when it has no task left. All steps therefore share one timer, which starts after the
+/// current tasks have ended. With two timers, the work of each could keep the other one due.
 final class HeavyClients {
     private var ready: [ClientConnection] = []
     /// The connections whose next request is a large read, and that wait for the one in progress.
@@ -15,17 +16,42 @@ final class HeavyClients {
     private var admitted: ClientConnection?
     /// The connection whose large linearizable read is next.
     private var awaitingBarrier: ClientConnection?
+    /// The connections whose next request waits for a paused delivery of watch events.
+    private var awaitingDelivery: [ClientConnection] = []
+    private var isEngineDue = false
     private var isScheduled = false
     @exclusivity(unchecked) var share = FairShare()
 
     /// Long enough for the event loop to find that no task is due.
-    static let pause = TimeAmount.microseconds(20)
+    private static let pause = TimeAmount.microseconds(20)
 
     /// Resumes a paused connection after the next poll, and after the connections that were added earlier.
     func add(_ connection: ClientConnection, _ server: ZooKeeperServer) {
         guard !exchange(&connection.isQueued, with: true) else { return }
         ready.append(connection)
         schedule(server)
+    }
+
+    func wakeEngine(_ server: ZooKeeperServer) {
+        isEngineDue = true
+        schedule(server)
+    }
+
+    func awaitDelivery(_ connection: ClientConnection) {
+        if !exchange(&connection.isQueued, with: true) { awaitingDelivery.append(connection) }
+    }
+
+    /// Resumes all connections that waited for a delivery, if it has ended. The next one may pause again.
+    func batchEnded(_ server: ZooKeeperServer) {
+        guard !awaitingDelivery.isEmpty, !server.engine.isDeliveryPaused else { return }
+        for connection in exchange(&awaitingDelivery, with: []) {
+            connection.isQueued = false
+            connection.consumeUnread()
+        }
+    }
+
+    func largeReadStarted(on connection: ClientConnection) {
+        if awaitingBarrier === connection { awaitingBarrier = nil }
     }
 
     /// Whether a read is large and must wait, so that only one view of the tree exists at a time. If so, this arranges
@@ -54,15 +80,17 @@ final class HeavyClients {
     }
 
     func schedule(_ server: ZooKeeperServer) {
-        guard !isScheduled, !ready.isEmpty || isScanDue(server) else { return }
+        guard !isScheduled, isEngineDue || !ready.isEmpty || isScanDue(server) else { return }
         isScheduled = true
-        server.eventLoop.assumeIsolated().scheduleTask(in: Self.pause) { self.resumeNext(server) }
+        let eventLoop = server.eventLoop.assumeIsolated()
+        eventLoop.execute { eventLoop.scheduleTask(in: Self.pause) { self.resumeNext(server) } }
     }
 
     private func isScanDue(_ server: ZooKeeperServer) -> Bool { !awaitingScan.isEmpty && !isBusy(server) }
 
     private func resumeNext(_ server: ZooKeeperServer) {
-        guard server.engine.stopReason == nil else { return (ready, awaitingScan) = ([], []) }
+        guard server.engine.stopReason == nil else { return (ready, awaitingScan, awaitingDelivery) = ([], [], []) }
+        if exchange(&isEngineDue, with: false) { server.processCompletions() }
         admitted = isScanDue(server) ? awaitingScan.removeFirst() : nil
         if let connection = admitted ?? (ready.isEmpty ? nil : ready.removeFirst()) {
             connection.isQueued = false

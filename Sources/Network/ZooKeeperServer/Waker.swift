@@ -5,7 +5,6 @@ import Synchronization
 final class Waker: Sendable {
     private let eventLoop: any EventLoop
     private let isPending = Atomic<Bool>(false)
-    private let isScheduled = Atomic<Bool>(false)
     /// Set on the event loop before the first wake-up runs.
     private let server: NIOLoopBoundBox<ZooKeeperServer?>
 
@@ -19,18 +18,10 @@ final class Waker: Sendable {
 
     /// Any thread may call this.
     func wake() {
-        guard !eventLoop.inEventLoop else { return wakeAfterPoll() }
+        // The engine wakes itself for the next step of a large write. The event loop must serve the sockets in between.
+        if eventLoop.inEventLoop, let server = server.value { return server.heavyClients.wakeEngine(server) }
         guard !isPending.exchange(true, ordering: .acquiringAndReleasing) else { return }
         eventLoop.execute { self.run() }
-    }
-
-    /// The engine wakes itself for the next step of a large write. The event loop must serve the sockets in between.
-    private func wakeAfterPoll() {
-        guard !isScheduled.exchange(true, ordering: .relaxed) else { return }
-        eventLoop.scheduleTask(in: HeavyClients.pause) {
-            self.isScheduled.store(false, ordering: .relaxed)
-            self.server.value?.processCompletions()
-        }
     }
 
     private func run() {

@@ -64,6 +64,7 @@ extension ZooKeeperServer: ClientGateway {
     package func batchEnded() {
         noteCongestion()
         retryHeldClients()
+        heavyClients.batchEnded(self)
         readOnlyMode?.reviewSessions(self)
         writeOutput()
     }

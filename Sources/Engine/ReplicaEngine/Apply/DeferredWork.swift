@@ -38,14 +38,18 @@ final class DeferredWork {
 
     /// Lets the driver serve its sockets before the apply continues.
     func yield(_ engine: ReplicaEngine) {
-        hasYielded = true
+        guard !exchange(&hasYielded, with: true) else { return }
         engine.counters.largeWriteSteps += 1
         wake()
     }
 
-    /// Called once per wake-up.
-    func step(_ engine: ReplicaEngine) {
+    /// Called once per wake-up. The caller must continue the apply.
+    func resume(_ engine: ReplicaEngine) {
         hasYielded = false
+        step(engine)
+    }
+
+    func step(_ engine: ReplicaEngine) {
         guard hasBackgroundWork, !engine.isInstalling else { return }
         engine.counters.largeWriteSteps += 1
         do throws(StorageFault) {
@@ -65,7 +69,9 @@ final class DeferredWork {
 
 extension ReplicaEngine {
     /// Whether applying has work left that waits for no event. The driver must keep calling `processCompletions`.
-    package var hasDeferredWork: Bool { deferred.isPending || deferred.hasYielded }
+    package var hasDeferredWork: Bool { deferred.isPending || deferred.hasYielded || delivery.isPaused }
+
+    package var isCountingQuota: Bool { deferred.isCountingQuota }
 
     /// Whether chosen commands wait for the next call of `processCompletions`.
     package var hasYielded: Bool { deferred.hasYielded }

@@ -65,9 +65,12 @@ final class MembershipRecord {
     /// first slot of the tree's newest membership, and `listChangeCount` is the tree's count of server list changes.
     func applied(_ slot: Slot, firstSlot: Slot, listChangeCount: Int, _ engine: ReplicaEngine) {
         if firstSlot != self.firstSlot { membershipChanged(in: slot, firstSlot: firstSlot, engine) }
-        guard listChangeCount != self.listChangeCount else { return }
-        self.listChangeCount = listChangeCount
-        readList(engine)
+        followList(changeCount: listChangeCount, engine)
+    }
+
+    /// Must precede the result of a `reconfig`, because the gateway then waits for the listed membership.
+    func followList(changeCount: Int, _ engine: ReplicaEngine) {
+        if exchange(&listChangeCount, with: changeCount) != changeCount { readList(engine) }
     }
 
     private func membershipChanged(in slot: Slot, firstSlot: Slot, _ engine: ReplicaEngine) {

@@ -31,7 +31,7 @@ enum MetricCatalog {
         "checkpoints_hurried": "Always 0. Kept for existing dashboards.",
         "checkpoints_held": "Checkpoints that waited for the merge of runs, which slows writers down.",
         "store_cold_lookups": "Lookups of znodes that were not in the page cache.",
-        "large_write_steps": "Steps that prepared or completed a large session close or a quota count.",
+        "large_write_steps": "Times that applying writes paused, so that other clients could be served.",
         "large_reads": "Lists and counts of many znodes that ran on a background thread.",
         "store_merge_steps": "Transactions that merged runs into the store's main database.",
         "store_compactions": "Completed compactions of the store file.",

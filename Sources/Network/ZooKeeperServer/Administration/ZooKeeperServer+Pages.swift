@@ -97,6 +97,10 @@ extension ZooKeeperServer {
         page.paragraph(html: Self.ancestors(of: path))
         let (anyone, bytes, names) = (ClientIdentities(address: []).encoded, ByteBuilder(), ByteBuilder())
         let encodedPath = Array(path.utf8)
+        if engine.shouldPostpone(encodedPath.span.bytes), path.hasPrefix("/zookeeper/quota/") {
+            page.paragraph(html: "A new quota is being counted. Try again in a few seconds.", kind: "trouble")
+            return HTTPPage(status: 503, html: page.html(title: path))
+        }
         do throws(any Error) {
             guard configuration.allowsUnauthenticated else { throw TreeFailure.refused(.noAuth) }
             let stat = try engine.shared.withLock { tree throws(TreeFailure) in

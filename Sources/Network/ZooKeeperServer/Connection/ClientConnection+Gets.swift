@@ -15,6 +15,7 @@ extension ClientConnection {
         let codeOffset = FrameLength.byteCount + 4
         guard bytes.byteCount > codeOffset + 4,
             bytes.integer(bigEndianAt: codeOffset, Int32.self) == OpCode.getData.rawValue, !login.isRequired,
+            lifecycle.state != .closed,
             inPlace(&machine, { $0.executesReadsAtOnce })
         else { return 0 }
         var run = GetRun(zxid: engine.appliedWireZxid, frameByteCountMax: server.configuration.frameByteCountMax)

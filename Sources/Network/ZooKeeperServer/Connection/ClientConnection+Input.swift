@@ -186,10 +186,13 @@ extension ClientConnection {
     }
 
     private func awaitsLargeWrite(_ operation: OpCode, _ body: RawSpan) -> Bool {
-        let awaitsDelivery =
-            engine.isDeliveryPaused
-            && engine.awaitsDelivery(attachment, maySetWatch: ZnodeRead.maySetWatch(operation, body))
-        guard awaitsDelivery || engine.shouldPostpone(body) else { return false }
+        if engine.isDeliveryPaused,
+            engine.awaitsDelivery(attachment, maySetWatch: ZnodeRead.maySetWatch(operation, body))
+        {
+            server.heavyClients.awaitDelivery(self)
+            return true
+        }
+        guard engine.shouldPostpone(body) else { return false }
         server.heavyClients.add(self, server)
         return true
     }
@@ -217,7 +220,9 @@ extension ClientConnection {
         expectNothing()
         if case .skip? = verdict { return frame.upperBound }
         let end = cold.examinedByteCount > offset ? min(cold.examinedByteCount, bytes.byteCount) : bytes.byteCount
-        let answeredByteCount = answerGets(in: bytes.extracting(throttle == nil ? offset..<end : frame))
+        // Only the first request of a run has been checked against rate limits and quota counts.
+        let isRunAllowed = throttle == nil && !engine.isCountingQuota
+        let answeredByteCount = answerGets(in: bytes.extracting(isRunAllowed ? offset..<end : frame))
         guard answeredByteCount == 0 else { return offset + answeredByteCount }
         take(frame: bytes.extracting(offset + FrameLength.byteCount..<frame.upperBound))
         return frame.upperBound

@@ -8,6 +8,8 @@ import ZooKeeperWire
 extension ClientConnection {
     /// Executes a request that no longer has to wait, and appends its reply to the output.
     func execute(_ operation: OpCode, xid: Int32, body: RawSpan, receivedAt: Int64) {
+        // A closed connection's requests are never postponed, and its client gets no replies.
+        guard lifecycle.state != .closed || operation == .administer else { return }
         if operation == .getData { return getData(xid: xid, body: body, receivedAt: receivedAt) }
         if LargeRead.start(operation, xid: xid, body: body, receivedAt: receivedAt, on: self) { return }
         let scratch = server.scratch

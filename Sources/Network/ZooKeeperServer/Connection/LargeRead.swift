@@ -59,10 +59,10 @@ final class LargeRead {
         if operation == .changePage {
             return FeedRead.start(xid: xid, body: body, receivedAt: receivedAt, on: connection)
         }
+        connection.server.heavyClients.largeReadStarted(on: connection)
         let cost = cost(of: operation, body: body, on: connection)
         connection.visitedCount += cost
         guard cost > SubtreeView.znodeCountMin, connection.engine.reads.hasScanCapacity else { return false }
-        guard connection.lifecycle.state != .closed else { return true }
         guard let job = LargeReadJob(operation, body: body, on: connection) else { return false }
         run(operation, xid: xid, receivedAt: receivedAt, on: connection) { zxid in
             job.encode(xid: xid, zxid: zxid)

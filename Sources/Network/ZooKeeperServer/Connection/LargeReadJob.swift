@@ -35,6 +35,7 @@ final class LargeReadJob: Sendable {
                 let bytes = ByteBuilder()
                 let fields = body.extracting(droppingFirst: offset)
                 let answer = connection.answer(read.operation, fields: fields, setsWatch: setsWatches, into: bytes)
+                if answer == .tooManyWatches { hasCapacity = false }
                 return answered[offset] = (answer, [UInt8](copying: bytes.bytes))
             }
             guard setsWatches, read.wantsWatch, Self.isWatchable(read, identities.bytes, connection.tree) else {
