@@ -15,9 +15,8 @@ extension ZooKeeperClient: TransactionalStore {
     /// Runs a serializable transaction. See `MetadataStore.write`.
     ///
     /// The closures of one client run one at a time. The client needs read permission on every znode that the
-    /// transaction touches, including the parent of a znode that it creates or deletes. Other transactions and
-    /// embedded writers pause for a transaction that keeps conflicting. The plain writes of network clients do not, so use
-    /// `withTimeout` on znodes that they write constantly.
+    /// transaction touches, including the parent of a znode that it creates or deletes. Competing writers
+    /// pause for a transaction that keeps conflicting.
     ///
     /// - Throws: the error that `body` throws, in which case nothing was written; or the errors of `openView` and `commit`.
     @discardableResult
@@ -25,37 +24,42 @@ extension ZooKeeperClient: TransactionalStore {
         _ body: nonisolated(nonsending) (WriteTransaction) async throws -> Value
     ) async throws -> Value {
         try await transactionLock.lock()
-        var (conflictCount, expiries) = (0, ViewExpiries())
+        var (conflictCount, expiries, claim) = (0, ViewExpiries(), [UInt8]?.none)
         defer {
-            if conflictCount >= TicketQueue.conflictCount { priority.release(session) }
+            if claim != nil { priority.release(session) }
             transactionLock.unlock()
         }
         repeat {
-            await priority.wait(wantsTicket: conflictCount >= TicketQueue.conflictCount, session)
+            await priority.wait(claiming: claim, session)
             let view = try await RemoteView(self)
             let transaction = WriteTransaction(reading: view, dataByteCountMax: options.requestByteCountMax)
             let result = await transaction.run(body)
             view.close()
             if let failure = transaction.failure {
                 try expiries.tolerate(failure)
-            } else if try await submit(transaction.draft.request) {
-                return try result.get()
-            } else {
-                conflictCount += 1
+                continue
             }
+            let sent = try withServerPaths(transaction.draft.request)
+            if try await submit(transaction.draft.request, as: sent) { return try result.get() }
+            conflictCount += 1
+            if conflictCount >= TicketQueue.conflictCount { claim = sent.claim }
         } while !Task.isCancelled
         throw CallLimit.error("transaction")
     }
 
-    /// Returns false after a conflict.
-    private func submit(_ request: CommitRequest) async throws(AviaryError) -> Bool {
-        if CallLimit.isOver { throw CallLimit.error("transaction") }
+    private func withServerPaths(_ request: CommitRequest) throws(AviaryError) -> CommitRequest {
         func serverPath(_ path: [UInt8]) throws(AviaryError) -> [UInt8] {
             Array(try chroot.serverPath(String(utf8: path)).utf8)
         }
         var sent = request
         for index in sent.reads.indices { sent.reads[index].path = try serverPath(sent.reads[index].path) }
         for index in sent.writes.indices { sent.writes[index].path = try serverPath(sent.writes[index].path) }
+        return sent
+    }
+
+    /// Returns false after a conflict.
+    private func submit(_ request: CommitRequest, as sent: CommitRequest) async throws(AviaryError) -> Bool {
+        if CallLimit.isOver { throw CallLimit.error("transaction") }
         let bytes = ByteBuilder()
         sent.encode(into: bytes)
         try checkSize(bytes, "transaction")

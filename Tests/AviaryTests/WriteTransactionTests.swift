@@ -156,7 +156,7 @@ struct WriteTransactionTests {
         "busy writers cannot starve a transaction",
         arguments: [
             (Deployment.standalone, false), (.standalone, true), (.replicated, false), (.replicated, true),
-            (.remote, true), (.mixed, false), (.mixed, true),
+            (.remote, false), (.remote, true), (.mixed, false), (.mixed, true),
         ])
     func starvation(deployment: Deployment, areTransactions: Bool) async throws {
         try await deployment.run { store, other in
@@ -190,6 +190,28 @@ struct WriteTransactionTests {
             // The chroot of the remote deployment hides the tickets.
             while deployment != .remote, try await store.childNames(of: "/zookeeper", limit: 9) != ["config", "quota"] {
                 try await store.sync()
+            }
+        }
+    }
+
+    @Test("a client's stream of creates cannot starve an embedded transaction that lists their parent")
+    func starvationByClient() async throws {
+        try await Deployment.mixed.run { client, store in
+            try await store.create("/queue")
+            let stops = Count()
+            try await withThrowingDiscardingTaskGroup { group in
+                defer { stops.add() }
+                group.addTask {
+                    while stops.value == 0 { try await client.create("/queue/job-", mode: .persistentSequential) }
+                }
+                var attemptCount = 0
+                try await store.write { transaction in
+                    attemptCount += 1
+                    let last = try await transaction.childNames(of: "/queue", limit: 1, descending: true)
+                    try await transaction.put("/last", last.joined())
+                    try await Task.sleep(for: .milliseconds(20))
+                }
+                #expect(attemptCount <= 12)
             }
         }
     }

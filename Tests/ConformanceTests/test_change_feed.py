@@ -2,6 +2,7 @@
 
 import collections
 import contextlib
+import hashlib
 import json
 import random
 import shutil
@@ -134,11 +135,18 @@ def write_some(server, generator: random.Random) -> int:
 
 def apply(transaction: dict, copy: dict):
     for change in transaction["changes"]:
-        _, version = copy.pop(change["path"], (None, -1))
-        assert (version == -1) == (change["change"] == "created")
+        zxid, time_ms = transaction["zxid"], transaction["time_ms"]
+        znode = copy.pop(change["path"], {"version": -1, "czxid": zxid, "ctime_ms": time_ms})
+        assert (znode["version"] == -1) == (change["change"] == "created")
         if change["change"] != "deleted":
-            assert change["version"] == version + 1
-            copy[change["path"]] = (change["data"], change["version"])
+            assert change["version"] == znode["version"] + 1
+            copy[change["path"]] = znode | change | {"mzxid": zxid, "mtime_ms": time_ms}
+
+
+def digest(tree: dict) -> str:
+    """Covers every field that the feed reports. The store's own digest also includes internal znode IDs."""
+    fields = "data", "version", "aversion", "czxid", "mzxid", "ctime_ms", "mtime_ms"
+    return hashlib.sha256(repr([(path, [tree[path][name] for name in fields]) for path in sorted(tree)]).encode()).hexdigest()
 
 
 def test_a_killed_consumer_rebuilds_the_tree(server, tmp_path, request, report):
@@ -176,6 +184,6 @@ def test_a_killed_consumer_rebuilds_the_tree(server, tmp_path, request, report):
                     if kill % period and kill < kills and generator.random() < 0.5:
                         break
         assert (leader := cluster.leader()).stop() == 0
-        assert copy == {path: (znode["data"], znode["version"]) for path, znode in znodes(leader.data, "/t").items()}
+        assert digest(copy) == digest(znodes(leader.data, "/t"))
     report(f"feed consumer: {kills} kills, {dict(faults)}")
     assert faults["snapshot installations"]

@@ -7,7 +7,7 @@ import ZooKeeperWire
 
 @Suite("Formats of views and transactions")
 struct FormatTests {
-    @Test("a commit, a range and a page have the documented bytes")
+    @Test("a commit, a range, a page and a claim have the documented bytes")
     func golden() throws {
         let children = ChildSet(createCount: 3, count: 2, digest: 0x0102_0304_0506_0708)
         var request = CommitRequest()
@@ -22,7 +22,8 @@ struct FormatTests {
         var page = ViewedPage()
         page.children = [([97], nil), ([98], ViewedZnode(data: [120], children: children, stat: Stat()))]
         page.resumeKey = [98]
-        let lines = [request.encode, range.encode, page.encode].map { encode in
+        let claim = request.claim
+        let lines = [request.encode, range.encode, page.encode, { $0.append(claim.span.bytes) }].map { encode in
             let bytes = ByteBuilder()
             encode(bytes)
             return [UInt8](copying: bytes.bytes).map { String(format: "%02x", $0) }.joined() + "\n"

@@ -19,14 +19,14 @@ final class RemotePriority: Sendable {
 
     /// Returns at once if no other transaction has priority, and otherwise when the priority changes hands.
     ///
-    /// - Parameter wantsTicket: whether to take a ticket first. The caller must then call `release`.
-    func wait(wantsTicket: Bool, _ session: ClientSession) async {
+    /// - Parameter claim: if not nil, takes a ticket with this data first. The caller must then call `release`.
+    func wait(claiming claim: [UInt8]?, _ session: ClientSession) async {
         var tickets = await readTickets(session)
-        func holder() -> Int64? { queue.withLock { [all = Array(tickets.values)] in $0.holder(among: all) } }
+        func holder() -> Int64? { queue.withLock { [all = Array(tickets.values)] in $0.holder(among: all, at: .now) } }
         var first = holder()
-        if wantsTicket, tickets[path] ?? 0 <= queue.withLock({ $0.spentZxid }) {
+        if let claim, tickets[path] ?? 0 <= queue.withLock({ $0.spentZxid }) {
             if tickets[path] != nil { release(session) }
-            post(.create, session) { $0.append(createRequest: path, data: [], mode: .ephemeral) }
+            post(.create, session) { $0.append(createRequest: path, data: claim, mode: .ephemeral) }
             tickets = await readTickets(session)
             first = holder()
         }

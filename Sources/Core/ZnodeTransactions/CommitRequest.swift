@@ -53,6 +53,16 @@ package struct CommitRequest: Sendable {
         MultiHeader.end.encode(into: bytes)
     }
 
+    /// The data of a priority ticket for this transaction. Lists of children come first, because they conflict most often.
+    package var claim: [UInt8] {
+        let lists = reads.filter { $0.condition.children != nil }.map { TicketQueue.entry(forChildrenOf: $0.path) }
+        var bytes: [UInt8] = []
+        for entry in lists + reads.map({ $0.path }) where bytes.count + entry.count < TicketQueue.claimByteCountMax {
+            bytes += entry + [UInt8(ascii: "\n")]
+        }
+        return bytes
+    }
+
     /// Decodes the reply to the multi.
     package func outcome(_ reply: RawSpan) throws(JuteError) -> Outcome {
         var reader = JuteReader(reply)

@@ -29,6 +29,11 @@ struct FairShare {
         isContended(for: attachment, at: now) ? Self.costMin : 2_048
     }
 
+    /// The number of writes that a connection may have in flight.
+    func queuedCount(for attachment: AttachmentID, at now: Int64) -> Int {
+        isContended(for: attachment, at: now) ? 256 : .max
+    }
+
     /// A connection's share of the write queue. Other clients' writes wait for at most this much, plus one request.
     func queuedByteCount(for attachment: AttachmentID, at now: Int64) -> Int {
         isContended(for: attachment, at: now) ? 1 << 20 : 4 << 20

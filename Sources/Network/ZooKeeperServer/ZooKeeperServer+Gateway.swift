@@ -64,6 +64,7 @@ extension ZooKeeperServer: ClientGateway {
     package func batchEnded() {
         noteCongestion()
         retryHeldClients()
+        priority.update(self)
         heavyClients.batchEnded(self)
         readOnlyMode?.reviewSessions(self)
         writeOutput()

@@ -51,6 +51,7 @@ final class TransactionRunner: @unchecked Sendable {
             pipeline.append(&transaction.draft)
             if try await commitAndUnlock(request, store) { return try result.get() }
             conflictCount += 1
+            if conflictCount >= TicketQueue.conflictCount { priority.claim = request.claim }
             if conflictCount == TicketQueue.conflictCount { priority.request(in: store.own) }
         }
     }

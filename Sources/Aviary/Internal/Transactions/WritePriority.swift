@@ -12,6 +12,7 @@ final class WritePriority: Sendable {
         var holder = Holder.nobody
         var waiting: [LimitedCall<Bool>] = []
         var session: LocalSession?
+        var claim: [UInt8] = []
     }
 
     private let state = Mutex(State())
@@ -27,6 +28,12 @@ final class WritePriority: Sendable {
     var isRequested: Bool { requestCount.load(ordering: .acquiring) > 0 }
     /// The session that owns this replica's ticket, or nil before the first request.
     var session: LocalSession? { state.withLock { $0.session } }
+
+    /// The data of this replica's next ticket.
+    var claim: [UInt8] {
+        get { state.withLock { $0.claim } }
+        set { state.withLock { $0.claim = newValue } }
+    }
 
     func request(in session: LocalSession) {
         state.withLock { $0.session = session }

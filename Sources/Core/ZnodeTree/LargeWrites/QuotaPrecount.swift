@@ -13,10 +13,12 @@ struct QuotaPrecount {
     private var walk: SubtreeWalk?
     /// The znodes counted since the last trial.
     private var countedCount: Int64 = 0
-    /// The usage before the command, and the command's changes so far.
-    private var subtrees: [[UInt8]: (usage: ZnodeTree.QuotaUsage, change: ZnodeTree.QuotaUsage)] = [:]
+    /// The usage of each counted subtree before the command, and with the command's changes so far.
+    private var counted: [ZnodeTree.QuotaUsage] = []
+    private var current: [ZnodeTree.QuotaUsage] = []
+    private var positions = HashTable<[UInt8], Int>()
 
-    var isEmpty: Bool { subtrees.isEmpty }
+    var isEmpty: Bool { counted.isEmpty }
 
     mutating func request(_ path: [UInt8]) {
         isNeeded = true
@@ -25,15 +27,19 @@ struct QuotaPrecount {
 
     /// The current usage of the subtree at `path`; nil if it was not counted.
     func usage(at path: RawSpan) -> ZnodeTree.QuotaUsage? {
-        subtrees[[UInt8](copying: path)].map { $0.usage + $0.change }
+        position(of: path).map { current[$0] }
+    }
+
+    private func position(of path: RawSpan) -> Int? {
+        positions.value(hash: hash64(path)) { unsafe $0.span.bytes.equals(path) }
     }
 
     /// Records a change that the command has made.
     mutating func add(_ change: ZnodeTree.QuotaUsage, at path: RawSpan) {
         var end = 0
-        while !subtrees.isEmpty, end < path.byteCount {
+        while end < path.byteCount {
             end = path.endOfComponent(at: end + 1)
-            subtrees[[UInt8](copying: path.extracting(first: end))]?.change += change
+            if let position = position(of: path.extracting(first: end)) { current[position] += change }
         }
     }
 
@@ -55,16 +61,20 @@ struct QuotaPrecount {
             // A command that counts more than its limit is rejected, and does not reach the later subtrees.
             if walk == nil, countedCount > CommandEffort.countMax(of: tree.meta.nodeCount) { waiting = [] }
             guard let path = waiting.first else {
-                (isNeeded, countedCount) = (false, 0)
-                return subtrees = subtrees.mapValues { ($0.usage, ZnodeTree.QuotaUsage()) }
+                return (isNeeded, countedCount, current) = (false, 0, counted)
             }
-            var current: SubtreeWalk
-            if let walk { current = walk } else { current = try SubtreeWalk(path, in: &tree) }
-            guard try current.advance(in: &tree, budget: &budget) else { return walk = current }
+            guard unsafe position(of: path.span.bytes) == nil else {
+                waiting.removeFirst()
+                continue
+            }
+            var next: SubtreeWalk
+            if let walk { next = walk } else { next = try SubtreeWalk(path, in: &tree) }
+            guard try next.advance(in: &tree, budget: &budget) else { return walk = next }
             walk = nil
             waiting.removeFirst()
-            subtrees[path] = (current.usage, ZnodeTree.QuotaUsage())
-            countedCount += current.usage.nodeCount
+            unsafe positions.insert(hash: hash64(path.span.bytes), key: path, value: counted.count)
+            counted.append(next.usage)
+            countedCount += next.usage.nodeCount
             budget -= 1
         }
     }

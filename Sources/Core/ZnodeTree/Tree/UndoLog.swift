@@ -1,15 +1,11 @@
 internal import CoreTypes
 
-/// The state that a multi restores if one of its operations fails. The steps are undone in reverse order.
+/// The state that a multi restores if one of its operations fails.
 struct UndoLog {
-    enum Step {
-        /// The entry was added by the multi.
-        case inserted(DeltaIndex)
-        /// The multi changed the entry. The `DeltaEntry` is its value before the change.
-        case changed(DeltaIndex, DeltaEntry)
-    }
-
-    var steps: [Step] = []
+    /// The values of entries before a change. They are restored in reverse order.
+    var changed: [(index: DeltaIndex, entry: DeltaEntry)] = []
+    /// The entries that the multi has added.
+    var inserted: [DeltaIndex] = []
     var meta: MetaRow
     var eventCount: Int
     var byteCount: Int

@@ -14,9 +14,10 @@ extension ZnodeTree {
 
     /// Saves an entry in the undo log if a multi is in progress.
     private mutating func keep(_ index: DeltaIndex) {
-        guard undo != nil else { return }
+        // Only the oldest value matters, and consecutive operations often change the same parent.
+        guard undo != nil, undo?.changed.last?.index != index else { return }
         let entry = active[index]
-        undo?.steps.append(.changed(index, entry))
+        undo?.changed.append((index, entry))
     }
 
     /// Adds a znode whose key is unused or has a tombstone.
@@ -64,7 +65,7 @@ extension ZnodeTree {
         }
         let index = active.insert(
             node, parent: parent, keyName: name.keyName, nameHash: name.hash, longName: name.longName, flags: [])
-        if undo != nil { undo?.steps.append(.inserted(index)) }
+        if undo != nil { undo?.inserted.append(index) }
         markStale(index)
         return index
     }
@@ -127,19 +128,16 @@ extension ZnodeTree {
     mutating func rollBack(_ output: ApplyOutput) {
         guard let log = undo else { return }
         undo = nil
-        for step in log.steps.reversed() {
-            switch step {
-            case .inserted(let index): active.remove(index)
-            case .changed(let index, let entry):
-                // Restore the saved entry but keep the current `next` and `previous` links of the sibling list. The
-                // table maintains those links, and the saved ones may be out of date.
-                let (next, previous) = (active[index].next, active[index].previous)
-                active[index] = entry
-                active[index].next = next
-                active[index].previous = previous
-                if entry.flags.contains(.stale) { staleEntries.append(index) }
-            }
+        for (index, entry) in log.changed.reversed() {
+            // Keep the current `next` and `previous` links of the sibling list. The table maintains those links, and the
+            // saved ones may be out of date.
+            let (next, previous) = (active[index].next, active[index].previous)
+            active[index] = entry
+            active[index].next = next
+            active[index].previous = previous
+            if entry.flags.contains(.stale) { staleEntries.append(index) }
         }
+        for index in log.inserted.reversed() { active.remove(index) }
         meta = log.meta
         (large.cleanup.rowCount, large.count) = (log.hiddenRowCount, log.quotaCount)
         mayHaveQuotas = true

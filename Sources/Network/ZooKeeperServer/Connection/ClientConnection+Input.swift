@@ -104,13 +104,16 @@ extension ClientConnection {
         // While this replica holds a lease, its local reads are linearizable without a barrier. One check of the lease
         // covers all requests in the buffer, because they all arrived before the check.
         if readsAreLinearizable { machine.readsAreLinearizable = !engine.isFreshByLease() }
-        let mayBeSlow = engine.reads.looksAhead || engine.hasDeferredWork
+        let queuedCountMax = server.heavyClients.share.queuedCount(for: attachment, at: server.now)
+        let mayBeSlow = engine.reads.looksAhead || engine.hasDeferredWork || server.priority.isHeld
         while bytes.byteCount - offset >= FrameLength.byteCount {
             switch machine.phase {
             case .awaitingConnect: break
             case .served:
                 let hasMuchToSend = isBehind || output.count >= Self.outputByteCountPause
-                let hasManyWaiting = kept.count >= Self.keptCountPause || kept.byteCount >= Self.keptByteCountPause
+                let hasManyWaiting =
+                    kept.count >= Self.keptCountPause || kept.byteCount >= Self.keptByteCountPause
+                    || submittedCount >= queuedCountMax
                 guard hasMuchToSend || hasManyWaiting || login.isBeingChecked || isDelayed else { break }
                 lifecycle.handle(.inputPaused)
                 return offset
@@ -181,8 +184,11 @@ extension ClientConnection {
         guard mayBeSlow || mayBeLarge, machine.phase == .served, !login.isRequired, lifecycle.state != .closed
         else { return false }
         let body = bytes.extracting(bodyStart..<frame.upperBound)
-        return mayBeSlow && (awaitsLargeWrite(operation, body) || awaitsPages(from: frame.lowerBound, in: bytes))
-            || mayBeLarge && server.heavyClients.postponesLargeRead(operation, body, of: self)
+        if mayBeSlow {
+            if awaitsLargeWrite(operation, body) || server.priority.postpones(operation, body, of: self) { return true }
+            if awaitsPages(from: frame.lowerBound, in: bytes) { return true }
+        }
+        return mayBeLarge && server.heavyClients.postponesLargeRead(operation, body, of: self)
     }
 
     private func awaitsLargeWrite(_ operation: OpCode, _ body: RawSpan) -> Bool {

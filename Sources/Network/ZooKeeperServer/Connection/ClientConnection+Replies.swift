@@ -77,6 +77,7 @@ extension ClientConnection {
         // Reads that waited for this reply run after the whole slot is delivered. Running them now would show changes
         // whose watch events have not been sent.
         if inPlace(&machine, { $0.isReady }) { server.resuming.append(self) }
+        if lifecycle.isPaused, !isDelayed { server.noteInput(of: self) }
         if isReadHeld { resumeReading() }
     }
 

@@ -28,8 +28,15 @@ final class SegmentPreparer: @unchecked Sendable {
 
     /// The number of segments to keep prepared: one for the writer, and one in reserve.
     static let preparedCountWanted = 2
-    /// Zeros are written in small chunks, so that the writer's syncs do not queue behind them.
-    private static let pieceByteCount = 128 * 1024
+    /// Zeros are written in small pieces, so that the writer's syncs do not queue behind them. The pieces grow with the
+    /// writer's own rate, because all clients would wait if it ran out of segments.
+    private static let pieceByteCounts = (min: 128 * 1_024, max: 4 * 1_048_576)
+
+    /// The size of the next piece, after the writer has written `writtenByteCount` bytes during the last one.
+    private static func pieceByteCount(after writtenByteCount: UInt64) -> Int {
+        let wanted = AlignedBuffer.roundUp(2 * Int(min(writtenByteCount, UInt64(pieceByteCounts.max / 2))))
+        return max(wanted, pieceByteCounts.min)
+    }
 
     private let shared: LogShared
     private let isSyncing: Bool
@@ -251,11 +258,13 @@ final class SegmentPreparer: @unchecked Sendable {
 
     private func fill(_ path: FilePath, _ byteCount: Int) throws(FileError) {
         try shared.fileSystem.open(path, [.write, .create]).allocate(byteCount: UInt64(byteCount))
-        let zeros = AlignedBuffer(byteCount: min(Self.pieceByteCount, byteCount))
         try write(path) { (file, isDirect) throws(FileError) in
-            var offset = 0
+            var zeros = AlignedBuffer(byteCount: min(Self.pieceByteCounts.min, byteCount))
+            var (offset, written) = (0, shared.locked { shared.counters.writtenByteCount })
             while offset < byteCount {
-                let count = min(zeros.byteCount, byteCount - offset)
+                let before = exchange(&written, with: shared.locked { shared.counters.writtenByteCount })
+                let count = min(Self.pieceByteCount(after: written - before), byteCount - offset)
+                if count > zeros.byteCount { zeros = AlignedBuffer(byteCount: Self.pieceByteCounts.max) }
                 try file.write(zeros.bytes(0..<count), at: UInt64(offset))
                 if !isDirect, isSyncing { try file.sync() }
                 offset += count

@@ -1,5 +1,5 @@
-import AviaryCommon
 import Testing
+import ZooKeeperWire
 
 @Suite("Priority tickets")
 struct TicketQueueTests {

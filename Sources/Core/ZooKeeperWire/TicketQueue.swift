@@ -10,6 +10,8 @@ package struct TicketQueue: Sendable {
     package static let countMax = 256
     /// After this many conflicts, a transaction takes a ticket.
     package static let conflictCount = 3
+    /// A ticket's data is its *claim*, which lists the paths that its transaction has read. Further bytes are ignored.
+    package static let claimByteCountMax = 65_536
     private static let hold = Duration.seconds(1)
     private static let creditMax = Duration.seconds(3)
 
@@ -22,8 +24,11 @@ package struct TicketQueue: Sendable {
 
     package init() {}
 
+    /// The entry of a claim that stands for the list of a znode's children.
+    package static func entry(forChildrenOf path: [UInt8]) -> [UInt8] { path + [UInt8(ascii: "/")] }
+
     /// Returns the ticket that has priority. A ticket is identified by the zxid of its creation.
-    package mutating func holder(among tickets: [Int64], at now: ContinuousClock.Instant = .now) -> Int64? {
+    package mutating func holder(among tickets: [Int64], at now: ContinuousClock.Instant) -> Int64? {
         let last = exchange(&updated, with: now) ?? now
         let released = holder.map { min($0.deadline, now) } ?? last
         credit = min(credit - (released - last) + (now - released), Self.creditMax)
