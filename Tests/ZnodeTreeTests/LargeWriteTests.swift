@@ -84,7 +84,7 @@ private final class TreePair {
     private(set) var hiddenSlotCount = 0
     private(set) var countingSlotCount = 0
     private(set) var splitSlotCount = 0
-    private(set) var precountCount = 0
+    private(set) var trialCount = 0
 
     init(seed: UInt64) throws {
         (whole, stepwise, random) = (try Side(), try Side(), SplitMix64(seed: seed))
@@ -121,7 +121,7 @@ private final class TreePair {
             return .setData
         case let number:
             body.append(deleteRequest: path, version: -1)
-            return number == 99 ? .removeRecursive : .delete
+            return number >= 98 ? .removeRecursive : .delete
         }
     }
 
@@ -190,7 +190,7 @@ private final class TreePair {
             stepwise.fire(before: done.commands.upperBound)
             if done.isLast { return }
             if !done.commands.isEmpty { splitSlotCount += 1 }
-            if !stepwise.tree.large.precount.isEmpty { precountCount += 1 }
+            if !stepwise.tree.large.trial.isEmpty { trialCount += 1 }
             try stepwise.tree.continueDeferredWork()
             // The trees are equal until the first command has run.
             guard done.commands.upperBound == 0 else { continue }
@@ -241,7 +241,7 @@ struct LargeWriteTests {
         let pair = try TreePair(seed: UInt64(seed))
         for number in 0..<3_000 { try pair.step(version: number < 300 ? 1 : 2) }
         #expect(pair.hiddenSlotCount > 50 && pair.countingSlotCount > 50)
-        #expect(pair.splitSlotCount > 50 && pair.precountCount > 10)
+        #expect(pair.splitSlotCount > 50 && pair.trialCount > 10)
     }
 
     /// A tree with a step size of 10, and a checkpoint with 1,000 ephemerals under `/a`.
@@ -358,6 +358,17 @@ struct LargeWriteTests {
         }
         #expect(stepCount == 101)
         #expect(try driver.data("/zookeeper/quota/a/zookeeper_stats") == Array("count=1001,bytes=1001".utf8))
+    }
+
+    @Test("a recursive delete loads its znodes in steps")
+    func removalSteps() throws {
+        let (driver, body) = (try makeDriver(), ByteBuilder())
+        body.append(deleteRequest: "/a", version: -1)
+        let header = CommandHeader(
+            kind: OpCode.removeRecursive.rawValue, session: driver.session, attachment: driver.attachment,
+            sequence: driver.tree.session(driver.session)?.nextSequence ?? 0)
+        #expect(try advance(driver, [(header, body)]).count > 100)
+        #expect(throws: TreeFailure.refused(.noNode)) { try driver.stat("/a") }
     }
 
     @Test("a multi that needs the usage of its own quota waits for a count in steps")

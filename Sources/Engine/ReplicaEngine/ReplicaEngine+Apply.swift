@@ -6,7 +6,10 @@ internal import ZnodeTree
 extension ReplicaEngine {
     /// Handles the work that other threads have finished: synced groups, checkpoints and snapshots. Then applies the
     /// newly chosen slots, delivers their results, and proposes the batches that were waiting for capacity.
-    package func processCompletions() {
+    ///
+    /// - Parameter resumes: false if the driver may not have served its sockets since the engine yielded. Deferred work
+    ///   then waits for a later call.
+    package func processCompletions(resumes: Bool = true) {
         processMaintenance()
         guard stopReason == nil else { return }
         reads.runCompletions()
@@ -15,7 +18,7 @@ extension ReplicaEngine {
         takeDurable()
         links.flush()
         receiver.switchIfRecorded(self)
-        deferred.resume(self)
+        if resumes { deferred.resume(self) }
         applyChosen()
         if let failure = log.failure { stop("the transaction log failed: \(failure)") }
         checkpointer.startDueWork(self)

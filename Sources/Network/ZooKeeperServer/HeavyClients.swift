@@ -1,13 +1,9 @@
 import CoreTypes
-import NIOCore
 import ReplicaEngine
 import ZooKeeperWire
 
 /// Continues long work one step at a time, and lets the event loop serve all sockets in between. A step is a share of
 /// one connection's requests, and one step of the engine.
-///
-/// The event loop polls only when it has no task left. All steps therefore share one timer, which starts after the
-/// current tasks have ended. With two timers, the work of each could keep the other one due.
 final class HeavyClients {
     private var ready: [ClientConnection] = []
     /// The connections whose next request is a large read, and that wait for the one in progress.
@@ -22,8 +18,13 @@ final class HeavyClients {
     private var isScheduled = false
     @exclusivity(unchecked) var share = FairShare()
 
-    /// Long enough for the event loop to find that no task is due.
-    private static let pause = TimeAmount.microseconds(20)
+    private var signal: PollSignal?
+
+    func start(with signal: PollSignal, _ server: ZooKeeperServer) {
+        self.signal = signal
+        signal.onPoll = { [weak server] in if let server { server.heavyClients.resumeNext(server) } }
+        if isScheduled { signal.raise() }
+    }
 
     /// Resumes a paused connection after the next poll, and after the connections that were added earlier.
     func add(_ connection: ClientConnection, _ server: ZooKeeperServer) {
@@ -54,8 +55,8 @@ final class HeavyClients {
         if awaitingBarrier === connection { awaitingBarrier = nil }
     }
 
-    /// Whether a read is large and must wait, so that only one view of the tree exists at a time. If so, this arranges
-    /// for the connection to resume.
+    /// Whether a read is large and must wait, so that only one view of the tree exists at a time. The connection resumes
+    /// when it is next, or when an earlier request is answered.
     func postponesLargeRead(_ operation: OpCode, _ body: RawSpan, of connection: ClientConnection) -> Bool {
         let isQueued = isBusy(connection.server) || !awaitingScan.isEmpty && admitted !== connection
         // A read that has waited for an earlier request must take its view at once, and so cannot queue any more.
@@ -63,14 +64,13 @@ final class HeavyClients {
         let needsBarrier = inPlace(&connection.machine) { $0.readsAreLinearizable }
         guard isQueued || followsRequest || needsBarrier, LargeRead.isLarge(operation, body: body, on: connection)
         else { return false }
-        if followsRequest {
-            add(connection, connection.server)
-        } else if isQueued {
-            if !exchange(&connection.isQueued, with: true) { awaitingScan.append(connection) }
-        } else {
+        if followsRequest { return true }
+        if !isQueued {
             awaitingBarrier = connection
+        } else if !exchange(&connection.isQueued, with: true) {
+            awaitingScan.append(connection)
         }
-        return followsRequest || isQueued
+        return isQueued
     }
 
     /// Whether a large read is running, or waits only for its barrier.
@@ -82,15 +82,14 @@ final class HeavyClients {
     func schedule(_ server: ZooKeeperServer) {
         guard !isScheduled, isEngineDue || !ready.isEmpty || isScanDue(server) else { return }
         isScheduled = true
-        let eventLoop = server.eventLoop.assumeIsolated()
-        eventLoop.execute { eventLoop.scheduleTask(in: Self.pause) { self.resumeNext(server) } }
+        signal?.raise()
     }
 
     private func isScanDue(_ server: ZooKeeperServer) -> Bool { !awaitingScan.isEmpty && !isBusy(server) }
 
     private func resumeNext(_ server: ZooKeeperServer) {
         guard server.engine.stopReason == nil else { return (ready, awaitingScan, awaitingDelivery) = ([], [], []) }
-        if exchange(&isEngineDue, with: false) { server.processCompletions() }
+        if exchange(&isEngineDue, with: false) { server.processCompletions(resumes: true) }
         admitted = isScanDue(server) ? awaitingScan.removeFirst() : nil
         if let connection = admitted ?? (ready.isEmpty ? nil : ready.removeFirst()) {
             connection.isQueued = false

@@ -16,6 +16,7 @@ final class ServerOpening {
     private let protection: Protection
     let clientLoops: ClientLoops?
     private let waker: Waker
+    private let pollSignal: PollSignal
     private let openEngine: (ReplicationOptions?) throws -> ReplicaEngine
     private(set) var server: ZooKeeperServer?
     /// Whether a snapshot that was requested over HTTP is in progress.
@@ -44,6 +45,7 @@ final class ServerOpening {
                 eventLoop: eventLoop, logger: logger, openEngine: open)
         }
         clientLoops = try ClientLoops(count: configuration.clientLoopCount, engine: eventLoop)
+        pollSignal = try PollSignal(on: eventLoop)
     }
 
     /// Opens the engine. In a new cluster this completes only after the bootstrap.
@@ -58,6 +60,7 @@ final class ServerOpening {
     func forgetServer() {
         server = nil
         waker.connect(to: nil)
+        pollSignal.close()
     }
 
     /// Whether the replica cannot open until the other servers have been contacted.
@@ -67,6 +70,7 @@ final class ServerOpening {
         let server = ZooKeeperServer(
             engine: engine, configuration: configuration, protection: protection, eventLoop: eventLoop, logger: logger)
         server.clientLoops = clientLoops
+        server.heavyClients.start(with: pollSignal, server)
         waker.connect(to: server)
         peers?.connect { [unowned server] in server.peerMessagesReceived() }
         self.server = server
@@ -92,6 +96,7 @@ final class ServerOpening {
 
     /// Stops the peer connections and the client loops, but not the server.
     func stop() -> EventLoopFuture<Void> {
+        pollSignal.close()
         let peers = peers?.stop() ?? eventLoop.makeSucceededVoidFuture()
         return eventLoop.makeFutureWithTask { [clientLoops] in
             await clientLoops?.stop()

@@ -219,7 +219,7 @@ package final class ZooKeeperServer {
         let writesLog = mayWriteLog
         if writesLog { writeOutput() }
         takenByteCount = 0
-        if engine.endOfInput(writesLog: writesLog) { engine.processCompletions() }
+        if engine.endOfInput(writesLog: writesLog) { engine.processCompletions(resumes: false) }
         writeOutput()
         engine.reads.loadPending(engine)
     }
@@ -267,12 +267,12 @@ package final class ZooKeeperServer {
     }
 
     /// Called when another thread has completed work for the engine.
-    func processCompletions() {
+    func processCompletions(resumes: Bool = false) {
         asOneTurn {
             // Pass the requests that were just read to the transaction log first, so that its thread writes them while
             // this thread applies the completed slots.
             if takenByteCount > 0 { handToLog() }
-            engine.processCompletions()
+            engine.processCompletions(resumes: resumes)
         }
     }
 

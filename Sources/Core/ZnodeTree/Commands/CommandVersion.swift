@@ -90,5 +90,6 @@ package enum CommandVersion {
 }
 
 extension RawSpan {
-    fileprivate var isQuotaPath: Bool { byteCount > 17 && extracting(first: 17).equals("/zookeeper/quota/") }
+    /// Whether the bytes begin with a path below `/zookeeper/quota`.
+    package var isQuotaPath: Bool { byteCount > 17 && extracting(first: 17).equals("/zookeeper/quota/") }
 }

@@ -17,7 +17,7 @@ struct LargeWrites {
     var plan: SessionEndPlan?
     var cleanup = EphemeralCleanup()
     var count: QuotaCount?
-    var precount = QuotaPrecount()
+    var trial = CommandTrial()
 
     /// A step executes no further command after it has reached this cost.
     var costMax: Int { min(stepSize, .max / 4) * 4 }
@@ -62,8 +62,8 @@ extension ZnodeTree {
         _ header: CommandHeader, _ body: RawSpan, _ commandIndex: Int32, _ watches: inout WatchTable,
         keepsAllEvents: Bool, _ output: ApplyOutput
     ) throws(StorageFault) -> Bool {
-        if large.precount.isNeeded {
-            if large.count == nil { try QuotaPrecount.advance(in: &self) }
+        if large.trial.needsSteps {
+            if large.count == nil { try CommandTrial.advance(in: &self) }
             return false
         }
         if header.kind == InternalCommand.reap.rawValue { return !mayNeedQuotaCount(body, enforcesQuotas: false) }

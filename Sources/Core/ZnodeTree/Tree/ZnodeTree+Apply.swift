@@ -70,9 +70,9 @@ extension ZnodeTree {
                     command.header, identities: proposal.extracting(command.identities),
                     body: proposal.extracting(command.body), position.index, header.enforcesQuotas, output)
                 large.cost += 1 + command.body.count / 1_024
-                isLast = !large.precount.isNeeded
+                isLast = !large.trial.needsSteps
                 guard isLast else { break }
-                if !large.precount.isEmpty { large.precount = QuotaPrecount() }
+                if !large.trial.isEmpty { large.trial = CommandTrial() }
                 position = CommandPosition(offset: reader.offset, index: position.index + 1)
             }
         }
@@ -136,8 +136,8 @@ extension ZnodeTree {
             enforcesQuotas: enforcesQuotas)
         var error = ErrorCode.ok
         effort = CommandEffort()
-        large.precount.isTrial = large.isStepwise
-        defer { large.precount.isTrial = false }
+        large.trial.isRunning = large.isStepwise
+        defer { large.trial.isRunning = false }
         do throws(TreeFailure) {
             try execute(OpCode(rawValue: header.kind), body, context: context, output: output)
         } catch {
@@ -145,11 +145,11 @@ extension ZnodeTree {
             case .fault(let fault): throw fault
             case .refused(let code):
                 ownerChanges.removeAll(keepingCapacity: true)
-                if large.precount.isNeeded { return }
+                if large.trial.needsSteps { return }
                 return finish(header, index, commandIndex, error: code, output)
             }
         }
-        invariant(!large.precount.isNeeded, "a command took effect without the quota count that it needs")
+        invariant(!large.trial.needsSteps, "a command took effect without the steps that it has requested")
         settleOwners()
         error = .ok
         finish(header, index, commandIndex, error: error, output)

@@ -6,13 +6,21 @@ extension ZnodeTree {
     // MARK: In any order
 
     /// Calls `body` with all children of a znode in unspecified order, which avoids a sort.
-    func forEachChild(of parent: NodeID, _ body: (borrowing ChildView) -> Void) throws(TreeFailure) {
-        var index = active.children(of: parent).first
+    ///
+    /// - Parameter count: the number of children, if known. The store is not read if the active delta has them all.
+    func forEachChild(of parent: NodeID, count: UInt32? = nil, _ body: (borrowing ChildView) -> Void)
+        throws(TreeFailure)
+    {
+        var (index, foundCount) = (active.children(of: parent).first, UInt32(0))
         while !index.isNone {
             let entry = active[index]
-            if !isDeleted(entry) { body(ZnodeTree.found(entry).view) }
+            if !isDeleted(entry) {
+                body(ZnodeTree.found(entry).view)
+                foundCount += 1
+            }
             index = entry.next
         }
+        if foundCount > 0, foundCount == count { return }
         if let frozen {
             var index = frozen.table.children(of: parent).first
             while !index.isNone {

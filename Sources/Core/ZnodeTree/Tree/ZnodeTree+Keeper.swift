@@ -67,7 +67,12 @@ extension ZnodeTree {
         var doomed: [DoomedZnode] = []
         if parts.isReachable, let parent = try existing(parts.parent), let top = try existing(path) {
             try check(.delete, parent, context)
-            try reserveRemoval(of: active[top].node, pathByteCount: path.byteCount, request.number)
+            guard try reserveRemoval(of: active[top].node, pathByteCount: path.byteCount, request.number) else {
+                large.trial.requestPreload(below: active[top].node)
+                // The trial of a multi continues, to find its other recursive deletes.
+                guard undo != nil else { throw .refused(.systemError) }
+                return output.beginBody()
+            }
             doomed.append(
                 DoomedZnode(
                     path: [UInt8](copying: path), parentByteCount: parts.parent.byteCount, index: top, parent: parent,
@@ -82,7 +87,11 @@ extension ZnodeTree {
 
     /// Counts the znodes of a recursive delete without copying them into the delta, and rejects the delete if it is too
     /// large.
-    private mutating func reserveRemoval(of top: Znode, pathByteCount: Int, _ countMax: Int32) throws(TreeFailure) {
+    ///
+    /// - Returns: false if the znodes must be preloaded first.
+    private mutating func reserveRemoval(of top: Znode, pathByteCount: Int, _ countMax: Int32) throws(TreeFailure)
+        -> Bool
+    {
         var (count, byteCount, waiting) = (1, pathByteCount, [(node: top, pathByteCount: pathByteCount)])
         while let next = waiting.popLast() {
             guard next.node.childCount > 0 else { continue }
@@ -91,6 +100,7 @@ extension ZnodeTree {
             else {
                 throw .refused(.notEmpty)
             }
+            if large.trial.mayPreload, effort.removedCount + count > large.costMax { return false }
             try forEveryChild(of: next.node) { child in
                 let childByteCount = next.pathByteCount + 1 + child.name.byteCount
                 byteCount += childByteCount
@@ -101,6 +111,7 @@ extension ZnodeTree {
         }
         effort.removedCount += count
         effort.removedByteCount += byteCount
+        return true
     }
 
     /// Copies all descendants of the single znode in `found` into the active delta, and appends them to `found`,
@@ -115,14 +126,19 @@ extension ZnodeTree {
             next += 1
             guard node.childCount > 0 else { continue }
             try check(.delete, parent, context)
+            let inherited = unsafe try hasOwnQuotas(childrenOf: path.span.bytes) ? nil : found[next - 1].quotas
             for name in try childNames(of: node) {
-                let childPath = path + [UInt8(ascii: "/")] + name
+                var childPath: [UInt8] = []
+                childPath.reserveCapacity(path.count + 1 + name.count)
+                childPath += path
+                childPath.append(UInt8(ascii: "/"))
+                childPath += name
                 let index = unsafe try child(name.span.bytes, of: node.id)
                 guard !index.isNone else { throw .fault(ZnodeTree.missingChildren(of: node, count: 0)) }
+                let covering = if let inherited { inherited } else { unsafe try quotas(over: childPath.span.bytes) }
                 found.append(
                     DoomedZnode(
-                        path: childPath, parentByteCount: path.count, index: index, parent: parent,
-                        quotas: unsafe try quotas(over: childPath.span.bytes)))
+                        path: childPath, parentByteCount: path.count, index: index, parent: parent, quotas: covering))
             }
         }
     }

@@ -24,7 +24,7 @@ extension ZnodeTree {
             }
         }
         large.cost += count
-        if large.precount.isNeeded {
+        if large.trial.needsSteps {
             rollBack(output)
             throw .refused(.systemError)
         }

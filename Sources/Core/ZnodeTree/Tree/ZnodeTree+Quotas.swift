@@ -71,6 +71,14 @@ extension ZnodeTree {
         return unsafe try find(directory.span.bytes) != nil
     }
 
+    /// Whether `quotas(over:)` may differ between a znode other than the root and its children.
+    mutating func hasOwnQuotas(childrenOf path: RawSpan) throws(TreeFailure) -> Bool {
+        guard mayHaveQuotas, !path.isSystemPath else { return false }
+        let directory = Array("/zookeeper/quota".utf8) + [UInt8](copying: path)
+        if large.count != nil { return true }
+        return unsafe try find(directory.span.bytes) != nil
+    }
+
     /// Whether there may be a quota anywhere.
     package mutating func hasQuotas() throws(TreeFailure) -> Bool {
         let path = Array("/zookeeper/quota".utf8)
@@ -130,7 +138,7 @@ extension ZnodeTree {
     /// Adds a completed change to each quota's usage. Skips a quota whose `zookeeper_stats` znode has been deleted
     /// since the lookup. That happens if the znode was an ephemeral of a session whose ephemerals are being deleted.
     mutating func count(_ change: QuotaUsage, at path: RawSpan, for quotas: [Quota]) {
-        if !large.precount.isEmpty { large.precount.add(change, at: path) }
+        if !large.trial.isEmpty { large.trial.add(change, at: path) }
         for quota in quotas where !active[quota.stats].isRemoved {
             guard large.count?.stats != quota.stats else {
                 large.count?.add(change, isPassed: quota.isPassed)
@@ -187,7 +195,7 @@ extension ZnodeTree {
         try completeQuotaCount()
         var quota = NewQuota(sibling: sibling, createsStats: isStats)
         // A command's first count cannot exceed its limit, so the command does not depend on the result.
-        if large.precount.isTrial, !effort.hasCounted, large.precount.usage(at: subject) == nil,
+        if large.trial.isRunning, !effort.hasCounted, large.trial.usage(at: subject) == nil,
             let top = try find(subject)?.node, try countBelow(top, limit: large.stepSize) > large.stepSize
         {
             quota.walk = try SubtreeWalk([UInt8](copying: subject), in: &self)
@@ -211,20 +219,20 @@ extension ZnodeTree {
         if large.count?.isReached(through: path) == true { try completeQuotaCount() }
     }
 
-    /// Completes the count in progress. A command's trial only notes that it needs the result; see `QuotaPrecount`.
+    /// Completes the count in progress. A command's trial only notes that it needs the result; see `CommandTrial`.
     mutating func completeQuotaCount() throws(TreeFailure) {
         guard let count = large.count else { return }
-        guard large.precount.isTrial else { return try QuotaCount.advance(in: &self, stepSize: .max) }
-        large.precount.isNeeded = true
+        guard large.trial.isRunning else { return try QuotaCount.advance(in: &self, stepSize: .max) }
+        large.trial.needsSteps = true
         guard count.zxid > meta.lastZxid else { throw .refused(.systemError) }
         // This multi began the count. It continues with a wrong usage, to find the other subtrees that it needs.
-        large.precount.request(count.path)
+        large.trial.requestCount(count.path)
         large.count = nil
         _ = effort.count(1, of: meta.nodeCount)
     }
 
     private mutating func usage(at path: RawSpan) throws(TreeFailure) -> QuotaUsage {
-        if let usage = large.precount.usage(at: path) {
+        if let usage = large.trial.usage(at: path) {
             let count = UInt64(clamping: usage.nodeCount - 1)
             guard effort.count(count, of: meta.nodeCount) else { throw .refused(.badArguments) }
             return usage
@@ -236,8 +244,8 @@ extension ZnodeTree {
             // Reject the command if it counts too many znodes. Whether it does depends only on the total number of
             // znodes, not on the order in which they are visited, because that order may differ between replicas.
             guard effort.count(UInt64(next.childCount), of: meta.nodeCount) else { throw .refused(.badArguments) }
-            if large.precount.isTrial, effort.countedCount > large.costMax {
-                large.precount.request([UInt8](copying: path))
+            if large.trial.isRunning, effort.countedCount > large.costMax {
+                large.trial.requestCount([UInt8](copying: path))
                 break
             }
             try forEveryChild(of: next) { child in
@@ -257,14 +265,14 @@ extension ZnodeTree {
     mutating func enter(version: UInt16) throws(StorageFault) -> Bool {
         guard version > meta.commandVersion else { return true }
         if meta.commandVersion < CommandVersion.second, version >= CommandVersion.second {
-            if large.precount.isNeeded { try QuotaPrecount.advance(in: &self) }
+            if large.trial.needsSteps { try CommandTrial.advance(in: &self) }
             do throws(TreeFailure) {
-                if !large.precount.isNeeded { try countAll() }
+                if !large.trial.needsSteps { try countAll() }
             } catch {
                 if case .fault(let fault) = error { throw fault }
             }
-            if large.precount.isNeeded { return false }
-            large.precount = QuotaPrecount()
+            if large.trial.needsSteps { return false }
+            large.trial = CommandTrial()
         }
         meta.commandVersion = version
         return true
@@ -278,11 +286,11 @@ extension ZnodeTree {
                 continue
             }
             quotas.append((place.path, quota.stats))
-            if large.isStepwise, unsafe large.precount.usage(at: place.path.span.bytes) == nil {
-                large.precount.request(place.path)
+            if large.isStepwise, unsafe large.trial.usage(at: place.path.span.bytes) == nil {
+                large.trial.requestCount(place.path)
             }
         }
-        for (path, stats) in quotas where !large.precount.isNeeded {
+        for (path, stats) in quotas where !large.trial.needsSteps {
             effort = CommandEffort()
             setUsage(unsafe try usage(at: path.span.bytes), in: stats)
         }

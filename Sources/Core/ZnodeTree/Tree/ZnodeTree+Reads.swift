@@ -187,7 +187,7 @@ extension ZnodeTree {
         guard node.childCount > 0 || large.cleanup.isEmpty else { return }
         var count: UInt32 = 0
         var digest: UInt64 = 0
-        try forEachChild(of: node.id) { child in
+        try forEachChild(of: node.id, count: node.childCount) { child in
             body(child)
             count += 1
             digest &+= hash64(child.name)

@@ -105,6 +105,7 @@ extension ClientConnection {
         // covers all requests in the buffer, because they all arrived before the check.
         if readsAreLinearizable { machine.readsAreLinearizable = !engine.isFreshByLease() }
         let queuedCountMax = server.heavyClients.share.queuedCount(for: attachment, at: server.now)
+        let queuedByteCountMax = server.heavyClients.share.queuedByteCount(for: attachment, at: server.now)
         let mayBeSlow = engine.reads.looksAhead || engine.hasDeferredWork || server.priority.isHeld
         while bytes.byteCount - offset >= FrameLength.byteCount {
             switch machine.phase {
@@ -114,6 +115,7 @@ extension ClientConnection {
                 let hasManyWaiting =
                     kept.count >= Self.keptCountPause || kept.byteCount >= Self.keptByteCountPause
                     || submittedCount >= queuedCountMax
+                    || submittedCount > 0 && submittedByteCount >= queuedByteCountMax
                 guard hasMuchToSend || hasManyWaiting || login.isBeingChecked || isDelayed else { break }
                 lifecycle.handle(.inputPaused)
                 return offset
@@ -181,9 +183,13 @@ extension ClientConnection {
         guard bodyStart <= frame.upperBound else { return false }
         let operation = OpCode(rawValue: bytes.integer(bigEndianAt: bodyStart - 4, Int32.self))
         let mayBeLarge = LargeRead.mayBeLarge(operation)
-        guard mayBeSlow || mayBeLarge, machine.phase == .served, !login.isRequired, lifecycle.state != .closed
-        else { return false }
         let body = bytes.extracting(bodyStart..<frame.upperBound)
+        // An earlier write may start a quota count. Once accepted, this request would make all writes wait for it.
+        let mayFollowQuota = submittedCount > 0 && body.extracting(droppingFirst: 4).isQuotaPath
+        guard mayBeSlow || mayBeLarge || mayFollowQuota, machine.phase == .served, !login.isRequired,
+            lifecycle.state != .closed
+        else { return false }
+        if mayFollowQuota { return true }
         if mayBeSlow {
             if awaitsLargeWrite(operation, body) || server.priority.postpones(operation, body, of: self) { return true }
             if awaitsPages(from: frame.lowerBound, in: bytes) { return true }
@@ -368,6 +374,7 @@ extension ClientConnection {
             server.takenByteCount += body.byteCount
             submittedCount += 1
             submittedByteCount += body.byteCount
+            if header.operation == .removeRecursive { submittedByteCount += queueShare(ofRemoval: body) }
         case .diskFull:
             if case .fail(let error) = machine.submitRefused(with: .systemError) {
                 fail(header.operation, xid: header.xid, error: error, receivedAt: server.now)
@@ -376,6 +383,13 @@ extension ClientConnection {
         case .stopped:
             cutOff("the replica stopped")
         }
+    }
+
+    /// A recursive delete fills the write queue like a request that lists all of its znodes.
+    private func queueShare(ofRemoval body: RawSpan) -> Int {
+        var reader = JuteReader(body)
+        guard let path = try? reader.string(), !path.isQuotaPath else { return 0 }
+        return 256 * tree.withLock { SubtreeView.cost(ofListing: path, isRecursive: true, &$0) }
     }
 
     // MARK: The first frame

@@ -1,14 +1,14 @@
 internal import CoreTypes
 
-/// Counts subtrees in steps for a command that needs their usage at once, such as a multi that sets two quotas.
+/// Prepares a command whose size shows only when it runs: a recursive delete, or a multi that needs a quota's count.
 ///
-/// The command first runs as a trial. If it needs a long count, it notes the subtree, and fails without any effect. It
-/// runs again after the count, and no other command runs in between.
-struct QuotaPrecount {
-    /// Whether the command in progress may fail, and run again, instead of doing a long count.
-    var isTrial = false
+/// The command first runs as a trial. If it needs long work, it requests that work, and fails without any effect. It runs
+/// again after the work was done in steps, and no other command runs in between.
+struct CommandTrial {
+    /// Whether the command in progress may fail, and run again, instead of doing long work.
+    var isRunning = false
     /// Whether the next command waits for `advance`. A trial that sets it must be rolled back.
-    var isNeeded = false
+    var needsSteps = false
     private var waiting: ArraySlice<[UInt8]> = []
     private var walk: SubtreeWalk?
     /// The znodes counted since the last trial.
@@ -18,10 +18,18 @@ struct QuotaPrecount {
     private var current: [ZnodeTree.QuotaUsage] = []
     private var positions = HashTable<[UInt8], Int>()
 
-    var isEmpty: Bool { counted.isEmpty }
+    private var preload = RemovalPreload()
 
-    mutating func request(_ path: [UInt8]) {
-        isNeeded = true
+    var isEmpty: Bool { counted.isEmpty && !preload.hasStarted }
+    var mayPreload: Bool { isRunning && !preload.hasStarted }
+
+    mutating func requestPreload(below node: Znode) {
+        needsSteps = true
+        preload.add(node)
+    }
+
+    mutating func requestCount(_ path: [UInt8]) {
+        needsSteps = true
         waiting.append(path)
     }
 
@@ -37,18 +45,18 @@ struct QuotaPrecount {
     /// Records a change that the command has made.
     mutating func add(_ change: ZnodeTree.QuotaUsage, at path: RawSpan) {
         var end = 0
-        while end < path.byteCount {
+        while !counted.isEmpty, end < path.byteCount {
             end = path.endOfComponent(at: end + 1)
             if let position = position(of: path.extracting(first: end)) { current[position] += change }
         }
     }
 
-    /// Does one step, after the tree's own count has ended. Clears `isNeeded` when nothing is left to count.
+    /// Does one step, after the tree's own count has ended. Clears `needsSteps` when nothing is left to do.
     static func advance(in tree: inout ZnodeTree) throws(StorageFault) {
-        var precount = exchange(&tree.large.precount, with: QuotaPrecount())
-        defer { tree.large.precount = precount }
+        var trial = exchange(&tree.large.trial, with: CommandTrial())
+        defer { tree.large.trial = trial }
         do throws(TreeFailure) {
-            try precount.advance(in: &tree)
+            try trial.advance(in: &tree)
         } catch {
             guard case .fault(let fault) = error else { invariantBroken("a quota's path is invalid", #fileID, #line) }
             throw fault
@@ -56,12 +64,13 @@ struct QuotaPrecount {
     }
 
     private mutating func advance(in tree: inout ZnodeTree) throws(TreeFailure) {
+        guard try preload.advance(in: &tree) else { return }
         var budget = tree.large.stepSize
         while budget > 0 {
             // A command that counts more than its limit is rejected, and does not reach the later subtrees.
             if walk == nil, countedCount > CommandEffort.countMax(of: tree.meta.nodeCount) { waiting = [] }
             guard let path = waiting.first else {
-                return (isNeeded, countedCount, current) = (false, 0, counted)
+                return (needsSteps, countedCount, current) = (false, 0, counted)
             }
             guard unsafe position(of: path.span.bytes) == nil else {
                 waiting.removeFirst()
