@@ -1,4 +1,5 @@
 import Aviary
+import AviaryClient
 import Synchronization
 import TestSupport
 import Testing
@@ -199,6 +200,8 @@ struct WriteTransactionTests {
         try await Deployment.mixed.run { client, store in
             try await store.create("/queue")
             let stops = Count()
+            let port = try #require((store as? MetadataStore)?.clientPort)
+            let other = try await ZooKeeperClient.connect("127.0.0.1:\(port)")
             try await withThrowingDiscardingTaskGroup { group in
                 defer { stops.add() }
                 group.addTask {
@@ -209,7 +212,8 @@ struct WriteTransactionTests {
                     attemptCount += 1
                     let last = try await transaction.childNames(of: "/queue", limit: 1, descending: true)
                     try await transaction.put("/last", last.joined())
-                    try await Task.sleep(for: .milliseconds(20))
+                    // Each round trip lets the client commit.
+                    for _ in 0..<10 { try await other.sync() }
                 }
                 #expect(attemptCount <= 12)
             }

@@ -146,7 +146,8 @@ def apply(transaction: dict, copy: dict):
 def digest(tree: dict) -> str:
     """Covers every field that the feed reports. The store's own digest also includes internal znode IDs."""
     fields = "data", "version", "aversion", "czxid", "mzxid", "ctime_ms", "mtime_ms"
-    return hashlib.sha256(repr([(path, [tree[path][name] for name in fields]) for path in sorted(tree)]).encode()).hexdigest()
+    rows = [(path, [tree[path][name] for name in fields]) for path in sorted(tree)]
+    return hashlib.sha256(repr(rows).encode()).hexdigest()
 
 
 def test_a_killed_consumer_rebuilds_the_tree(server, tmp_path, request, report):

@@ -3,6 +3,7 @@
 import pytest
 
 from support.jute import Writer
+from support.server import wait_until
 from support.wire import EPHEMERAL, Event, Op, Wire, multi_body, multi_create, multi_get, multi_set
 
 COUNT = 30_000
@@ -68,6 +69,15 @@ def test_a_watcher_is_served_between_deliveries_that_all_pause(server):
         while 20 * 4_200 not in versions:
             versions.add(wire.exists("/hot").body.version)
         assert len(versions) >= 10
+
+
+def test_a_close_request_behind_a_full_share_of_writes_survives_a_disconnect(server):
+    with connect(server.start()) as quiet:
+        with connect(server) as wire:
+            wire.create("/lock", flags=EPHEMERAL)
+            quiet.exists("/lock")
+            wire.submit_together(*[multi_set("/lock", b"")] * 1_000, (Op.CLOSE_SESSION, b""))
+        wait_until(lambda: quiet.exists("/lock").error == -101, 10, "the session ends before its timeout")
 
 
 @pytest.mark.parametrize("ending", ["stop", "kill"])

@@ -266,7 +266,7 @@ struct LargeWriteTests {
             CommandWriter.append(header, identities: RawSpan(), body: body.bytes, to: proposal)
         }
         var (watches, costs) = (WatchTable(), [Int]())
-        while driver.tree.appliedSlot < slot {
+        while driver.tree.appliedSlot < slot, costs.count < 1_000 {
             costs.append(
                 try driver.tree.advance(
                     slot: slot, proposal: proposal.bytes, watches: &watches, keepsAllEvents: false, into: output
@@ -363,12 +363,14 @@ struct LargeWriteTests {
     @Test("a recursive delete loads its znodes in steps")
     func removalSteps() throws {
         let (driver, body) = (try makeDriver(), ByteBuilder())
+        #expect(try create(driver, [["/b"] + (0..<50).map { "/b/\($0)" } + quota("/b")]).count == 1)
         body.append(deleteRequest: "/a", version: -1)
         let header = CommandHeader(
             kind: OpCode.removeRecursive.rawValue, session: driver.session, attachment: driver.attachment,
             sequence: driver.tree.session(driver.session)?.nextSequence ?? 0)
         #expect(try advance(driver, [(header, body)]).count > 100)
         #expect(throws: TreeFailure.refused(.noNode)) { try driver.stat("/a") }
+        #expect(driver.tree.isCountingQuota == true, "the delete does not wait for an unrelated count")
     }
 
     @Test("a multi that needs the usage of its own quota waits for a count in steps")

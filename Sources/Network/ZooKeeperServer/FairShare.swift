@@ -29,13 +29,9 @@ struct FairShare {
         isContended(for: attachment, at: now) ? Self.costMin : 2_048
     }
 
-    /// The number of writes that a connection may have in flight.
-    func queuedCount(for attachment: AttachmentID, at now: Int64) -> Int {
-        isContended(for: attachment, at: now) ? 256 : .max
-    }
-
-    /// A connection's share of the write queue. Other clients' writes wait for at most this much, plus one request.
-    func queuedByteCount(for attachment: AttachmentID, at now: Int64) -> Int {
-        isContended(for: attachment, at: now) ? 1 << 20 : 4 << 20
+    /// Whether a connection's writes in flight fill its share of the write queue. Other clients' writes wait for at most
+    /// that share, plus one request.
+    func isQueueFull(count: Int, byteCount: Int, for attachment: AttachmentID, at now: Int64) -> Bool {
+        isContended(for: attachment, at: now) ? count >= 256 || byteCount >= 1 << 20 : byteCount >= 4 << 20
     }
 }

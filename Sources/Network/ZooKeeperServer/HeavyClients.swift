@@ -18,6 +18,7 @@ final class HeavyClients {
     private var isScheduled = false
     @exclusivity(unchecked) var share = FairShare()
 
+    let priority = TransactionPriority()
     private var signal: PollSignal?
 
     func start(with signal: PollSignal, _ server: ZooKeeperServer) {
@@ -42,8 +43,14 @@ final class HeavyClients {
         if !exchange(&connection.isQueued, with: true) { awaitingDelivery.append(connection) }
     }
 
+    func tick(_ server: ZooKeeperServer) {
+        priority.update(server)
+        schedule(server)
+    }
+
     /// Resumes all connections that waited for a delivery, if it has ended. The next one may pause again.
     func batchEnded(_ server: ZooKeeperServer) {
+        priority.update(server)
         guard !awaitingDelivery.isEmpty, !server.engine.isDeliveryPaused else { return }
         for connection in exchange(&awaitingDelivery, with: []) {
             connection.isQueued = false
@@ -94,6 +101,8 @@ final class HeavyClients {
         if let connection = admitted ?? (ready.isEmpty ? nil : ready.removeFirst()) {
             connection.isQueued = false
             server.asOneTurn {
+                // Input from this poll waits for the peer messages of the same poll.
+                guard !connection.hasInput || connection === admitted else { return }
                 server.engine.catchUpForReads()
                 connection.consumeUnread()
             }

@@ -10,10 +10,11 @@ final class PollSignal: ChannelInboundHandler {
 
     var onPoll: (() -> Void)?
     private var writeEnd: SystemPackage.FileDescriptor?
-    private var channel: EventLoopFuture<any Channel>?
+    /// Fails if the event loop cannot poll the pipe.
+    private(set) var channel: EventLoopFuture<any Channel>?
 
     init(on eventLoop: any EventLoop) throws {
-        let pipe = try SystemPackage.FileDescriptor.pipe()
+        let pipe = try SystemPackage.FileDescriptor.pipe(options: .closeOnExec)
         writeEnd = pipe.writeEnd
         let handler = NIOLoopBound(self, eventLoop: eventLoop)
         channel = NIOPipeBootstrap(group: eventLoop)

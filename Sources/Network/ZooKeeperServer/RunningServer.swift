@@ -66,7 +66,14 @@ package final class RunningServer: Sendable {
             return NIOLoopBound(opening, eventLoop: eventLoop)
         }.get()
         // The HTTP ports open first, so that probes are answered while the server waits for its peers.
-        let pages = try await HTTPPorts(opening, configuration, protection, logger: logger)
+        let pages: HTTPPorts
+        do {
+            _ = try await eventLoop.submit { opening.value.pollSignal.channel }.get()?.get()
+            pages = try await HTTPPorts(opening, configuration, protection, logger: logger)
+        } catch {
+            try? await eventLoop.flatSubmit { opening.value.stop() }.get()
+            throw error
+        }
         var listeners: [any Channel] = []
         do {
             let opened = try await eventLoop.submit { opening.value.open() }.get()

@@ -16,7 +16,7 @@ final class ServerOpening {
     private let protection: Protection
     let clientLoops: ClientLoops?
     private let waker: Waker
-    private let pollSignal: PollSignal
+    let pollSignal: PollSignal
     private let openEngine: (ReplicationOptions?) throws -> ReplicaEngine
     private(set) var server: ZooKeeperServer?
     /// Whether a snapshot that was requested over HTTP is in progress.

@@ -64,7 +64,6 @@ extension ZooKeeperServer: ClientGateway {
     package func batchEnded() {
         noteCongestion()
         retryHeldClients()
-        priority.update(self)
         heavyClients.batchEnded(self)
         readOnlyMode?.reviewSessions(self)
         writeOutput()

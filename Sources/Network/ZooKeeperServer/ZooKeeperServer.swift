@@ -64,7 +64,6 @@ package final class ZooKeeperServer {
     var resuming: [ClientConnection] = [] {
         didSet { engine.isSlotEndAwaited = !resuming.isEmpty }
     }
-    let priority = TransactionPriority()
     let usage: UsageMeter
     let rateLimits: RateLimits?
     let clientLog = ClientLog()
@@ -281,8 +280,7 @@ package final class ZooKeeperServer {
         asOneTurn {
             engine.tick(now: Tick(rawValue: UInt64(now / 1_000_000)))
             readOnlyMode?.update(self)
-            priority.update(self)
-            heavyClients.schedule(self)
+            heavyClients.tick(self)
             guard now >= connectionCheckAt else { return }
             connectionCheckAt = now + Self.connectionCheckNanoseconds
             activity.note(statistics, at: now)

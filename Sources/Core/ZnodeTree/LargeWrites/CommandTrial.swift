@@ -8,7 +8,8 @@ struct CommandTrial {
     /// Whether the command in progress may fail, and run again, instead of doing long work.
     var isRunning = false
     /// Whether the next command waits for `advance`. A trial that sets it must be rolled back.
-    var needsSteps = false
+    private(set) var needsSteps = false
+    private var awaitsCount = false
     private var waiting: ArraySlice<[UInt8]> = []
     private var walk: SubtreeWalk?
     /// The znodes counted since the last trial.
@@ -27,6 +28,9 @@ struct CommandTrial {
         needsSteps = true
         preload.add(node)
     }
+
+    /// Lets the command wait for the count that an earlier command has started.
+    mutating func requestEarlierCount() { (needsSteps, awaitsCount) = (true, true) }
 
     mutating func requestCount(_ path: [UInt8]) {
         needsSteps = true
@@ -51,7 +55,7 @@ struct CommandTrial {
         }
     }
 
-    /// Does one step, after the tree's own count has ended. Clears `needsSteps` when nothing is left to do.
+    /// Does one step. Clears `needsSteps` when nothing is left to do.
     static func advance(in tree: inout ZnodeTree) throws(StorageFault) {
         var trial = exchange(&tree.large.trial, with: CommandTrial())
         defer { tree.large.trial = trial }
@@ -64,7 +68,8 @@ struct CommandTrial {
     }
 
     private mutating func advance(in tree: inout ZnodeTree) throws(TreeFailure) {
-        guard try preload.advance(in: &tree) else { return }
+        guard try preload.advance(in: &tree), !awaitsCount || tree.large.count == nil else { return }
+        awaitsCount = false
         var budget = tree.large.stepSize
         while budget > 0 {
             // A command that counts more than its limit is rejected, and does not reach the later subtrees.

@@ -63,7 +63,7 @@ extension ZnodeTree {
         keepsAllEvents: Bool, _ output: ApplyOutput
     ) throws(StorageFault) -> Bool {
         if large.trial.needsSteps {
-            if large.count == nil { try CommandTrial.advance(in: &self) }
+            try CommandTrial.advance(in: &self)
             return false
         }
         if header.kind == InternalCommand.reap.rawValue { return !mayNeedQuotaCount(body, enforcesQuotas: false) }

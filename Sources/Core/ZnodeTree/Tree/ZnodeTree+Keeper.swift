@@ -100,7 +100,11 @@ extension ZnodeTree {
             else {
                 throw .refused(.notEmpty)
             }
-            if large.trial.mayPreload, effort.removedCount + count > large.costMax { return false }
+            if large.trial.mayPreload, effort.removedCount + count > large.costMax {
+                // This bounds the trial too.
+                effort.removedCount += count
+                return false
+            }
             try forEveryChild(of: next.node) { child in
                 let childByteCount = next.pathByteCount + 1 + child.name.byteCount
                 byteCount += childByteCount

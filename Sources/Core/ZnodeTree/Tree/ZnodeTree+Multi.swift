@@ -7,6 +7,7 @@ extension ZnodeTree {
     /// has an error code for every operation.
     mutating func multi(_ body: RawSpan, context: borrowing CommandContext, output: ApplyOutput) throws(TreeFailure) {
         let count = try countOperations(body)
+        let exceededQuota = output.exceededQuota
         beginUndo(output)
         let results = ByteBuilder()
         var failed: (index: Int, error: ErrorCode)?
@@ -26,6 +27,7 @@ extension ZnodeTree {
         large.cost += count
         if large.trial.needsSteps {
             rollBack(output)
+            output.exceededQuota = exceededQuota
             throw .refused(.systemError)
         }
         if let failed {

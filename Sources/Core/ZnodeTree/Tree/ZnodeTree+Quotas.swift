@@ -223,8 +223,10 @@ extension ZnodeTree {
     mutating func completeQuotaCount() throws(TreeFailure) {
         guard let count = large.count else { return }
         guard large.trial.isRunning else { return try QuotaCount.advance(in: &self, stepSize: .max) }
-        large.trial.needsSteps = true
-        guard count.zxid > meta.lastZxid else { throw .refused(.systemError) }
+        guard count.zxid > meta.lastZxid else {
+            large.trial.requestEarlierCount()
+            throw .refused(.systemError)
+        }
         // This multi began the count. It continues with a wrong usage, to find the other subtrees that it needs.
         large.trial.requestCount(count.path)
         large.count = nil

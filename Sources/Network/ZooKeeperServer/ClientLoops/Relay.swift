@@ -39,7 +39,7 @@ final class Relay<Receiver: RelayReceiver>: ChannelInboundHandler, @unchecked Se
     init(from source: any EventLoop, to target: any EventLoop) throws {
         self.source = source
         self.target = target
-        pipe = try SystemPackage.FileDescriptor.pipe()
+        pipe = try SystemPackage.FileDescriptor.pipe(options: .closeOnExec)
     }
 
     deinit { try? pipe.writeEnd.close() }

@@ -19,8 +19,14 @@ extension ClientConnection {
         let outstanding = inPlace(&machine) { $0.outstandingCount }
         if outstanding == 0 { return isBehindInReading }
         return outstanding >= server.configuration.outstandingRequestsPerConnectionMax || server.isCongested
-            || submittedByteCount >= server.heavyClients.share.queuedByteCount(for: attachment, at: server.now)
+            || hasFilledWriteShare
             || isBehindInReading
+    }
+
+    private var hasFilledWriteShare: Bool {
+        submittedCount > 0 && lifecycle.state != .closed
+            && server.heavyClients.share.isQueueFull(
+                count: submittedCount, byteCount: submittedByteCount, for: attachment, at: server.now)
     }
 
     /// Whether the connection's input waits for the server's own work.
@@ -104,19 +110,16 @@ extension ClientConnection {
         // While this replica holds a lease, its local reads are linearizable without a barrier. One check of the lease
         // covers all requests in the buffer, because they all arrived before the check.
         if readsAreLinearizable { machine.readsAreLinearizable = !engine.isFreshByLease() }
-        let queuedCountMax = server.heavyClients.share.queuedCount(for: attachment, at: server.now)
-        let queuedByteCountMax = server.heavyClients.share.queuedByteCount(for: attachment, at: server.now)
-        let mayBeSlow = engine.reads.looksAhead || engine.hasDeferredWork || server.priority.isHeld
+        let mayBeSlow = engine.reads.looksAhead || engine.hasDeferredWork || server.heavyClients.priority.isHeld
         while bytes.byteCount - offset >= FrameLength.byteCount {
             switch machine.phase {
             case .awaitingConnect: break
             case .served:
                 let hasMuchToSend = isBehind || output.count >= Self.outputByteCountPause
-                let hasManyWaiting =
-                    kept.count >= Self.keptCountPause || kept.byteCount >= Self.keptByteCountPause
-                    || submittedCount >= queuedCountMax
-                    || submittedCount > 0 && submittedByteCount >= queuedByteCountMax
-                guard hasMuchToSend || hasManyWaiting || login.isBeingChecked || isDelayed else { break }
+                let hasManyWaiting = kept.count >= Self.keptCountPause || kept.byteCount >= Self.keptByteCountPause
+                guard hasMuchToSend || hasManyWaiting || hasFilledWriteShare || login.isBeingChecked || isDelayed else {
+                    break
+                }
                 lifecycle.handle(.inputPaused)
                 return offset
             case .ahead, .connecting: return offset
@@ -191,7 +194,9 @@ extension ClientConnection {
         else { return false }
         if mayFollowQuota { return true }
         if mayBeSlow {
-            if awaitsLargeWrite(operation, body) || server.priority.postpones(operation, body, of: self) { return true }
+            if awaitsLargeWrite(operation, body) || server.heavyClients.priority.postpones(operation, body, of: self) {
+                return true
+            }
             if awaitsPages(from: frame.lowerBound, in: bytes) { return true }
         }
         return mayBeLarge && server.heavyClients.postponesLargeRead(operation, body, of: self)

@@ -74,6 +74,8 @@ final class ClientConnection: ChannelDuplexHandler {
     @exclusivity(unchecked) var largeReads: [LargeRead] = []
     /// Whether the connection is queued in `HeavyClients`, which maintains this.
     @exclusivity(unchecked) var isQueued = false
+    /// Whether the next write has already waited for a transaction with priority.
+    var hasAwaitedPriority = false
     /// The number and the approximate size of the submitted commands that have no result yet.
     @exclusivity(unchecked) var submittedCount = 0
     @exclusivity(unchecked) var submittedByteCount = 0
@@ -265,7 +267,7 @@ final class ClientConnection: ChannelDuplexHandler {
     private func end() {
         endTimer?.cancel()
         // Process requests that arrived together with the close: one of them may be `closeSession`.
-        let hasRequests = hasInput || isDelayed
+        let hasRequests = hasInput || isDelayed || lifecycle.isPaused
         (cold, largeReads, isQueued) = (ColdRequests(), [], false)
         lifecycle.handle(.channelClosed)
         if hasRequests { consumeUnread() }
