@@ -75,8 +75,9 @@ def test_a_close_request_behind_a_full_share_of_writes_survives_a_disconnect(ser
     with connect(server.start()) as quiet:
         with connect(server) as wire:
             wire.create("/lock", flags=EPHEMERAL)
+            fill(wire)
             quiet.exists("/lock")
-            wire.submit_together(*[multi_set("/lock", b"")] * 1_000, (Op.CLOSE_SESSION, b""))
+            wire.submit_together(*[(Op.REMOVE_RECURSIVE, Writer().string("/d").int32(1).bytes)] * 4, (Op.CLOSE_SESSION, b""))
         wait_until(lambda: quiet.exists("/lock").error == -101, 10, "the session ends before its timeout")
 
 

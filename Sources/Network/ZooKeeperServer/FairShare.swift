@@ -9,11 +9,13 @@ struct FairShare {
     private var lightUntil: Int64 = 0
 
     static let costMin = 32
+    static let bytesPerUnit = 1_024
+    static let queuedByteCountMin = 1 << 20
     private static let lightNanoseconds: Int64 = 200_000_000
 
     /// The unit of cost is one small request, which takes a few microseconds.
     static func cost(requestCount: Int, byteCount: Int, znodeCount: Int) -> Int {
-        requestCount + byteCount / 1_024 + znodeCount / 8
+        requestCount + byteCount / bytesPerUnit + znodeCount / 8
     }
 
     mutating func noteSingleRequest(from attachment: AttachmentID, at now: Int64) {
@@ -29,9 +31,8 @@ struct FairShare {
         isContended(for: attachment, at: now) ? Self.costMin : 2_048
     }
 
-    /// Whether a connection's writes in flight fill its share of the write queue. Other clients' writes wait for at most
-    /// that share, plus one request.
-    func isQueueFull(count: Int, byteCount: Int, for attachment: AttachmentID, at now: Int64) -> Bool {
-        isContended(for: attachment, at: now) ? count >= 256 || byteCount >= 1 << 20 : byteCount >= 4 << 20
+    /// A connection's share of the write queue. Other clients' writes wait for at most this much, plus one request.
+    func queuedByteCount(for attachment: AttachmentID, at now: Int64) -> Int {
+        isContended(for: attachment, at: now) ? Self.queuedByteCountMin : 4 << 20
     }
 }

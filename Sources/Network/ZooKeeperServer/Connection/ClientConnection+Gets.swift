@@ -20,8 +20,10 @@ extension ClientConnection {
         else { return 0 }
         var run = GetRun(zxid: engine.appliedWireZxid, frameByteCountMax: server.configuration.frameByteCountMax)
         let (output, identities, usage) = (output, encodedIdentities, server.usage)
+        let share = server.heavyClients.share.cost(for: attachment, at: server.now) * FairShare.bytesPerUnit
+        let outputEnd = min(output.count + share, Self.outputByteCountPause)
         tree.withLock { tree in
-            while output.count < Self.outputByteCountPause,
+            while output.count < outputEnd,
                 run.answerNext(of: bytes, from: &tree, identities: identities.bytes, into: output, usage, self)
             {}
         }

@@ -24,9 +24,8 @@ extension ClientConnection {
     }
 
     private var hasFilledWriteShare: Bool {
-        submittedCount > 0 && lifecycle.state != .closed
-            && server.heavyClients.share.isQueueFull(
-                count: submittedCount, byteCount: submittedByteCount, for: attachment, at: server.now)
+        submittedByteCount >= FairShare.queuedByteCountMin && submittedCount > 0 && lifecycle.state != .closed
+            && submittedByteCount >= server.heavyClients.share.queuedByteCount(for: attachment, at: server.now)
     }
 
     /// Whether the connection's input waits for the server's own work.
@@ -93,6 +92,7 @@ extension ClientConnection {
     private func takeFrames(_ bytes: RawSpan) -> Int {
         var offset = 0
         var takenCount = 0
+        let outputStart = output.count
         visitedCount = 0
         if lifecycle.state == .identifying {
             guard bytes.byteCount >= FrameLength.byteCount else { return 0 }
@@ -143,7 +143,9 @@ extension ClientConnection {
             }
             takenCount += 1
             let frame = offset..<start + count
-            if yields(after: takenCount - 1, byteCount: offset) || postpones(frame, in: bytes, mayBeSlow: mayBeSlow) {
+            if yields(after: takenCount - 1, byteCount: offset + output.count - outputStart)
+                || postpones(frame, in: bytes, mayBeSlow: mayBeSlow)
+            {
                 lifecycle.handle(.inputPaused)
                 break
             }
