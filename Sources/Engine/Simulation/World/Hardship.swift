@@ -22,8 +22,8 @@ package struct Hardship: Sendable {
     enum Strain: String, CaseIterable, Sendable {
         /// Sending a large value takes longer than an election timeout.
         case slowNetwork
-        /// Some slots take longer than an election timeout to apply on all replicas, as closing a session with a
-        /// million ephemerals would.
+        /// Some slots take longer than an election timeout to apply on all replicas, as the largest multi may on a
+        /// slow machine.
         case longWork
     }
 

@@ -36,7 +36,10 @@ extension World {
         while let message = connection.postponed.first, connection.phase != .closed {
             let awaitsDelivery = engine.awaitsDelivery(connection.attachment, maySetWatch: maySetWatch(message))
             if awaitsDelivery, options.mutant != .readBeforeEvents { return counters.awaitedDeliveries += 1 }
-            if options.hasSmallSteps, generator.oneIn(8) { return scheduleIterationEnd(replica) }
+            // As in the server, only a connection with a session yields.
+            if options.hasSmallSteps, connection.phase == .served, generator.oneIn(8) {
+                return scheduleIterationEnd(replica)
+            }
             take(connection.postponed.removeFirst(), on: connection, at: replica, engine)
         }
     }
