@@ -23,7 +23,8 @@ final class HeavyClients {
 
     func start(with signal: PollSignal, _ server: ZooKeeperServer) {
         self.signal = signal
-        signal.onPoll = { [weak server] in if let server { server.heavyClients.resumeNext(server) } }
+        // Closing the signal ends this cycle. A weak reference would slow down every retain of the server.
+        signal.onPoll = { self.resumeNext(server) }
         if isScheduled { signal.raise() }
     }
 

@@ -7,8 +7,8 @@ import ZooKeeperWire
 ///
 /// `TicketQueue` limits how long, and how often, a transaction has priority.
 final class TransactionPriority {
-    private var tickets: [PriorityTicket] = []
-    private var readZxid: Int64 = 0
+    @exclusivity(unchecked) private var tickets: [PriorityTicket] = []
+    @exclusivity(unchecked) private var readZxid: Int64 = 0
     private var queue = TicketQueue()
     @exclusivity(unchecked) private var holder: PriorityTicket?
     private var claim: Set<[UInt8]> = []
@@ -20,11 +20,15 @@ final class TransactionPriority {
     func update(_ server: ZooKeeperServer) {
         let engine = server.engine
         if exchange(&readZxid, with: engine.appliedWireZxid) != readZxid { tickets = engine.read(PriorityTicket.all) }
-        guard isHeld || !tickets.isEmpty else { return }
+        if isHeld || !tickets.isEmpty { updateHolder(server) }
+    }
+
+    @inline(never)
+    private func updateHolder(_ server: ZooKeeperServer) {
         let zxid = queue.holder(among: tickets.map(\.zxid), at: .now)
         guard zxid != holder?.zxid else { return }
         holder = tickets.first { $0.zxid == zxid }
-        claim = Set(engine.read { holder?.claim(in: &$0) } ?? [])
+        claim = Set(server.engine.read { holder?.claim(in: &$0) } ?? [])
         for connection in exchange(&waiting, with: []) {
             connection.isQueued = false
             server.heavyClients.add(connection, server)
