@@ -77,7 +77,8 @@ def test_a_close_request_behind_a_full_share_of_writes_survives_a_disconnect(ser
             wire.create("/lock", flags=EPHEMERAL)
             fill(wire)
             quiet.exists("/lock")
-            wire.submit_together(*[(Op.REMOVE_RECURSIVE, Writer().string("/d").int32(1).bytes)] * 4, (Op.CLOSE_SESSION, b""))
+            removal = Op.REMOVE_RECURSIVE, Writer().string("/d").int32(1).bytes
+            wire.submit_together(*[removal] * 4, (Op.CLOSE_SESSION, b""))
         wait_until(lambda: quiet.exists("/lock").error == -101, 10, "the session ends before its timeout")
 
 
