@@ -82,8 +82,6 @@ package enum Mutant: String, CaseIterable, Sendable {
     case readBeforeWrites
     /// Injected bug: some watch events arrive late.
     case eventLate
-    /// Injected bug: a read runs although watch events of earlier writes are not yet delivered.
-    case readBeforeEvents
     /// Injected bug: some watch events are lost.
     case eventLost
     /// Injected bug: some watch events arrive twice.
@@ -153,7 +151,7 @@ package enum Mutant: String, CaseIterable, Sendable {
             .servedUnchecked, .holeAsNoOp, .readIndexReused:
             40
         case .snapshotUnverified, .faultyAsNone, .promiseForgotten, .promiseWithoutEntries, .learnerVotes,
-            .leaseUnnoted, .readBeforeEvents:
+            .leaseUnnoted:
             200
         default: 10
         }

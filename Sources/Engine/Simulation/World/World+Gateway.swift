@@ -35,7 +35,7 @@ extension World {
     func takeInput(of connection: SimulatedConnection, at replica: SimulatedReplica, _ engine: ReplicaEngine) {
         while let message = connection.postponed.first, connection.phase != .closed {
             let awaitsDelivery = engine.awaitsDelivery(connection.attachment, maySetWatch: maySetWatch(message))
-            if awaitsDelivery, options.mutant != .readBeforeEvents { return counters.awaitedDeliveries += 1 }
+            if awaitsDelivery { return counters.awaitedDeliveries += 1 }
             // As in the server, only a connection with a session yields.
             if options.hasSmallSteps, connection.phase == .served, generator.oneIn(8) {
                 return scheduleIterationEnd(replica)
