@@ -53,8 +53,11 @@ extension ReplicaEngine {
             counters.congestions += 1
             return false
         }
-        return log.hasRoom(forByteCount: batch.bytes.count, longest: batch.bytes.count)
+        return log.hasRoom(forByteCount: batch.bytes.count, longest: batch.bytes.count, usesReserve: usesLogReserve)
     }
+
+    /// Whether accepted commands may use the log's reserved segment, because no other leader can take them over.
+    private var usesLogReserve: Bool { log.hasShortage && !hasOtherVoters }
 
     /// Whether this replica has the log space and memory to accept a value that a peer sent for `slot`. If too many
     /// bytes are waiting to be applied while chosen slots are unapplied, it accepts only the value of the next slot to
@@ -151,7 +154,7 @@ extension ReplicaEngine {
             let bytes = held.batch?.bytes ?? noBytes
             let sequence = try log.append(
                 accepted: accept.slot, ballot: accept.ballot, payload: bytes.bytes,
-                writerCount: held.batch?.commandCount ?? 0)
+                writerCount: held.batch?.commandCount ?? 0, usesReserve: usesLogReserve)
             pending.note(sequence, of: accept.slot)
             if accept.slot <= appliedSlot { appliedSequence = max(appliedSequence, sequence) }
             return sequence

@@ -87,17 +87,19 @@ package final class DurableLog: @unchecked Sendable {
 
     /// Records that this replica accepted a proposal, which also promises its ballot. Copies the payload once.
     ///
-    /// - Parameter writerCount: the number of clients that wait for this record.
+    /// - Parameters:
+    ///   - writerCount: the number of clients that wait for this record.
+    ///   - usesReserve: see `hasRoom`.
     /// - Complexity: O(payload), without allocation; tens of nanoseconds for a small payload.
     package func append(
-        accepted slot: Slot, ballot: Ballot, payload: RawSpan, writerCount: Int = 1
+        accepted slot: Slot, ballot: Ballot, payload: RawSpan, writerCount: Int = 1, usesReserve: Bool = false
     ) throws(LogRefusal) -> LogSequence {
-        try append(.accepted, slot, ballot, payload, writerCount)
+        try append(.accepted, slot, ballot, payload, writerCount, usesReserve: usesReserve)
     }
 
     /// Appends the chosen proposal of a slot, learned from another replica. It overrides any accepted proposal.
     package func append(chosen slot: Slot, ballot: Ballot, payload: RawSpan) throws(LogRefusal) -> LogSequence {
-        try append(.chosen, slot, ballot, payload, 0)
+        try append(.chosen, slot, ballot, payload, 0, usesReserve: false)
     }
 
     /// Promises a ballot, which must not be lower than an earlier promise.
@@ -142,13 +144,13 @@ package final class DurableLog: @unchecked Sendable {
     }
 
     private func append(
-        _ kind: RecordKind, _ slot: Slot, _ ballot: Ballot, _ payload: RawSpan, _ writerCount: Int
+        _ kind: RecordKind, _ slot: Slot, _ ballot: Ballot, _ payload: RawSpan, _ writerCount: Int, usesReserve: Bool
     ) throws(LogRefusal) -> LogSequence {
         guard payload.byteCount <= Limits.proposalByteCountMax else { throw .tooLarge }
         shared.lock.lock()
         defer { shared.lock.unlock() }
         try refuseIfEnded()
-        guard shared.hasRoom(for: payload.byteCount) else { throw .noSpace }
+        guard shared.hasRoom(for: payload.byteCount, usesReserve: usesReserve) else { throw .noSpace }
         if kind == .accepted { shared.promised = max(shared.promised, ballot) }
         let group = shared.openGroup(for: payload.byteCount)
         group.append(kind, slot, ballot, payload)
@@ -233,26 +235,33 @@ package final class DurableLog: @unchecked Sendable {
         return shared.locked { shared.failure }
     }
 
+    /// Whether the log is known to lack space or another resource. Thread-safe.
+    package var hasShortage: Bool { shared.hasShortage.load(ordering: .acquiring) }
+
     /// Returns whether the log has space for `byteCount` bytes of accepted records. Call this before proposing.
     ///
-    /// - Parameter longest: the size of the longest record. An oversized record needs its own segment, and blocks later
-    ///   records until that segment exists. For such a record, this method checks the free disk space.
-    package func hasRoom(forByteCount byteCount: Int, longest: Int = 0) -> Bool {
-        if shared.hasShortage.load(ordering: .acquiring), !shared.locked({ shared.hasRoom(for: byteCount) }) {
-            return false
-        }
+    /// - Parameters:
+    ///   - longest: the size of the longest record. An oversized record needs its own segment, and blocks later records
+    ///     until that segment exists. For such a record, this method checks the free disk space.
+    ///   - usesReserve: counts the reserved segment too, for commands that were accepted before the disk was known to
+    ///     be full.
+    package func hasRoom(forByteCount byteCount: Int, longest: Int = 0, usesReserve: Bool = false) -> Bool {
+        if hasShortage, !shared.locked({ shared.hasRoom(for: byteCount, usesReserve: usesReserve) }) { return false }
         let size = shared.segmentSize
         return longest <= size.recordByteCountMax || isFree(size.byteCount(forRecordOf: longest), andSegmentCount: 2)
     }
 
     /// Returns whether the log can grow to hold a backlog of accepted records. Call this before accepting a command.
     ///
-    /// A full disk shows only when the next segment is prepared. Small segments cannot absorb a burst that arrives
-    /// before then, so its writers would wait until space is freed.
+    /// A full disk shows only when the preparer tries the next segment, which can be late. If the existing segments
+    /// cannot absorb the backlog, this checks the free disk space, because its writers would wait until space is freed.
     package func canHold(backlogByteCount: Int) -> Bool {
-        guard startsSmall, backlogByteCount > shared.segmentSize.recordByteCountMax else { return true }
+        let isLong = backlogByteCount > shared.segmentSize.recordByteCountMax
+        if !isLong, shared.hasReserve.load(ordering: .relaxed) { return true }
         // An oversized record leaves the prepared segments before it unused, and segments may double meanwhile.
-        return isFree(4 * backlogByteCount, andSegmentCount: 4)
+        if isLong, startsSmall { return isFree(4 * backlogByteCount, andSegmentCount: 4) }
+        let lacking = backlogByteCount - shared.locked { shared.freeByteCount(usesReserve: true) }
+        return lacking <= 0 || isFree(lacking, andSegmentCount: 1)
     }
 
     private func isFree(_ byteCount: Int, andSegmentCount count: Int) -> Bool {

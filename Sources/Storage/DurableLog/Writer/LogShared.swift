@@ -47,7 +47,11 @@ final class LogShared: @unchecked Sendable {
     var membership: [UInt8]
     var base: LogBase?
 
-    @safe @exclusivity(unchecked) var catalog: SegmentCatalog
+    @safe @exclusivity(unchecked) var catalog: SegmentCatalog {
+        didSet { hasReserve.store(!catalog.prepared.isEmpty, ordering: .relaxed) }
+    }
+    /// Whether a prepared segment follows the active one. Atomic, because each command is checked against it.
+    let hasReserve: Atomic<Bool>
     /// The number of the last durable group.
     var durableGroup: UInt64 = 0
     /// The ordinal of the segment to which `activeByteCountLeft` refers. It may not be in the catalog yet.
@@ -87,6 +91,7 @@ final class LogShared: @unchecked Sendable {
         self.identity = recovered.identity
         self.onProgress = onProgress
         self.catalog = catalog
+        hasReserve = Atomic(!catalog.prepared.isEmpty)
         controller = GroupCommitController(fixedNanoseconds: options.groupWaitMicroseconds.map { $0 * 1_000 })
         promised = recovered.promised
         chosenThrough = recovered.chosenThrough
@@ -191,16 +196,23 @@ extension LogShared {
 
     /// Returns whether an accepted record fits without using the space reserved for promises. Always true while
     /// segments can be prepared and written.
-    func hasRoom(for byteCount: Int) -> Bool {
+    ///
+    /// - Parameter usesReserve: whether the record may go to the last prepared segment.
+    func hasRoom(for byteCount: Int, usesReserve: Bool) -> Bool {
         if writerShortage != nil { return false }
         guard preparerShortage != nil else { return true }
         // No segment can be prepared at the moment. A pending oversized record needs a segment of its own, and blocks
         // all later records, even promises, until it gets one. So accept no more proposals.
         if pending.contains(where: { $0.segmentByteCountMin > 0 }) { return false }
-        let spare = max(catalog.prepared.count - 1, 0)
-        let room = Int(activeByteCountLeft) - reservedByteCount + spare * segmentSize.recordByteCountMax
         let needed = Layout.groupByteCount(payloadByteCount: byteCount, recordCount: 1)
-        return pendingByteCount + needed <= room
+        return pendingByteCount + needed <= freeByteCount(usesReserve: usesReserve)
+    }
+
+    /// The space for accepted records in the segments that exist.
+    func freeByteCount(usesReserve: Bool) -> Int {
+        let count = usesReserve ? catalog.prepared.count : max(catalog.prepared.count - 1, 0)
+        let reserved = usesReserve ? segmentSize.reservedByteCount : reservedByteCount
+        return Int(activeByteCountLeft) + count * segmentSize.recordByteCountMax - reserved
     }
 
     /// The size of the next segment to be prepared.
