@@ -24,6 +24,20 @@ struct CheckpointScheduleTests {
         #expect(!schedule.mustWait(options) && schedule.isCheckpointDue(now: tick(2), options: options))
     }
 
+    @Test("scattered writes to a huge store count with the page faults that their replay would cause")
+    func pageFaults() {
+        func isDue(storeByteCount: Int, loadedRowCount: Int) -> Bool {
+            var schedule = CheckpointSchedule()
+            schedule.noteStore(byteCount: storeByteCount, allowsRuns: true)
+            schedule.noteLoaded(rowCount: loadedRowCount)
+            schedule.noteApplied(commands: 20_000, bytes: 1, deltaByteCount: 1, nanoseconds: 20_000_000)
+            return schedule.isCheckpointDue(now: tick(1), options: options)
+        }
+        #expect(isDue(storeByteCount: 12 << 30, loadedRowCount: 20_000))
+        #expect(!isDue(storeByteCount: 12 << 30, loadedRowCount: 20))
+        #expect(!isDue(storeByteCount: 1 << 30, loadedRowCount: 20_000))
+    }
+
     @Test("unbatched writes count with their padded size, so that the log does not grow to gigabytes")
     func blocksOnDisk() {
         var (schedule, count) = (CheckpointSchedule(), 0)

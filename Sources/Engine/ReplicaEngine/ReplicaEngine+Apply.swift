@@ -192,9 +192,13 @@ extension ReplicaEngine {
     /// Records that all commands of a slot are executed.
     private func end(_ slot: Slot, _ batch: ProposalBatch?, _ sequence: LogSequence, _ observer: (any ApplyObserver)?) {
         let (bytes, output) = (batch?.bytes ?? noBytes, output)
-        let (deltaByteCount, firstSlot, listChangeCount, version) = shared.withLock {
-            ($0.limitedByteCount, $0.membershipFirstSlot, $0.serverChangeCount, $0.commandVersion)
+        let (deltaByteCount, rowCount, firstSlot, listChangeCount, version) = shared.withLock {
+            (
+                $0.limitedByteCount, $0.takeLoadedRowCount(), $0.membershipFirstSlot, $0.serverChangeCount,
+                $0.commandVersion
+            )
         }
+        checkpointer.schedule.noteLoaded(rowCount: rowCount)
         checkpointer.schedule.noteApplied(
             commands: batch?.commandCount ?? 1, bytes: bytes.count, deltaByteCount: deltaByteCount,
             nanoseconds: deferred.slotNanoseconds)

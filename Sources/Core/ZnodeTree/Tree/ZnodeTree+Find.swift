@@ -334,6 +334,7 @@ extension ZnodeTree {
 
     private mutating func adoptBuffer(_ parent: NodeID, keyName: RawSpan, nameHash: UInt64) -> DeltaIndex {
         let buffer = buffer
+        loadedRowCount += 1
         let index = active.insert(
             buffer.node, parent: parent, keyName: keyName, nameHash: nameHash, longName: buffer.longName,
             flags: [.existsBelow])

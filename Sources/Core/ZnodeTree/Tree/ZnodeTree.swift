@@ -46,6 +46,8 @@ package struct ZnodeTree: ~Copyable {
     var membershipChecksum: UInt64 = 0
     /// The number of server list changes since this tree was opened.
     package internal(set) var serverChangeCount = 0
+    /// The rows that writes have read from the store since the last call of `takeLoadedRowCount`.
+    var loadedRowCount = 0
     /// Containers and TTL znodes.
     var reapables = OwnedPathTable()
     var reapableList = OwnedPathTable.List()
@@ -121,6 +123,8 @@ package struct ZnodeTree: ~Copyable {
     }
     /// Bytes of the active delta in memory.
     package var activeByteCount: Int { active.byteCount }
+
+    package mutating func takeLoadedRowCount() -> Int { exchange(&loadedRowCount, with: 0) }
 
     /// A session that is open.
     package func session(_ id: SessionID) -> Session? { sessions.session(id) }

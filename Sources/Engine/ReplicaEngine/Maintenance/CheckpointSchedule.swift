@@ -19,6 +19,8 @@ package struct CheckpointSchedule {
     /// How long a command took to apply, averaged over the last proposals.
     private var commandNanoseconds: UInt64 = 0
     private var untimedCount = 0
+    /// The time that a replay would spend on page faults for each row that it reads from the store.
+    private var faultNanoseconds: UInt64 = 0
     /// The number of commands after which the next checkpoint would reach its limit of copied pages.
     private var commandCountDue = Int.max
     /// When the last checkpoint began.
@@ -87,11 +89,21 @@ package struct CheckpointSchedule {
         self.deltaByteCount = deltaByteCount
     }
 
-    /// Recomputes the number of commands that triggers a checkpoint. Called when the store was opened or has grown.
+    /// Records that applied commands have read rows from the store.
+    mutating func noteLoaded(rowCount: Int) { activeReplayNanoseconds += UInt64(rowCount) * faultNanoseconds }
+
+    /// A new process maps the store's pages one fault at a time, which the timing of a running server does not show.
+    /// Each fault maps 64 KiB, so a store up to this size has too few to matter.
+    private static let faultFreeByteCount = 2 << 30
+    private static let nanosecondsPerFault = 8_000.0
+
+    /// Recomputes the limits that depend on the store's size. Called when the store was opened or has grown.
     ///
     /// - Parameter allowsRuns: whether scattered rows go to a run, and so copy no pages.
     mutating func noteStore(byteCount: Int, allowsRuns: Bool) {
         commandCountDue = allowsRuns ? .max : Self.commandCountDue(storeByteCount: byteCount)
+        let share = Double(max(byteCount - Self.faultFreeByteCount, 0)) / Double(max(byteCount, 1))
+        faultNanoseconds = UInt64(share * Self.nanosecondsPerFault)
     }
 
     /// The number of commands after which a checkpoint would copy its maximum number of pages.

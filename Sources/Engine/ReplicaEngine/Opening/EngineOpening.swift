@@ -346,6 +346,8 @@ struct EngineOpening {
                 report.activeCommandCount = 0
             }
         }
+        // The measured time of the replay includes these reads.
+        _ = tree.takeLoadedRowCount()
         report.slotCount = Int(tree.appliedSlot.rawValue - report.checkpointSlot.rawValue)
         report.replayNanoseconds = MonotonicClock.nanoseconds - start
     }
