@@ -1,5 +1,6 @@
 """Ordinary accidents must neither stop nor split a cluster, and a server that cannot serve must say why."""
 
+import contextlib
 import os
 import shutil
 import socket
@@ -14,6 +15,7 @@ from support.clients import kazoo
 from support.cluster import Cluster, Replica
 from support.control import aviaryctl
 from support.server import Aviary, free_ports, wait_until
+from support.wire import Closed, Wire, multi_set
 from test_reconfig import arrive, begin, change, entry, wait_for_health, write
 
 BLOCK = 4096
@@ -244,14 +246,46 @@ def test_a_checkpoint_that_finds_corruption_replaces_the_store(cluster):
         _, root = max((struct.unpack_from("<Q", meta, 144)[0], struct.unpack_from("<q", meta, 80)[0]) for meta in metas)
         file.seek(root * BLOCK)
         file.write(bytes(BLOCK))
-    with kazoo(leader) as client:
+    with kazoo(leader) as client, Wire(victim.port) as interrupted:
+        interrupted.connect(timeout=40_000)
 
         def is_repaired():
+            with contextlib.suppress(Closed, OSError):
+                interrupted.submit_together(*[multi_set("/", b"")] * 100)
             client.create("/filler-", os.urandom(500_000), sequence=True)
             return metrics(victim)["store_repairs"] == "1"
 
         wait_until(is_repaired, 60, "a checkpoint finds the corruption")
     assert "early-3" in write(victim, "/after")
+    wait_until(lambda: metrics(victim)["outstanding_requests"] == "0", 30, "dropped requests no longer count")
+
+
+def test_servers_whose_trees_differ_exit_with_74_and_do_not_start_again(tmp_path):
+    with Cluster(tmp_path, 2) as pair:
+        one, two = pair.start()
+        for server in pair:
+            server.stop()
+            shutil.copytree(server.data, server.folder / "image", ignore=shutil.ignore_patterns("control"))
+        # Two histories with the same beginning. Server 2 gets the store of the shorter one.
+        for name, count in (("a", 1), ("b", 20)):
+            for server in pair:
+                shutil.rmtree(server.data)
+                shutil.copytree(server.folder / "image", server.data)
+            pair.start()
+            for number in range(count):
+                write(one, f"/{name}{number}")
+            pair.wait_until_equal()
+            for server in pair:
+                server.stop()
+            if name == "a":
+                shutil.copy(two.data / "store/znodes.mdb", tmp_path / "other.mdb")
+        shutil.copy(tmp_path / "other.mdb", two.data / "store/znodes.mdb")
+        for server in pair:
+            server.launch()
+        wait_until(lambda: 74 in (one.process.poll(), two.process.poll()), 60, "a server stops")
+        stopped = one if one.process.poll() == 74 else two
+        assert "digest mismatch" in stopped.output
+        assert "no quorum agrees" in stopped.refuse(status=65)
 
 
 def test_a_rejoining_server_is_not_ready_before_it_votes(cluster):
@@ -290,7 +324,7 @@ def test_loss_of_quorum_is_reported_everywhere(cluster):
     assert http(port, "/readyz")[0] == 200
 
 
-FAILING_SYNC = r"""
+FAILING_WRITES = r"""
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -298,24 +332,49 @@ FAILING_SYNC = r"""
 #include <sys/syscall.h>
 #include <unistd.h>
 
-int fdatasync(int descriptor) {
+static int fails(int descriptor, const char *variable) {
     char link[64], path[4096] = {0};
     snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
-    if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, "znodes.mdb") && !access(getenv("FAULT"), F_OK)) {
-        errno = EIO;
-        return -1;
-    }
-    return syscall(SYS_fdatasync, descriptor);
+    if (!getenv(variable) || access(getenv(variable), F_OK)) return 0;
+    if (readlink(link, path, sizeof path - 1) <= 0 || !strstr(path, "znodes.mdb")) return 0;
+    errno = EIO;
+    return 1;
+}
+
+int fdatasync(int descriptor) { return fails(descriptor, "SYNC_FAULT") ? -1 : syscall(SYS_fdatasync, descriptor); }
+
+ssize_t pwrite(int descriptor, const void *bytes, size_t count, off_t offset) {
+    if (offset < 8192 && fails(descriptor, "META_FAULT")) return -1;
+    return syscall(SYS_pwrite64, descriptor, bytes, count, offset);
 }
 """
 
 
-@pytest.mark.slow
-def test_a_store_whose_writes_fail_with_eio_is_rebuilt(tmp_path):
-    library, fault = tmp_path / "failing-sync.so", tmp_path / "fault"
-    subprocess.run(["gcc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=FAILING_SYNC, text=True, check=True)
+@pytest.fixture
+def library(tmp_path):
+    path = tmp_path / "failing-writes.so"
+    subprocess.run(["gcc", "-shared", "-fPIC", "-xc", "-", "-o", path], input=FAILING_WRITES, text=True, check=True)
+    return path
+
+
+def test_a_checkpoint_is_not_retried_after_a_fatal_error_of_lmdb(library, tmp_path):
+    """LMDB refuses all transactions once it has failed to write a meta page."""
+    fault = tmp_path / "fault"
     with Aviary(tmp_path / "server") as server:
-        server.start(environment={"LD_PRELOAD": str(library), "FAULT": str(fault)})
+        server.start(environment={"LD_PRELOAD": str(library), "META_FAULT": str(fault)})
+        write(server, "/before")
+        fault.touch()
+        aviaryctl("snapshot", server.data, status=tuple(range(1, 128)))
+        assert server.process.wait(30) == 74
+        assert "restart this process" in server.output
+        assert "before" in write(server.start(), "/after")
+
+
+@pytest.mark.slow
+def test_a_store_whose_writes_fail_with_eio_is_rebuilt(library, tmp_path):
+    fault = tmp_path / "fault"
+    with Aviary(tmp_path / "server") as server:
+        server.start(environment={"LD_PRELOAD": str(library), "SYNC_FAULT": str(fault)})
         write(server, "/before")
         fault.touch()
         assert "Input/output error" in aviaryctl("snapshot", server.data, status=tuple(range(1, 128)))

@@ -1,3 +1,4 @@
+import CoreTypes
 import DurableLog
 import PosixIO
 import SystemPackage
@@ -32,6 +33,28 @@ struct FillingDiskTests {
                 try #require(driver.replies.count == before + count, "noticed at write \(noticedAt)")
             }
             #expect(count > 0)
+            guard log.status.preparedCount > 0 else { continue }
+            for _ in 0..<4 { driver.open() }
+            #expect(driver.sessionEvents.count == 5, "noticed at write \(noticedAt)")
         }
+    }
+
+    @Test("a sole voter whose checkpoints fail answers the writes that it accepted, and takes none from its observer")
+    func failingCheckpoints() throws {
+        let cluster = try TestCluster.serving(count: 1, observers: 1)
+        let engine = try #require(cluster[1].engine)
+        func failCheckpoint() {
+            engine.checkpointer.schedule.checkpointFailed(retry: cluster.now.adding(milliseconds: 2_000))
+            engine.checkpointer.schedule.deltaByteCount = engine.options.deltaByteCountMax
+        }
+        cluster[1].create("/accepted")
+        failCheckpoint()
+        cluster.settle()
+        #expect(cluster[1].has("/accepted"))
+        failCheckpoint()
+        cluster[2].create("/forwarded")
+        cluster.pass(milliseconds: 1_000)
+        #expect(!cluster[1].has("/forwarded"))
+        cluster.wait("the resent write") { cluster[1].has("/forwarded") }
     }
 }

@@ -223,16 +223,19 @@ struct OutageTests {
     }
 
     @Test("a leader that cannot propose keeps a bounded number of forwarded bytes")
-    func waitingBytes() {
-        var waiting = WaitingBatches()
-        let batch = ProposalBatch()
+    func waitingBytes() throws {
+        let cluster = try TestCluster.serving()
+        let (engine, batch) = (try #require(cluster.leader?.engine), ProposalBatch())
+        let sender = try #require(cluster.replicas.first { $0 !== cluster.leader }).identity.replica
         let megabyte = [UInt8](repeating: 0, count: 1 << 20)
         batch.append(
             CommandHeader(.noOp, session: .none, attachment: .none), identities: RawSpan(), body: megabyte.span.bytes)
-        while waiting.hasRoomForForwarded { waiting.append(batch) }
-        #expect(waiting.count == Limits.waitingByteCountMax >> 20)
-        waiting.removeFirst()
-        #expect(waiting.hasRoomForForwarded)
+        let (bytes, countMax) = (batch.bytes, Limits.waitingByteCountMax >> 20)
+        for _ in 0..<countMax + 3 {
+            let commands = bytes.bytes.extracting(ProposalHeader.encodedByteCount...)
+            engine.forwarder.receive(commands, count: 1, from: sender, engine)
+        }
+        #expect(engine.proposals.waiting.count == countMax)
     }
 
     @Test("a replica whose tree was outvoted replaces it, even if it restarts first")

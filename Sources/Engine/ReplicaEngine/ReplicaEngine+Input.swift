@@ -249,7 +249,10 @@ extension ReplicaEngine {
         // The log needs space for the queued commands, this command and its framing. A command that was accepted
         // without that space would get no response until space is freed.
         let needed = proposals.byteCount + byteCount + 4_096 + leftByteCount
-        let isFull = !records.isTaken || !log.hasRoom(forByteCount: needed, longest: byteCount)
+        // Writes may have used up the space for sessions before the disk was known to be full.
+        let usesReserve = leftByteCount == 0 && usesLogReserve
+        let isFull =
+            !records.isTaken || !log.hasRoom(forByteCount: needed, longest: byteCount, usesReserve: usesReserve)
         return isFull || !log.canHold(backlogByteCount: needed + pending.byteCount) ? .diskFull : .accepted
     }
 

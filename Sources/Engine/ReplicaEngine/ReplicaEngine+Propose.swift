@@ -46,9 +46,9 @@ extension ReplicaEngine {
     /// checkpoint.
     func hasRoom(for batch: ProposalBatch) -> Bool {
         guard stopReason == nil, records.isTaken else { return false }
-        // If checkpoints keep failing, a replica with peers stops proposing. A replica without peers keeps proposing so
-        // that sessions can still open and close, and instead refuses writes when they are submitted.
-        let isStuck = checkpointer.schedule.isStuck(options) && members.count > 1
+        // If checkpoints keep failing, a leader stops proposing. A sole voter keeps proposing so that sessions can still
+        // open and close, and instead refuses writes when they are submitted or forwarded.
+        let isStuck = checkpointer.schedule.isStuck(options) && hasOtherVoters
         if records.isDiskBehind || checkpointer.schedule.mustWait(options) || isStuck {
             counters.congestions += 1
             return false
@@ -57,7 +57,17 @@ extension ReplicaEngine {
     }
 
     /// Whether accepted commands may use the log's reserved segment, because no other leader can take them over.
-    private var usesLogReserve: Bool { log.hasShortage && !hasOtherVoters }
+    var usesLogReserve: Bool { log.hasShortage && !hasOtherVoters }
+
+    /// Whether the leader queues a forwarded batch. A sole voter proposes all that it has queued, so it checks for space
+    /// here.
+    func hasRoom(forForwardedByteCount byteCount: Int) -> Bool {
+        guard proposals.waiting.hasRoomForForwarded else { return false }
+        let isShort =
+            checkpointer.schedule.isStuck(options)
+            || !log.hasRoom(forByteCount: proposals.waiting.byteCount + byteCount)
+        return !isShort || hasOtherVoters
+    }
 
     /// Whether this replica has the log space and memory to accept a value that a peer sent for `slot`. If too many
     /// bytes are waiting to be applied while chosen slots are unapplied, it accepts only the value of the next slot to

@@ -39,8 +39,7 @@ final class TransactionPriority {
     func postpones(_ operation: OpCode, _ body: RawSpan, of connection: ClientConnection) -> Bool {
         guard let holder, holder.session != connection.machine.session, conflicts(operation, body) else { return false }
         // One holder is enough. The client's pings wait too, and a series of holders could exceed its timeout.
-        connection.hasAwaitedPriority.toggle()
-        guard connection.hasAwaitedPriority else { return false }
+        guard !exchange(&connection.hasAwaitedPriority, with: true) else { return false }
         if !exchange(&connection.isQueued, with: true) { waiting.append(connection) }
         return true
     }

@@ -64,7 +64,7 @@ final class Forwarder {
     /// Queues a peer's commands at the leader. Any other replica drops them, and the peer resends them to the next leader.
     func receive(_ commands: RawSpan, count: Int, from sender: ReplicaID, _ engine: ReplicaEngine) {
         guard engine.isLeading, commands.byteCount <= Limits.proposalByteCountMax, count > 0,
-            engine.proposals.waiting.hasRoomForForwarded
+            engine.hasRoom(forForwardedByteCount: commands.byteCount)
         else { return }
         let batch = engine.proposals.makeBatch()
         batch.append(commands: commands, count: count)

@@ -374,6 +374,7 @@ extension ClientConnection {
             kind: header.operation.rawValue, session: machine.session, attachment: attachment, sequence: sequence,
             identities: identities.bytes, body: body)
         server.noteInput()
+        hasAwaitedPriority = false
         switch result {
         case .accepted:
             if cold.hasSkippedWrites { engine.reads.noteUnexamined(engine) }

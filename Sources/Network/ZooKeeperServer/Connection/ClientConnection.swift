@@ -75,7 +75,7 @@ final class ClientConnection: ChannelDuplexHandler {
     /// Whether the connection is queued in `HeavyClients`, which maintains this.
     @exclusivity(unchecked) var isQueued = false
     /// Whether the next write has already waited for a transaction with priority.
-    var hasAwaitedPriority = false
+    @exclusivity(unchecked) var hasAwaitedPriority = false
     /// The number and the approximate size of the submitted commands that have no result yet.
     @exclusivity(unchecked) var submittedCount = 0
     @exclusivity(unchecked) var submittedByteCount = 0
