@@ -201,6 +201,42 @@ struct OutageTests {
         #expect(timeouts == [400, 400, 400])
     }
 
+    @Test("a leadership transfer to a replica that lags far behind does not pause writes")
+    func transferToLaggard() throws {
+        let cluster = try TestCluster.serving()
+        let leader = try #require(cluster.leader)
+        let laggard = try #require(cluster.replicas.first { $0 !== leader }).identity.replica
+        cluster[laggard.rawValue].engine?.peerConnected(leader.identity.replica)
+        cluster.loses = { _, receiver, body in
+            guard case .consensus(let message)? = try? PeerWire.decode(body.span.bytes).message else { return false }
+            return receiver == laggard && message.carriesValue
+        }
+        for number in 0...(leader.engine?.consensus.configuration.membershipDelaySlotCount ?? 0) {
+            leader.create("/n\(number)")
+            cluster.settle()
+        }
+        cluster.pass(milliseconds: 2_500)
+        leader.engine?.transferLeadership(to: laggard)
+        leader.create("/later")
+        cluster.settle()
+        #expect(leader.has("/later"))
+    }
+
+    @Test("repeated requests for a leadership transfer that fails do not pause writes for good")
+    func repeatedTransfer() throws {
+        let cluster = try TestCluster.serving()
+        let leader = try #require(cluster.leader)
+        let target = try #require(cluster.replicas.first { $0 !== leader }).identity.replica
+        cluster.isolated = [target]
+        leader.engine?.transferLeadership(to: target)
+        leader.create("/later")
+        for _ in 0..<4 {
+            cluster.pass(milliseconds: 300)
+            leader.engine?.transferLeadership(to: target)
+        }
+        #expect(leader.has("/later"))
+    }
+
     @Test("a sole voter stays confirmed without its observer")
     func observerDown() throws {
         let cluster = try TestCluster.serving(count: 1, observers: 1)

@@ -96,7 +96,7 @@ extension ConsensusReplica {
 
     /// Whether a chosen prefix that ends at `slot` lags one that ends at `other` by more than the membership delay.
     /// Up-to-date replicas never differ by that much.
-    func isFar(_ slot: Slot, behind other: Slot) -> Bool {
+    package func isFar(_ slot: Slot, behind other: Slot) -> Bool {
         slot.rawValue + UInt64(configuration.membershipDelaySlotCount) < other.rawValue
     }
 

@@ -4,14 +4,17 @@ package import CoreTypes
 extension ConsensusReplica {
     /// Transfers leadership to `target`, or to the most up-to-date voter if `target` is `none` (Ongaro, §3.10). The
     /// leader stops proposing, waits until all its proposals are chosen, and then tells the target to campaign. If the
-    /// target does not take over within an election timeout, this leader resumes.
+    /// target does not take over within an election timeout, this leader resumes. A repeated request does not extend that
+    /// pause.
     package mutating func transferLeadership(to target: ReplicaID, into effects: inout Effects) {
         guard role == .leader, let replica = target == .none ? mostAdvancedPeer : target,
             replica != configuration.identity.replica, isVoter(replica)
         else { return }
+        if replica != leadership.transferTarget {
+            leadership.transferDeadline = now.adding(milliseconds: electionTimeoutMilliseconds)
+        }
         leadership.transferTarget = replica
         leadership.isTransferSent = false
-        leadership.transferDeadline = now.adding(milliseconds: electionTimeoutMilliseconds)
         transferTick(into: &effects)
     }
 

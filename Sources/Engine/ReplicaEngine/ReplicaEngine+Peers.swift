@@ -128,7 +128,14 @@ extension ReplicaEngine {
     package func campaign() { step { $0.campaign(into: &$1) } }
 
     /// Transfers leadership, if this replica leads. `none` selects the most advanced voter.
+    ///
+    /// A replica that reports a long lag is not asked. It would decline, and writes would pause in vain.
     package func transferLeadership(to replica: ReplicaID = .none) {
+        if let report = reports[replica], report.currentSince == nil,
+            consensus.isFar(report.durableThrough, behind: chosenSlot)
+        {
+            return
+        }
         step { $0.transferLeadership(to: replica, into: &$1) }
     }
 
