@@ -40,7 +40,8 @@ import Testing
         (.resurrectOldValue, 15), (.faultyAsNo, 370), (.unknownAsNo, 860), (.promiseWithoutReport, 2),
         (.promiseWithWrongBallots, 1602), (.countVoteTwice, 2), (.wipedKeepsIdentity, 6), (.learnAnyBallot, 22),
         (.localReadIndex, 864), (.reuseReadIndex, 1), (.acknowledgeGaps, 1),
-        (.changeTooEarly, 2), (.forgetOlderMembers, 212), (.learnerVotes, 1), (.removedGoesOn, 17), (.quorumsApart, 31),
+        (.changeTooEarly, 2), (.forgetOlderMembers, 1073), (.learnerVotes, 1), (.removedGoesOn, 17),
+        (.quorumsApart, 31),
         (.fastClock, 27), (.leaseByLastTick, 2), (.leaseWithoutFloor, 1), (.forgetHolders, 2), (.leaseFromOldTick, 5),
         (.forgetOlderLeases, 47),
     ]
